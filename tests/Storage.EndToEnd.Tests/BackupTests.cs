@@ -80,6 +80,29 @@ public sealed class BackupTests(ClusterFixture cluster)
         Assert.Equal(await Files.HashAsync(file), await Files.HashAsync(file + ".back"));
     }
 
+    [FactWith("qemu-io", "aws")]
+    public async Task AGroupsVolumesAreBackedUpAtOneTimeAndThenOnlyWhatChanged()
+    {
+        await cluster.WholeAsync();
+        string data = await cluster.VolumeAsync("16MiB");
+        string log = await cluster.VolumeAsync("16MiB");
+        string bucket = await BucketAsync("grouped");
+        (await StorageAsync("volume", "group", "create", "backed-up", data, log)).Expect();
+        await WriteAsync(data, "write -P 1 0 8M");
+        (await StorageAsync("volume", "group", "backup", "backed-up", "-b", bucket)).Expect();
+        await WriteAsync(log, "write -P 2 0 64k");
+        await Task.Delay(1000); // backups are told apart by the second
+        using JsonDocument made = JsonDocument.Parse(
+            (await StorageAsync("volume", "group", "backup", "backed-up", "-b", bucket, "--json")).Expect().Output
+        );
+        JsonElement[] backups = [.. made.RootElement.EnumerateArray()];
+        Assert.Equal(2, backups.Length);
+        Assert.InRange(backups.Sum(backup => backup.GetProperty("read_bytes").GetInt64()), 1, 1 << 20);
+        string? time = Assert.Single(backups.Select(backup => backup.GetProperty("time").GetString()).Distinct());
+        (await StorageAsync("volume", "restore", $"{log}@{time}", log + "-back", "-b", bucket)).Expect();
+        await ReadAsync(log + "-back", "read -P 2 0 64k");
+    }
+
     private IReadOnlyDictionary<string, string> Environment =>
         new Dictionary<string, string>(cluster.AwsEnvironment) { ["AWS_ENDPOINT_URL"] = cluster.S3 };
 

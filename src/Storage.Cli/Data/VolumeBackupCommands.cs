@@ -106,6 +106,46 @@ internal static class VolumeBackupCommands
                     }));
     }
 
+    /// <summary><c>volume group backup</c>.</summary>
+    public static Verb OfGroup(Argument<string> name)
+    {
+        var verb = new Verb(
+            "backup",
+            "Backs a group's volumes up as they are at one instant. Restore each of them to the time that it prints.",
+            "storage volume group backup db --bucket backups --keep-daily 7"
+        )
+        {
+            name,
+        };
+        return WithRetention(WithBucket(verb))
+            .Does(
+                (run, cancellation) =>
+                    WithRepositoryAsync(run, true, cancellation, repository => RunAsync(run, repository, cancellation))
+            );
+
+        async Task<int> RunAsync(Invocation run, Repository repository, CancellationToken cancellation)
+        {
+            VolumeName group = VolumeName.Parse(run.Get(name));
+            if (group.Snapshot is not null)
+            {
+                throw new OperatorException("name the group alone: its backup takes a snapshot of its own.");
+            }
+
+            ClientSession session = await DataSession.OpenAsync(run, cancellation).ConfigureAwait(false);
+            await using (session.ConfigureAwait(false))
+            {
+                var job = new VolumeBackupJob(session, VolumeCommands.CreateStore(run, session.Inner), repository);
+                bool isWhole = await job.RunForGroupAsync(
+                        group,
+                        snapshots => BackUpAsync(run, repository, job, snapshots, true, cancellation),
+                        cancellation
+                    )
+                    .ConfigureAwait(false);
+                return isWhole ? 0 : Verb.Failure;
+            }
+        }
+    }
+
     private static Verb Create()
     {
         var names = new Argument<string[]>("VOLUME")
@@ -170,53 +210,68 @@ internal static class VolumeBackupCommands
             }
 
             var job = new VolumeBackupJob(session, volumes, repository);
-            var made = new List<(BackupName, VolumeBackup)>();
-            int failed = 0;
-            foreach (VolumeName name in wanted)
-            {
-                using var progress = new Progress($"backing up {name}");
-                try
-                {
-                    (BackupName backup, VolumeBackup content) = await job.RunAsync(
-                            name,
-                            progress.Report,
-                            Notice,
-                            cancellation
-                        )
-                        .ConfigureAwait(false);
-                    made.Add((backup, content));
-                    progress.Dispose();
-                    if (!run.Json)
-                    {
-                        run.Out.WriteLine(
-                            $"{backup}: {Amount.Bytes(content.ReadBytes)} read, "
-                                + $"{Amount.Bytes(content.AddedBytes)} added"
-                        );
-                    }
-                }
-                catch (Exception e) when (wanted.Count > 1 && Failures.Describe(e) is { } text)
-                {
-                    // The others are to have their backups all the same.
-                    progress.Dispose();
-                    await Console.Error.WriteLineAsync($"storage: {name}: {text}").ConfigureAwait(false);
-                    failed++;
-                }
-            }
-
-            Retention rules = Rules(run);
-            if (!rules.KeepsAll)
-            {
-                await PruneAsync(repository, rules, made.Select(backup => backup.Item1.Volume), cancellation)
-                    .ConfigureAwait(false);
-            }
-
-            if (run.Json)
-            {
-                Print(made);
-            }
-
-            return failed == 0 ? 0 : Verb.Failure;
+            return await BackUpAsync(run, repository, job, wanted, false, cancellation).ConfigureAwait(false)
+                ? 0
+                : Verb.Failure;
         }
+    }
+
+    // False if one has failed. Of volumes that belong together nothing is pruned then: the last whole set stays.
+    private static async Task<bool> BackUpAsync(
+        Invocation run,
+        Repository repository,
+        VolumeBackupJob job,
+        List<VolumeName> wanted,
+        bool belongTogether,
+        CancellationToken cancellation
+    )
+    {
+        var made = new List<(BackupName, VolumeBackup)>();
+        int failed = 0;
+        foreach (VolumeName name in wanted)
+        {
+            using var progress = new Progress($"backing up {name}");
+            try
+            {
+                (BackupName backup, VolumeBackup content) = await job.RunAsync(
+                        name,
+                        progress.Report,
+                        Notice,
+                        cancellation
+                    )
+                    .ConfigureAwait(false);
+                made.Add((backup, content));
+                progress.Dispose();
+                if (!run.Json)
+                {
+                    run.Out.WriteLine(
+                        $"{backup}: {Amount.Bytes(content.ReadBytes)} read, "
+                            + $"{Amount.Bytes(content.AddedBytes)} added"
+                    );
+                }
+            }
+            catch (Exception e) when (wanted.Count > 1 && Failures.Describe(e) is { } text)
+            {
+                // The others are to have their backups all the same.
+                progress.Dispose();
+                await Console.Error.WriteLineAsync($"storage: {name}: {text}").ConfigureAwait(false);
+                failed++;
+            }
+        }
+
+        Retention rules = Rules(run);
+        if (!rules.KeepsAll && (failed == 0 || !belongTogether))
+        {
+            await PruneAsync(repository, rules, made.Select(backup => backup.Item1.Volume), cancellation)
+                .ConfigureAwait(false);
+        }
+
+        if (run.Json)
+        {
+            Print(made);
+        }
+
+        return failed == 0;
     }
 
     // Neither what is being removed or imported, nor old names of moved volumes.

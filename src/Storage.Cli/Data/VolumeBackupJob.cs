@@ -85,6 +85,58 @@ internal sealed class VolumeBackupJob(ClientSession session, VolumeStore volumes
         }
     }
 
+    /// <summary>Backs a group's volumes up as they are at one instant; the backups all have its time.</summary>
+    /// <param name="name">The group.</param>
+    /// <param name="backUp">Backs snapshots up, and says whether all have succeeded.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>Whether all have succeeded.</returns>
+    public async Task<bool> RunForGroupAsync(
+        VolumeName name,
+        Func<List<VolumeName>, Task<bool>> backUp,
+        CancellationToken cancellation
+    )
+    {
+        string prefix = "group-" + SnapshotPrefix;
+        name = name with { Snapshot = prefix + BackupName.TimeText(repository.Time.GetUtcNow()) };
+        VolumeGroupSnapshot taken = await OnLoopAsync(() => volumes.CreateGroupSnapshotAsync(name, cancellation))
+            .ConfigureAwait(false);
+        VolumeGroup group = await OnLoopAsync(() => volumes.GetGroupAsync(name, cancellation)).ConfigureAwait(false);
+        IReadOnlyList<VolumeInfo> members = await OnLoopAsync(() =>
+                volumes.ReadGroupAsync(
+                    group with
+                    {
+                        Members = [.. taken.Parts.Select(part => part.Volume)],
+                    },
+                    cancellation
+                )
+            )
+            .ConfigureAwait(false);
+        if (
+            !await backUp([.. members.Select(member => member.Name with { Snapshot = taken.Name })])
+                .ConfigureAwait(false)
+        )
+        {
+            return false; // the next run may need the earlier snapshot to tell what has changed
+        }
+
+        foreach (VolumeGroupSnapshot old in group.Snapshots)
+        {
+            if (
+                old.Name.StartsWith(prefix, StringComparison.Ordinal)
+                && old.CreatedUnixMilliseconds < taken.CreatedUnixMilliseconds
+            )
+            {
+                await session
+                    .Thread.InvokeAsync(() =>
+                        volumes.RemoveGroupSnapshotAsync(name with { Snapshot = old.Name }, cancellation).AsTask()
+                    )
+                    .ConfigureAwait(false);
+            }
+        }
+
+        return true;
+    }
+
     private string SnapshotPrefix => $"backup-{repository.Id}-";
 
     private async Task<VolumeBackup?> FindPreviousAsync(VolumeInfo volume, CancellationToken cancellation)

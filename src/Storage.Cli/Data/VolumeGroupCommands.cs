@@ -18,7 +18,8 @@ internal static class VolumeGroupCommands
             Remove(),
             List(),
             TakeSnapshot(),
-            RollBack()
+            RollBack(),
+            VolumeBackupCommands.OfGroup(Name())
         );
 
     private static Argument<string> Name() =>
