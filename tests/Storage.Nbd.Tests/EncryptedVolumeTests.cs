@@ -107,6 +107,33 @@ public sealed class EncryptedVolumeTests
             );
         });
 
+    [Fact]
+    public void ACopyWithANewKeyHasTheSameDataAndHoles() =>
+        Run(async () =>
+        {
+            EncryptedVolume volume = await CreateAsync();
+            var data = new byte[200_000];
+            _random.NextBytes(data);
+            await WriteAsync(volume, 5000, data);
+            await WriteAsync(volume, Size - 3, [1, 2, 3]);
+            byte[] key = [.. s_key.Select(value => (byte)~value)];
+            VolumeName name = VolumeName.Parse("copy");
+            await EncryptedCopy.MakeAsync(_store, volume, name, LuksHeader.Create(key, "new"u8), key, null, default);
+
+            Volume stored = await _store.OpenAsync(name);
+            using var copy = new EncryptedVolume(
+                stored,
+                LuksHeader.Read(await VolumeStore.ReadContainerAsync(stored)),
+                key
+            );
+            Assert.Equal(await ReadAsync(volume, 0, Size), await ReadAsync(copy, 0, (int)copy.Size));
+            List<VolumeExtent> before = [],
+                after = [];
+            await volume.ListExtentsAsync(0, Size, before, 100);
+            await copy.ListExtentsAsync(0, Size, after, 100);
+            Assert.Equal(before, after);
+        });
+
     private async Task<EncryptedVolume> CreateAsync()
     {
         LuksChange container = LuksHeader.Create(s_key, "secret"u8);

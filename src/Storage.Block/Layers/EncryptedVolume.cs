@@ -14,7 +14,9 @@ namespace Storage.Block;
 /// </summary>
 internal sealed class EncryptedVolume : IVolume, IDisposable
 {
-    private const int NumberedBytes = 512; // of which sectors' numbers count
+    /// <summary>Sectors' numbers count pieces of so many bytes.</summary>
+    public const int NumberedBytes = 512;
+
     private const int ZeroesAtOnce = 16;
 
     private readonly IVolume _below;

@@ -23,12 +23,16 @@ internal static class VolumeKeyCommands
             HelpName = "FILE",
         };
 
+    public static Option<string?> NewKeyFile { get; } =
+        new("--new-key-file") { Description = "As --key-file, for the new passphrase.", HelpName = "FILE" };
+
     public static Command Build() =>
         StorageCommand.Group(
             "key",
             "Passphrases of encrypted volumes. Each opens a slot of its own; the data's key stays the same.",
             List(),
-            Add(),
+            Add("add", "Adds a passphrase.", replaces: false),
+            Add("rotate", "Replaces a passphrase. Give gateways the new one before guests next start.", replaces: true),
             Remove(),
             Adopt()
         );
@@ -48,6 +52,43 @@ internal static class VolumeKeyCommands
         return await volumes
             .CreateEncryptedAsync(name, size, order, LuksHeader.Create(key, passphrase), cancellation)
             .ConfigureAwait(false);
+    }
+
+    /// <summary>Copies a snapshot into a volume whose data has a new key. On the client's loop.</summary>
+    public static async Task<VolumeInfo> CopyAsync(
+        Invocation run,
+        VolumeStore volumes,
+        VolumeName from,
+        VolumeName to,
+        Action<double> progress,
+        CancellationToken cancellation
+    )
+    {
+        Volume source = await volumes.OpenAsync(from, null, cancellation).ConfigureAwait(true);
+        using EncryptedVolume? unlocked = source.Info.DataOffset > 0 ? await UnlockAsync().ConfigureAwait(true) : null;
+        byte[] key = RandomNumberGenerator.GetBytes(LuksHeader.KeyLength);
+        LuksChange container = await Task.Run(() =>
+                LuksHeader.Create(key, ReadPassphrase(run.Get(NewKeyFile), $"passphrase for volume {to}", twice: true))
+            )
+            .ConfigureAwait(true);
+        return await EncryptedCopy
+            .MakeAsync(volumes, (IVolume?)unlocked ?? source, to, container, key, progress, cancellation)
+            .ConfigureAwait(true);
+
+        async Task<EncryptedVolume> UnlockAsync()
+        {
+            byte[] area = await VolumeStore.ReadContainerAsync(source, cancellation).ConfigureAwait(true);
+            LuksHeader header = LuksHeader.Read(area);
+            byte[]? old = await Task.Run(() =>
+                    header.TryUnlock(ReadPassphrase(run.Get(KeyFile), $"passphrase of volume {from}"), area)
+                )
+                .ConfigureAwait(true);
+            return new EncryptedVolume(
+                source,
+                header,
+                old ?? throw new OperatorException($"that is no passphrase of volume {from}.")
+            );
+        }
     }
 
     private static Verb List()
@@ -78,35 +119,32 @@ internal static class VolumeKeyCommands
         );
     }
 
-    private static Verb Add()
+    private static Verb Add(string verb, string description, bool replaces)
     {
         Argument<string> name = VolumeCommands.Name();
-        var added = new Option<string?>("--new-key-file")
-        {
-            Description = "As --key-file, for the passphrase that is added.",
-            HelpName = "FILE",
-        };
-        return new Verb(
-            "add",
-            "Adds a passphrase. To replace one, add the new one and then remove the old one.",
-            "storage volume key add vm1 --key-file old --new-key-file new"
-        )
+        return new Verb(verb, description, $"storage volume key {verb} vm1 --key-file old --new-key-file new")
         {
             name,
             KeyFile,
-            added,
+            NewKeyFile,
         }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
                 {
                     (VolumeName wanted, Volume volume, byte[] area) = await OpenAsync(run, name, volumes, cancellation)
                         .ConfigureAwait(false);
                     LuksHeader header = LuksHeader.Read(area);
-                    byte[] key = header.TryUnlock(
-                        ReadPassphrase(run.Get(KeyFile), $"passphrase of volume {wanted}"),
-                        area
-                    ) ?? throw new OperatorException($"that is no passphrase of volume {wanted}.");
-                    byte[] passphrase = ReadPassphrase(run.Get(added), "new passphrase", twice: true);
+                    byte[] known = ReadPassphrase(run.Get(KeyFile), $"passphrase of volume {wanted}");
+                    byte[] key = header.TryUnlock(known, area)
+                        ?? throw new OperatorException($"that is no passphrase of volume {wanted}.");
+                    byte[] passphrase = ReadPassphrase(run.Get(NewKeyFile), "new passphrase", twice: true);
                     LuksChange change = header.AddSlot(key, passphrase);
                     await VolumeStore.ChangeContainerAsync(volume, change, cancellation).ConfigureAwait(false);
+                    if (replaces)
+                    {
+                        // Only now: whenever this is interrupted, one of the two opens the volume.
+                        LuksChange removal = change.Header.RemoveSlot(header.FindSlot(known, area)!.Value);
+                        await VolumeStore.ChangeContainerAsync(volume, removal, cancellation).ConfigureAwait(false);
+                    }
+
                     Console.Out.WriteLine(
                         $"volume {wanted}: the new passphrase has slot "
                             + $"{change.Header.Slots.Except(header.Slots).First()}"

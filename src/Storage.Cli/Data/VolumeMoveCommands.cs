@@ -56,23 +56,42 @@ internal static class VolumeMoveCommands
             "copy",
             "Copies a volume, also into another pool. Nobody can open the copy before it is whole.",
             "storage volume copy vm1 fast/vm2",
-            "storage volume copy vm1@monday vm2"
+            "storage volume copy vm1@monday vm2",
+            "storage volume copy golden@v1 secret --encrypt --new-key-file FILE"
         )
         {
             name,
             target,
             snapshots,
+            VolumeKeyCommands.Encrypt,
+            VolumeKeyCommands.KeyFile,
+            VolumeKeyCommands.NewKeyFile,
         }.Does(
             async (run, cancellation) =>
             {
                 VolumeName from = VolumeName.Parse(run.Get(name));
                 VolumeName to = VolumeName.Parse(run.Get(target));
+                bool encrypts = run.Get(VolumeKeyCommands.Encrypt) || run.Has(VolumeKeyCommands.NewKeyFile);
+                if (encrypts && (from.Snapshot is null || run.Get(snapshots)))
+                {
+                    throw new OperatorException("a copy with a new key is made of one snapshot: name VOLUME@SNAPSHOT.");
+                }
+
+                if (!encrypts && run.Has(VolumeKeyCommands.KeyFile))
+                {
+                    throw new OperatorException("a copy needs no passphrase, unless it gets a new key with --encrypt.");
+                }
+
                 VolumeInfo info;
                 using (var progress = new Progress($"copying {from}"))
                 {
                     info = await VolumeCommands
                         .RunOnLoopAsync(run, cancellation, volumes =>
-                            volumes.CopyAsync(from, to, run.Get(snapshots), progress.Report, cancellation).AsTask()
+                            encrypts
+                                ? VolumeKeyCommands.CopyAsync(run, volumes, from, to, progress.Report, cancellation)
+                                : volumes
+                                    .CopyAsync(from, to, run.Get(snapshots), progress.Report, cancellation)
+                                    .AsTask()
                         )
                         .ConfigureAwait(false);
                 }
