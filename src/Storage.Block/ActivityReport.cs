@@ -1,6 +1,5 @@
 using Storage.Client;
 using Storage.Messaging;
-using Storage.Wire;
 
 namespace Storage.Block;
 
@@ -86,13 +85,7 @@ internal sealed class ActivityReport(IObjectClient client, TimeProvider time, lo
 
             using OperationResult result = await client.ExecuteAsync(pool, VolumeActivity.ObjectName, operation);
         }
-        catch (Exception e)
-            when (e
-                    is ObjectOperationException
-                        or ObjectDisposedException
-                        or OperationCanceledException
-                        or MalformedDataException
-            )
+        catch (Exception e) when (ClusterFailure.Is(e))
         {
             // Figures of one second are missing.
         }

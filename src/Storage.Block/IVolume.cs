@@ -22,6 +22,9 @@ internal interface IVolume
     /// until something is answered.</summary>
     bool IsHoldingBack => false;
 
+    /// <summary>Writes were acknowledged that are not durable before <see cref="FlushAsync"/> has succeeded.</summary>
+    bool HasUnflushedWrites => false;
+
     /// <summary><see cref="ZeroAsync"/> frees space, however long the range, and does not write zeroes.</summary>
     bool ZeroesFast => true;
 

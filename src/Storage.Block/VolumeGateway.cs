@@ -12,6 +12,7 @@ internal sealed class VolumeGateway
 {
     private readonly Dictionary<long, GatewayPresence> _presences = [];
     private readonly Dictionary<long, ActivityReport> _reports = [];
+    private readonly Dictionary<long, GuaranteeKeeper> _keepers = [];
     private readonly List<VolumeRegistration> _registrations = [];
     private readonly VolumeStore _store;
     private readonly IObjectClient _client;
@@ -58,6 +59,9 @@ internal sealed class VolumeGateway
 
     /// <summary>The loop's clock.</summary>
     public TimeProvider Time => _time;
+
+    /// <summary>What the caches of its volumes share.</summary>
+    internal CacheMemory CacheMemory { get; } = new();
 
     internal IObjectClient Client => _client;
 
@@ -149,6 +153,9 @@ internal sealed class VolumeGateway
         }
     }
 
+    /// <summary>Who keeps the guarantees of a pool in which a volume was entered.</summary>
+    internal GuaranteeKeeper KeeperOf(long pool) => _keepers[pool];
+
     internal void Warn(string text) => Warning?.Invoke(text);
 
     private GatewayPresence PresenceIn(long pool)
@@ -162,6 +169,7 @@ internal sealed class VolumeGateway
                 Beaten = () => OnBeaten(pool),
             };
             _presences.Add(pool, presence);
+            _keepers.Add(pool, new GuaranteeKeeper(this, pool));
             _reports.Add(pool, new ActivityReport(_client, _time, pool, Name));
         }
 

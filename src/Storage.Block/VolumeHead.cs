@@ -13,13 +13,6 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
     /// <summary>Attribute with <see cref="Maintenance"/>, u64; missing while no command holds the lock.</summary>
     public const string MaintenanceAttribute = "maintenance";
 
-    public static byte[] Encode(ulong owner)
-    {
-        var value = new byte[sizeof(ulong)];
-        BinaryPrimitives.WriteUInt64LittleEndian(value, owner);
-        return value;
-    }
-
     public static VolumeHead Decode(VolumeName volume, IReadOnlyDictionary<string, byte[]> attributes) =>
         new(
             VolumeLockRecord.Decode(volume, attributes.GetValueOrDefault(VolumeLockRecord.Attribute)),

@@ -31,6 +31,8 @@ public sealed record VolumeInfo(
 {
     internal const string HeaderAttribute = "volume";
     internal const string RollbackAttribute = "rollback";
+    internal const string CacheAttribute = "cache";
+    internal const string GuaranteeAttribute = "guarantee";
 
     /// <summary>Its snapshots.</summary>
     public VolumeSnapshots Snapshots { get; init; } = VolumeSnapshots.None;
@@ -47,6 +49,16 @@ public sealed record VolumeInfo(
 
     /// <summary>How fast its clients may be.</summary>
     internal VolumeLimits Limits { get; init; } = VolumeLimits.None;
+
+    /// <summary>Operations a second that it is promised (<see cref="GuaranteeAttribute"/>); 0 for none.</summary>
+    internal long GuaranteedOperations { get; init; }
+
+    /// <summary>Bytes that a gateway may acknowledge before they are durable (<see cref="CacheAttribute"/>); 0 for no
+    /// cache.</summary>
+    internal long CacheBytes { get; init; }
+
+    /// <summary>The session that has set an <see cref="UnflushedMark"/>; 0 if none has.</summary>
+    internal ulong UnflushedBy { get; init; }
 
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;

@@ -8,6 +8,9 @@ internal sealed class VolumeLoad(TimeProvider time)
     private LoadCounts _taken;
     private long _last = time.GetTimestamp();
 
+    /// <summary>All that was counted.</summary>
+    public LoadCounts Total => _now;
+
     /// <summary>A read was answered.</summary>
     /// <param name="bytes">Its length.</param>
     /// <param name="took">From its arrival to its answer.</param>

@@ -79,7 +79,7 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
         ObjectOperation operation = Guarded(head.Lock)
             .AddAttribute(OperationCode.CompareAttribute, VolumeOpeners.Attribute, head.Openers.Packed)
             .AddAttribute(OperationCode.SetAttribute, VolumeLockRecord.Attribute, mine.Encode())
-            .AddAttribute(OperationCode.SetAttribute, VolumeHead.MaintenanceAttribute, VolumeHead.Encode(mine.Owner))
+            .AddAttribute(OperationCode.SetAttribute, VolumeHead.MaintenanceAttribute, HeaderNumber.Encode(mine.Owner))
             .AddAttribute(OperationCode.RemoveAttribute, VolumeLockRecord.WantedAttribute);
         using OperationResult result = await ExecuteAsync(Put(operation, stay), cancellation);
         return Succeeded(result, "take");
@@ -113,7 +113,7 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
     {
         ObjectOperation operation = new ObjectOperation()
             .Add(OperationCode.AssertExists)
-            .AddAttribute(OperationCode.CompareAttribute, VolumeHead.MaintenanceAttribute, VolumeHead.Encode(owner))
+            .AddAttribute(OperationCode.CompareAttribute, VolumeHead.MaintenanceAttribute, HeaderNumber.Encode(owner))
             .AddAttribute(OperationCode.RemoveAttribute, VolumeHead.MaintenanceAttribute);
         using OperationResult result = await ExecuteAsync(operation, cancellation);
         Succeeded(result, "mend");

@@ -132,6 +132,7 @@ internal sealed class VolumeRegistration
         try
         {
             await _gateway.Store.RefreshAsync(Volume);
+            await UnflushedMark.WaitForOthersAsync(Volume, _gateway);
         }
         catch (VolumeException)
         {

@@ -67,13 +67,14 @@ public sealed partial class VolumeStore
 
         if (now.Name.Namespace is { } inside)
         {
-            info = info with { GroupLimits = (await GetNamespaceAsync(now.Name.Pool, inside, cancellation)).Limits };
+            info = info with { GroupLimits = (await GetNamespaceAsync(pool.Name, inside, cancellation)).Limits };
         }
 
         volume.Update(info, await MakeContextAsync(info, pool.SnapshotBarrier, cancellation));
     }
 
-    private async ValueTask<VolumeInfo?> ReadHeaderAsync(
+    /// <summary>Reads a header by the volume's id; null if there is none.</summary>
+    internal async ValueTask<VolumeInfo?> ReadHeaderAsync(
         long pool,
         VolumeName name,
         string id,
@@ -106,6 +107,10 @@ public sealed partial class VolumeStore
             Snapshots = VolumeSnapshots.Decode(name, attributes.GetValueOrDefault(VolumeSnapshots.Attribute)),
             Openers = VolumeOpeners.Decode(name, attributes.GetValueOrDefault(VolumeOpeners.Attribute)),
             Limits = VolumeLimits.Decode(name, attributes.GetValueOrDefault(VolumeLimits.Attribute)),
+            GuaranteedOperations = (long)
+                HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.GuaranteeAttribute)),
+            CacheBytes = (long)HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.CacheAttribute)),
+            UnflushedBy = HeaderNumber.Decode(attributes.GetValueOrDefault(UnflushedMark.Attribute)),
             FormerParent = VolumeParent.Decode(name, attributes.GetValueOrDefault(VolumeParent.FormerAttribute)),
             RollingBackTo = attributes.TryGetValue(VolumeInfo.RollbackAttribute, out byte[]? snapshot)
                 ? Encoding.UTF8.GetString(snapshot)

@@ -21,8 +21,7 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        RefuseSnapshot(name);
-        await ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        await ExpectSettingsAsync(name, cancellation);
         while (true)
         {
             VolumeInfo info = await GetAsync(name, cancellation);
@@ -54,6 +53,68 @@ public sealed partial class VolumeStore
                 $"change the limits of volume {name}"
             );
         }
+    }
+
+    /// <summary>Gives a volume a cache in its gateway, or takes it away; also while it is open.</summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="bytes">What may be acknowledged and not yet durable, 1 to 256 MiB; 0 for no cache.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="VolumeException">No such volume, or the size is out of range.</exception>
+    internal ValueTask SetCacheAsync(VolumeName name, long bytes, CancellationToken cancellation = default) =>
+        bytes is 0 or (>= 1 << 20 and <= CacheMemory.OfGateway)
+            ? SetNumberAsync(name, VolumeInfo.CacheAttribute, bytes, cancellation)
+            : throw new VolumeException(VolumeProblem.Invalid, $"a cache has 1 to 256 MiB, not {bytes} bytes");
+
+    /// <summary>Lets a volume be served again whose gateway has died with writes in its cache. No guest that saw them
+    /// acknowledged may run any more.</summary>
+    /// <exception cref="VolumeException">No such volume.</exception>
+    internal async ValueTask ForgetUnflushedAsync(VolumeName name, CancellationToken cancellation = default)
+    {
+        if ((await GetAsync(name, cancellation)).UnflushedBy != 0)
+        {
+            await BreakLockAsync(name, cancellation); // a gateway that only seems dead must not bring them later
+            await PutNumberAsync(name, UnflushedMark.Attribute, 0, cancellation);
+        }
+    }
+
+    /// <summary>Sets a <see cref="HeaderNumber"/>, and waits until gateways that have the volume open know.</summary>
+    internal async ValueTask SetNumberAsync(
+        VolumeName name,
+        string attribute,
+        long number,
+        CancellationToken cancellation
+    )
+    {
+        await PutNumberAsync(name, attribute, number, cancellation);
+        await AskAsync(name, GatewayRequest.Look, cancellation);
+    }
+
+    /// <summary>Refuses what can have no settings: a snapshot, or a volume that older gateways may serve.</summary>
+    internal ValueTask ExpectSettingsAsync(VolumeName name, CancellationToken cancellation)
+    {
+        RefuseSnapshot(name);
+        return ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+    }
+
+    private async ValueTask PutNumberAsync(
+        VolumeName name,
+        string attribute,
+        long number,
+        CancellationToken cancellation
+    )
+    {
+        await ExpectSettingsAsync(name, cancellation);
+        VolumeInfo info = await GetAsync(name, cancellation);
+        ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
+        Put(operation, attribute, HeaderNumber.Encode((ulong)number));
+        ResultCode result = await TryRunAsync(
+            info.PoolId,
+            info.HeaderObject,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
+        ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {name}");
     }
 
     /// <summary>Reads what clients did with a pool's volumes during about the last second, as gateways have reported

@@ -92,6 +92,15 @@ public sealed partial class VolumeStore
             throw new VolumeException(VolumeProblem.Exists, $"volume {target} exists");
         }
 
+        if (source.GuaranteedOperations > 0)
+        {
+            throw new VolumeException(
+                VolumeProblem.Invalid,
+                $"the guarantee of volume {source.Name} is its pool's: lift it ('storage volume qos {source.Name} "
+                    + "--min-iops none'), and ask for it again after the move"
+            );
+        }
+
         RefuseWithPast(source);
         if (source.Openers.All.Count > 0)
         {
@@ -144,6 +153,11 @@ public sealed partial class VolumeStore
     {
         VolumeInfo before = await GetWholeAsync(volume.Info.Name, cancellation);
         RefuseWithPast(before);
+        if (before.UnflushedBy != 0)
+        {
+            throw UnflushedMark.Lost(before.Name);
+        }
+
         var place = new VolumePlace(pool, MovedIdOf(before, pool));
         VolumeInfo after = before with
         {
@@ -183,15 +197,12 @@ public sealed partial class VolumeStore
         return before;
     }
 
-    // Limits, and what users have noted.
+    // Limits, the cache, and what users have noted.
     private async ValueTask CopyNotesAsync(VolumeInfo from, VolumeInfo to, ulong owner, CancellationToken cancellation)
     {
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        if (from.Limits.Packed.Length > 0)
-        {
-            operation.AddAttribute(OperationCode.SetAttribute, VolumeLimits.Attribute, from.Limits.Packed);
-        }
-
+        Put(operation, VolumeLimits.Attribute, from.Limits.Packed);
+        Put(operation, VolumeInfo.CacheAttribute, HeaderNumber.Encode((ulong)from.CacheBytes));
         foreach (
             (string key, byte[] value) in await _client.ReadOmapAsync(
                 from.PoolId,

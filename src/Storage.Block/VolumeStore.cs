@@ -39,6 +39,9 @@ public sealed partial class VolumeStore
     /// <summary>The clock that it was given.</summary>
     internal TimeProvider Time => _time;
 
+    /// <summary>The client that it was given.</summary>
+    internal IObjectClient Client => _client;
+
     /// <summary>The pace of exclusive locks.</summary>
     public VolumeLockTimes LockTimes { get; init; } = new();
 
@@ -123,7 +126,7 @@ public sealed partial class VolumeStore
 
         if (maker != 0)
         {
-            header.AddAttribute(OperationCode.SetAttribute, MakerAttribute, VolumeHead.Encode(maker));
+            header.AddAttribute(OperationCode.SetAttribute, MakerAttribute, HeaderNumber.Encode(maker));
         }
 
         ResultCode result = await TryRunAsync(info.PoolId, info.HeaderObject, header, cancellation, owner: maker);

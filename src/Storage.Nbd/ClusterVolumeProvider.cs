@@ -2,7 +2,6 @@ using System.Net;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
-using Storage.Wire;
 
 namespace Storage.Nbd;
 
@@ -311,14 +310,7 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
             await _store.RefreshAsync(shared.Volume);
             shared.OnRefreshed();
         }
-        catch (Exception e)
-            when (e
-                    is VolumeException
-                        or ObjectOperationException
-                        or ObjectDisposedException
-                        or OperationCanceledException
-                        or MalformedDataException
-            )
+        catch (Exception e) when (ClusterFailure.Is(e))
         {
             // The volume is gone, which its clients learn from their next request, or the header cannot be read now:
             // then it is when the next client comes.

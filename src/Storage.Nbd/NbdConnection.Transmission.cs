@@ -191,7 +191,7 @@ internal sealed partial class NbdConnection
             NbdCommand.WriteZeroes => NbdCommandFlags.Fua | NbdCommandFlags.NoHole | NbdCommandFlags.FastZero,
             NbdCommand.BlockStatus => NbdCommandFlags.Fua | NbdCommandFlags.RequestOne,
             NbdCommand.Write when _extended => NbdCommandFlags.Fua | NbdCommandFlags.PayloadLength,
-            _ => NbdCommandFlags.Fua, // every acknowledged write is durable, so it asks for nothing more
+            _ => NbdCommandFlags.Fua,
         };
         if ((request.Flags & ~allowed) != 0 || (request.Command == NbdCommand.Write && !HasPayload(request)))
         {

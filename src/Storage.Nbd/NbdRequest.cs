@@ -16,6 +16,7 @@ internal sealed class NbdRequest
     private ValueTaskAwaiter<ResultCode> _awaiter;
     private IVolume? _volume;
     private bool _writingRest;
+    private bool _flushing; // behind a write that has to be durable
 
     public NbdRequest(NbdConnection connection)
     {
@@ -64,6 +65,7 @@ internal sealed class NbdRequest
     {
         _volume = volume;
         _writingRest = false;
+        _flushing = false;
         Continue();
     }
 
@@ -100,7 +102,7 @@ internal sealed class NbdRequest
         Command switch
         {
             NbdCommand.Read => volume.ReadAsync(Offset, (int)Length, Read),
-            NbdCommand.Write => _writingRest
+            NbdCommand.Write when !_flushing => _writingRest
                 ? volume.WriteAsync(Offset + FirstLength, Rest!.Slice(0, (int)Length - FirstLength))
                 : volume.WriteAsync(Offset, Payload!.Slice(0, FirstLength)),
             NbdCommand.Trim => volume.DiscardAsync(Offset, Length),
@@ -140,6 +142,14 @@ internal sealed class NbdRequest
         if (error == NbdError.None && Rest is not null && !_writingRest)
         {
             _writingRest = true;
+            Continue();
+            return;
+        }
+
+        bool wantsDurable = Command == NbdCommand.Write && (Flags & NbdCommandFlags.Fua) != 0;
+        if (error == NbdError.None && wantsDurable && !_flushing && _volume!.HasUnflushedWrites)
+        {
+            _flushing = true;
             Continue();
             return;
         }

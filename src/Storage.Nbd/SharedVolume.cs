@@ -16,6 +16,8 @@ internal sealed class SharedVolume
     private readonly GroupLimits? _group;
     private LimitedVolume? _limited;
     private EncryptedVolume? _unlocked;
+    private WriteBackVolume? _cached;
+    private GuaranteeKeeper? _keeper;
 
     /// <summary>Enters the volume as open, if there is a gateway to name.</summary>
     /// <param name="volume">The volume.</param>
@@ -135,6 +137,12 @@ internal sealed class SharedVolume
         await Entered.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
         );
+        _keeper?.Remove(_limited!);
+        if (_cached is not null)
+        {
+            await _cached.CloseAsync();
+        }
+
         if (Volume.Lock is { } held)
         {
             await held.ReleaseAsync();
@@ -153,6 +161,7 @@ internal sealed class SharedVolume
         if (gateway is not null)
         {
             Registration = await gateway.EnterAsync(Volume, client, Load);
+            Served = new ReadAheadVolume(Volume, gateway);
         }
 
         if (Volume.Info.DataOffset > 0)
@@ -160,10 +169,19 @@ internal sealed class SharedVolume
             Served = _unlocked = await UnlockAsync(keys);
         }
 
-        if (!Volume.IsReadOnly)
+        if (Volume.IsReadOnly)
         {
-            Served = _limited = new LimitedVolume(Served, time, Load, _group);
+            return;
         }
+
+        if (gateway is not null)
+        {
+            Served = _cached = new WriteBackVolume(Served, Volume, gateway);
+        }
+
+        Served = _limited = new LimitedVolume(Served, time, Load, _group);
+        _keeper = gateway?.KeeperOf(Volume.Info.PoolId);
+        _keeper?.Add(_limited, Load);
     }
 
     private async Task<EncryptedVolume> UnlockAsync(IVolumeKeys? keys)
@@ -192,7 +210,7 @@ internal sealed class SharedVolume
             );
         }
 
-        var unlocked = new EncryptedVolume(Volume, header, key);
+        var unlocked = new EncryptedVolume(Served, header, key);
         CryptographicOperations.ZeroMemory(key);
         return unlocked;
     }

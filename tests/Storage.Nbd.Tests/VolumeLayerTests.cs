@@ -31,6 +31,21 @@ public sealed class VolumeLayerTests
         Assert.Equal(Invert(block), stored);
     }
 
+    [Fact]
+    public void AWriteThatHasToBeDurableFailsWithTheFlushOfALayerThatAnswersEarly()
+    {
+        const int Fua = 1;
+        using var server = new NbdServerFixture
+        {
+            Layer = volume => new Inverted(volume) { HasUnflushedWrites = true },
+        };
+        using NbdPeer peer = server.Connect().Begin("disk");
+        peer.Send(NbdPeer.Request(Write, 0, 0, 4096, payload: new byte[4096]));
+        Assert.Equal(0u, peer.Answer().Error);
+        peer.Send(NbdPeer.Request(Write, Fua, 0, 4096, payload: new byte[4096]));
+        Assert.Equal((uint)NbdError.NoSpace, peer.Answer().Error);
+    }
+
     private static byte[] Invert(ReadOnlySpan<byte> data)
     {
         byte[] inverted = data.ToArray();
@@ -48,6 +63,9 @@ public sealed class VolumeLayerTests
         public IVolume Below => below;
 
         public VolumeInfo Info => below.Info;
+
+        /// <summary>They are stuck: no flush succeeds.</summary>
+        public bool HasUnflushedWrites { get; init; }
 
         public long Size => below.Size;
 
@@ -97,7 +115,7 @@ public sealed class VolumeLayerTests
 
         public long MemoryForExtents(long length) => below.MemoryForExtents(length);
 
-        public ValueTask<ResultCode> FlushAsync() => below.FlushAsync();
+        public ValueTask<ResultCode> FlushAsync() => HasUnflushedWrites ? new(ResultCode.NoSpace) : below.FlushAsync();
 
         private static BufferSegment Buffered(byte[] data)
         {

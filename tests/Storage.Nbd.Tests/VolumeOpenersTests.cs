@@ -60,6 +60,25 @@ public sealed class VolumeOpenersTests
         });
 
     [Fact]
+    public void GuestsGoOnWhenTheirPoolIsRenamed() =>
+        Run(async store =>
+        {
+            await store.CreateNamespaceAsync(new VolumeNamespace("pool", "shop", null, null));
+            await store.CreateAsync(VolumeName.Parse("pool/shop/disk"), ObjectBytes);
+            Gateway gateway = NewGateway("nbd.0");
+            using VolumeShare plain = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            using VolumeShare tenant = await gateway.Volumes.OpenAsync("pool/shop/disk", s_guest, default);
+            _cluster.EditPool(pool => pool with { Name = "other" });
+            await Task.Delay(TimeSpan.FromSeconds(1), _cluster.Loop.TimeProvider);
+            await store.CreateSnapshotAsync(VolumeName.Parse("other/disk@now")); // all read their headers again
+            foreach (VolumeShare guest in (VolumeShare[])[plain, tenant])
+            {
+                Assert.Equal(ResultCode.Ok, await WriteAsync(guest.Volume, 0, 7));
+                Assert.Equal(7, await ReadAsync(guest.Volume, 0));
+            }
+        });
+
+    [Fact]
     public void NewLimitsHoldAtOnceForAGuestThatRuns() =>
         Run(async store =>
         {
@@ -465,8 +484,16 @@ public sealed class VolumeOpenersTests
         Assert.Throws<MalformedDataException>(() => VolumeOpeners.Decode(s_disk, [9, .. one.Packed.AsSpan(1)]));
     }
 
-    private static async ValueTask<Volume> OpenAsync(Gateway gateway) =>
-        (Volume)((LimitedVolume)(await gateway.Volumes.OpenAsync("pool/disk", s_guest, default)).Volume).Below;
+    private static async ValueTask<Volume> OpenAsync(Gateway gateway)
+    {
+        IVolume volume = (await gateway.Volumes.OpenAsync("pool/disk", s_guest, default)).Volume;
+        while (volume is VolumeLayer layer)
+        {
+            volume = layer.Below;
+        }
+
+        return (Volume)volume;
+    }
 
     private static async Task RefusedAsync(Func<Task> command)
     {

@@ -16,7 +16,7 @@ namespace Storage.Block;
 /// <param name="load">Where waiting is counted.</param>
 /// <param name="group">Limits that it shares with others; null for none.</param>
 internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad load, GroupLimits? group = null)
-    : IVolume
+    : VolumeLayer(below)
 {
     private static readonly TimeSpan s_shortestPause = TimeSpan.FromMilliseconds(1); // the loop's resolution
 
@@ -28,99 +28,79 @@ internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad
     private VolumeLimits _groupLimits = VolumeLimits.None;
     private int _groupVersion;
     private bool _isInLine; // counted among those of the group that wait
+    private RateBucket? _share;
     private ITimer? _timer;
     private ulong _lastTicket;
     private bool _pumping;
 
-    /// <summary>The volume that it stands before.</summary>
-    public IVolume Below => below;
-
     /// <inheritdoc/>
-    public VolumeInfo Info => below.Info;
-
-    /// <inheritdoc/>
-    public long Size => below.Size;
-
-    /// <inheritdoc/>
-    public bool IsReadOnly => below.IsReadOnly;
-
-    /// <inheritdoc/>
-    public bool ZeroesFast => below.ZeroesFast;
-
-    /// <inheritdoc/>
-    public bool IsHoldingBack => _reads.Waiting.Count + _writes.Waiting.Count > 0;
+    public override bool IsHoldingBack => _reads.Waiting.Count + _writes.Waiting.Count > 0;
 
     // The same for all that share a limit.
     private TimeSpan Now => time.GetElapsedTime(0);
 
     private bool HasNewLimits =>
-        !ReferenceEquals(_limits, below.Info.Limits)
-        || (
-            group is not null
-            && (_groupVersion != group.Version || !ReferenceEquals(_groupLimits, below.Info.GroupLimits))
-        );
+        !ReferenceEquals(_limits, Info.Limits)
+        || (group is not null && (_groupVersion != group.Version || !ReferenceEquals(_groupLimits, Info.GroupLimits)));
 
     /// <inheritdoc/>
-    public ValueTask<ResultCode> ReadAsync(
+    public override ValueTask<ResultCode> ReadAsync(
         long offset,
         int length,
         VolumeRead into,
         CancellationToken cancellation = default
     ) =>
         MayGo(_reads, length)
-            ? below.ReadAsync(offset, length, into, cancellation)
+            ? Below.ReadAsync(offset, length, into, cancellation)
             : ReadLaterAsync(offset, length, into, cancellation);
 
     /// <inheritdoc/>
-    public ValueTask<ResultCode> WriteAsync(
+    public override ValueTask<ResultCode> WriteAsync(
         long offset,
         BufferSegment data,
         CancellationToken cancellation = default
     ) =>
         MayGo(_writes, data.Length)
-            ? below.WriteAsync(offset, data, cancellation)
+            ? Below.WriteAsync(offset, data, cancellation)
             : WriteLaterAsync(offset, data, cancellation);
 
     /// <inheritdoc/>
-    public ValueTask<ResultCode> ZeroAsync(
+    public override ValueTask<ResultCode> ZeroAsync(
         long offset,
         long length,
         bool keepAllocated = false,
         CancellationToken cancellation = default
     ) =>
         MayGo(_writes, BytesOfZeroes(length, keepAllocated))
-            ? below.ZeroAsync(offset, length, keepAllocated, cancellation)
+            ? Below.ZeroAsync(offset, length, keepAllocated, cancellation)
             : ZeroLaterAsync(offset, length, keepAllocated, cancellation);
 
     /// <inheritdoc/>
-    public ValueTask<ResultCode> DiscardAsync(long offset, long length, CancellationToken cancellation = default) =>
+    public override ValueTask<ResultCode> DiscardAsync(
+        long offset,
+        long length,
+        CancellationToken cancellation = default
+    ) =>
         MayGo(_writes, 0)
-            ? below.DiscardAsync(offset, length, cancellation)
+            ? Below.DiscardAsync(offset, length, cancellation)
             : DiscardLaterAsync(offset, length, cancellation);
 
-    /// <inheritdoc/>
-    public ValueTask<ResultCode> ListExtentsAsync(
-        long offset,
-        long length,
-        List<VolumeExtent> extents,
-        int most,
-        CancellationToken cancellation = default
-    ) => below.ListExtentsAsync(offset, length, extents, most, cancellation);
+    /// <summary>Holds the volume to a rate for the sake of others' guarantees, beside its limits.</summary>
+    /// <param name="perSecond">Operations of up to <see cref="Guarantees.OperationBytes"/>; 0 lets it go.</param>
+    public void GiveWay(double perSecond)
+    {
+        if (perSecond > 0 && _share is not null)
+        {
+            _share.Change(perSecond, Now);
+        }
+        else if (perSecond > 0 || _share is not null)
+        {
+            _share = perSecond > 0 ? new RateBucket(new RateLimit((long)perSecond), Now) : null;
+            UseBuckets();
+        }
 
-    /// <inheritdoc/>
-    public ValueTask<ResultCode> ListChangesAsync(
-        long offset,
-        long length,
-        VolumeSnapshot since,
-        List<VolumeExtent> changes,
-        CancellationToken cancellation = default
-    ) => below.ListChangesAsync(offset, length, since, changes, cancellation);
-
-    /// <inheritdoc/>
-    public long MemoryForExtents(long length) => below.MemoryForExtents(length);
-
-    /// <inheritdoc/>
-    public ValueTask<ResultCode> FlushAsync() => below.FlushAsync();
+        Pump();
+    }
 
     /// <summary>The header was read again: what waits may go sooner.</summary>
     public void LookAgain() => Pump();
@@ -145,7 +125,7 @@ internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad
         CancellationToken cancellation
     ) =>
         await WaitAsync(_reads, length)
-            ? await below.ReadAsync(offset, length, into, cancellation)
+            ? await Below.ReadAsync(offset, length, into, cancellation)
             : ResultCode.IoError;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -155,7 +135,7 @@ internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad
         try
         {
             return await WaitAsync(_writes, data.Length)
-                ? await below.WriteAsync(offset, data, cancellation)
+                ? await Below.WriteAsync(offset, data, cancellation)
                 : ResultCode.IoError;
         }
         finally
@@ -172,15 +152,15 @@ internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad
         CancellationToken cancellation
     ) =>
         await WaitAsync(_writes, BytesOfZeroes(length, keepAllocated))
-            ? await below.ZeroAsync(offset, length, keepAllocated, cancellation)
+            ? await Below.ZeroAsync(offset, length, keepAllocated, cancellation)
             : ResultCode.IoError;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ResultCode> DiscardLaterAsync(long offset, long length, CancellationToken cancellation) =>
-        await WaitAsync(_writes, 0) ? await below.DiscardAsync(offset, length, cancellation) : ResultCode.IoError;
+        await WaitAsync(_writes, 0) ? await Below.DiscardAsync(offset, length, cancellation) : ResultCode.IoError;
 
     // Zeroes that are stored count as data; a hole is one operation however long it is.
-    private long BytesOfZeroes(long length, bool keepAllocated) => keepAllocated || !below.ZeroesFast ? length : 0;
+    private long BytesOfZeroes(long length, bool keepAllocated) => keepAllocated || !Below.ZeroesFast ? length : 0;
 
     private bool MayGo(Lane lane, long bytes)
     {
@@ -304,20 +284,25 @@ internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad
             return;
         }
 
-        VolumeLimits limits = below.Info.Limits;
+        VolumeLimits limits = Info.Limits;
         limits.Renew(_buckets, _limits, Now);
         _limits = limits;
         if (group is not null)
         {
-            if (!ReferenceEquals(_groupLimits, below.Info.GroupLimits))
+            if (!ReferenceEquals(_groupLimits, Info.GroupLimits))
             {
-                _groupLimits = below.Info.GroupLimits;
+                _groupLimits = Info.GroupLimits;
                 group.Learn(_groupLimits, Now);
             }
 
             _groupVersion = group.Version;
         }
 
+        UseBuckets();
+    }
+
+    private void UseBuckets()
+    {
         Use(_reads, LimitKind.ReadOperations, LimitKind.ReadBytes);
         Use(_writes, LimitKind.WriteOperations, LimitKind.WriteBytes);
     }
@@ -329,6 +314,7 @@ internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad
                 (_buckets[(int)operations], _limits.OperationBytes),
                 (group?[LimitKind.Operations], group?.Limits.OperationBytes ?? 0),
                 (group?[operations], group?.Limits.OperationBytes ?? 0),
+                (_share, Guarantees.OperationBytes),
             ],
             [_buckets[(int)LimitKind.Bytes], _buckets[(int)bytes], group?[LimitKind.Bytes], group?[bytes]]
         );

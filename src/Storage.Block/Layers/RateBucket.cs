@@ -9,9 +9,9 @@ internal sealed class RateBucket
     // What may pass at once after a pause. It also makes up for a loop that is late by less than this.
     private const double SecondsSavedUp = 0.05;
 
-    private readonly double _rate;
-    private readonly double _brim;
     private readonly double _burstRate;
+    private double _rate;
+    private double _brim;
     private double _level;
     private double _burstLevel;
     private TimeSpan _at;
@@ -21,7 +21,6 @@ internal sealed class RateBucket
     /// <param name="now">The time.</param>
     public RateBucket(RateLimit limit, TimeSpan now)
     {
-        Limit = limit;
         _rate = limit.PerSecond;
         _burstRate = limit.Burst;
         _brim = (SecondsSavedUp * _rate) + (Math.Max(0, _burstRate - _rate) * limit.BurstLength.TotalSeconds);
@@ -30,8 +29,16 @@ internal sealed class RateBucket
         _at = now;
     }
 
-    /// <summary>The rates.</summary>
-    public RateLimit Limit { get; }
+    /// <summary>Gives a bucket without bursts another rate; what requests owe stays.</summary>
+    /// <param name="perSecond">Above 0.</param>
+    /// <param name="now">The time.</param>
+    public void Change(double perSecond, TimeSpan now)
+    {
+        _ = WaitAt(now);
+        _level = Math.Max(0, _level - _brim + (SecondsSavedUp * perSecond));
+        _rate = perSecond;
+        _brim = SecondsSavedUp * perSecond;
+    }
 
     /// <summary>How long until the next request may go; zero if it may now.</summary>
     /// <param name="now">The time; never goes back.</param>

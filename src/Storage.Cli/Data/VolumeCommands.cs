@@ -34,6 +34,7 @@ internal static class VolumeCommands
             VolumeBackupCommands.Restore(),
             VolumeUsageCommand.Build(),
             VolumeLimitCommands.Build(),
+            VolumeCacheCommand.Build(),
             VolumeTopCommand.Build(),
             VolumeKeyCommands.Build(),
             VolumeGroupCommands.Build(),

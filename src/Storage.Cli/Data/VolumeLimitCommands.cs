@@ -55,12 +55,15 @@ internal static class VolumeLimitCommands
             "storage volume qos vm1",
             "storage volume qos vm1 --iops 2000 --write-bandwidth 100MiB",
             "storage volume qos vm1 --iops 2000:8000:60s    (8000 for up to 60 s after a quiet time)",
+            "storage volume qos vm1 --min-iops 500",
             "storage volume qos vm1 --unlimited",
             "storage volume qos --namespace fast/shop --iops 10000"
         )
         {
             name,
             group,
+            VolumeGuaranteeOptions.Least,
+            VolumeGuaranteeOptions.Measure,
         };
         Option[] options = [.. rates, size, unlimited];
         Array.ForEach(options, verb.Add);
@@ -75,24 +78,47 @@ internal static class VolumeLimitCommands
                     VolumeName wanted = VolumeName.Parse(
                         run.Get(name) ?? throw new OperatorException("name a volume, or a namespace with --namespace.")
                     );
-                    if (options.Any(run.Has))
+                    VolumeInfo info = await volumes.GetAsync(wanted, cancellation).ConfigureAwait(false);
+                    if (options.Any(run.Has) || Promises(run))
                     {
-                        VolumeLimits after = await volumes
-                            .ChangeLimitsAsync(wanted, before => Change(run, before), cancellation)
-                            .ConfigureAwait(false);
-                        Print(run, wanted, after, []);
+                        await ChangeAsync(run, volumes, info, cancellation).ConfigureAwait(false);
+                        Print(run, await volumes.GetAsync(wanted, cancellation).ConfigureAwait(false), []);
                         return;
                     }
 
-                    VolumeInfo info = await volumes.GetAsync(wanted, cancellation).ConfigureAwait(false);
                     IReadOnlyList<VolumeActivity> activity = await VolumeTopCommand
                         .ReadAsync(volumes, wanted.Pool, info.Openers.Contains, cancellation)
                         .ConfigureAwait(false);
-                    Print(run, wanted, info.Limits, activity);
+                    Print(run, info, activity);
                 }));
+
+        static bool Promises(Invocation run) =>
+            run.Has(VolumeGuaranteeOptions.Least) || run.Get(VolumeGuaranteeOptions.Measure);
+
+        async Task ChangeAsync(Invocation run, VolumeStore volumes, VolumeInfo info, CancellationToken cancellation)
+        {
+            long least = VolumeGuaranteeOptions.Wanted(run) ?? info.GuaranteedOperations;
+            if (Change(run, info.Limits)[LimitKind.Operations] is { IsSet: true } most && most.PerSecond < least)
+            {
+                throw new OperatorException($"a limit of {most.PerSecond} is below the guarantee of {least}.");
+            }
+
+            await VolumeGuaranteeOptions.ApplyAsync(run, volumes, info, cancellation).ConfigureAwait(false);
+            if (options.Any(run.Has))
+            {
+                await volumes
+                    .ChangeLimitsAsync(info.Name, before => Change(run, before), cancellation)
+                    .ConfigureAwait(false);
+            }
+        }
 
         async Task RunForGroupAsync(Invocation run, VolumeStore volumes, string shared, CancellationToken cancellation)
         {
+            if (Promises(run))
+            {
+                throw new OperatorException("guarantees are given to volumes, not to namespaces.");
+            }
+
             VolumeNamespace wanted = VolumeNamespaceCommands.Parse(shared);
             VolumeLimits limits = options.Any(run.Has)
                 ? await volumes
@@ -173,12 +199,7 @@ internal static class VolumeLimitCommands
             : throw new OperatorException($"'{part}' is no number of operations; write for example 2000.");
     }
 
-    private static void Print(
-        Invocation run,
-        VolumeName volume,
-        VolumeLimits limits,
-        IReadOnlyList<VolumeActivity> activity
-    )
+    private static void Print(Invocation run, VolumeInfo volume, IReadOnlyList<VolumeActivity> activity)
     {
         if (run.Json)
         {
@@ -186,8 +207,9 @@ internal static class VolumeLimitCommands
                 MessageJson.Write(writer =>
                 {
                     writer.WriteStartObject();
-                    writer.WriteString("volume", volume.ToString());
-                    Write(writer, limits);
+                    writer.WriteString("volume", volume.Name.ToString());
+                    Write(writer, volume.Limits);
+                    writer.WriteNumber("min_iops", volume.GuaranteedOperations);
                     writer.WritePropertyName("activity");
                     VolumeTopCommand.Write(writer, activity);
                     writer.WriteEndObject();
@@ -196,7 +218,12 @@ internal static class VolumeLimitCommands
             return;
         }
 
-        run.Out.WriteLine($"volume {volume}: {Describe(limits)}");
+        run.Out.WriteLine($"volume {volume.Name}: {Describe(volume.Limits)}");
+        if (volume.GuaranteedOperations > 0)
+        {
+            run.Out.WriteLine($"  {"min-iops:", -17}{Amount.Count(volume.GuaranteedOperations)}/s are guaranteed");
+        }
+
         if (activity.Count > 0)
         {
             run.Out.Write(VolumeTopCommand.Table(activity));

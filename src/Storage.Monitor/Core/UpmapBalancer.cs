@@ -201,6 +201,13 @@ public static class UpmapBalancer
             : [.. map.Osds.Select(osd => osd.Id)];
     }
 
+    /// <summary>What is left of a pool's OSDs, by weight, when its largest failure domain is missing.</summary>
+    /// <param name="map">The cluster map.</param>
+    /// <param name="pool">The pool.</param>
+    /// <returns>0 to 1; a half for a rule of several steps, as for two sites.</returns>
+    public static double ShareWithoutLargestDomain(ClusterMap map, PoolInfo pool) =>
+        new PoolDomains(map, pool) is { IsUnderstood: true } domains ? 1 - domains.LargestShare() : 0.5;
+
     /// <summary>What a pool's rule says: which OSDs, and of which buckets each holds at most one copy.</summary>
     private sealed class PoolDomains
     {
@@ -248,6 +255,12 @@ public static class UpmapBalancer
         public bool IsUnderstood { get; }
 
         public IEnumerable<int> Devices => _weights.Keys;
+
+        public double LargestShare() =>
+            _weights.Count == 0
+                ? 1
+                : _weights.GroupBy(osd => _domains[osd.Key]).Max(domain => domain.Sum(osd => osd.Value))
+                    / _weights.Values.Sum();
 
         /// <summary>PGs that each OSD is entitled to: by weight, but a failure domain holds at most one copy of each
         /// PG.</summary>

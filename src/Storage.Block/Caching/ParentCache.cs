@@ -12,6 +12,7 @@ namespace Storage.Block;
 internal sealed class ParentCache(long budget)
 {
     private const int PieceBytes = 64 << 10;
+    private const int EntryBytes = 128; // so holes count too
 
     private readonly Dictionary<(Volume Parent, long Piece), Entry> _entries = [];
     private readonly LinkedItems<Entry> _byUse = new(); // the one that was used longest ago first
@@ -84,7 +85,7 @@ internal sealed class ParentCache(long budget)
         if (_entries.TryAdd(entry.Key, entry))
         {
             _byUse.Add(entry);
-            _bytes += entry.Data.Length;
+            _bytes += EntryBytes + entry.Data.Length;
             while (_bytes > budget)
             {
                 Drop(_byUse.First!);
@@ -120,7 +121,7 @@ internal sealed class ParentCache(long budget)
     {
         Invariant.Holds(_entries.Remove(entry.Key));
         _byUse.Remove(entry);
-        _bytes -= entry.Data.Length;
+        _bytes -= EntryBytes + entry.Data.Length;
         entry.Data.Buffer?.Release();
     }
 }
