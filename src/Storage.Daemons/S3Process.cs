@@ -52,13 +52,13 @@ internal sealed class S3Process(
             await _faults.DisposeAsync().ConfigureAwait(false);
         }
 
-        await _ending.CancelAsync().ConfigureAwait(false);
         if (_server is not null)
         {
             await _server.StopAsync().ConfigureAwait(false);
             await _server.DisposeAsync().ConfigureAwait(false);
         }
 
+        await _ending.CancelAsync().ConfigureAwait(false); // after the last request, whose usage is written now
         await _upkeep.ConfigureAwait(false);
         if (_session is not null)
         {

@@ -13,7 +13,9 @@ using Storage.S3.Encryption;
 using Storage.S3.Events;
 using Storage.S3.Iam;
 using Storage.S3.Import;
+using Storage.S3.Inventory;
 using Storage.S3.Lifecycle;
+using Storage.S3.Metering;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
 using Storage.S3.Replication;
@@ -50,6 +52,9 @@ public sealed partial class S3Gateway
     private readonly TimeProvider _time;
     private readonly GarbageCollector _garbage;
     private readonly LifecycleRunner _lifecycle;
+    private readonly IBucketChore[] _reports;
+    private readonly BucketRounds _rounds;
+    private readonly RequestMeter _meter;
     private readonly Replicator _replicator;
     private readonly MemoryRelease _release;
 
@@ -63,22 +68,25 @@ public sealed partial class S3Gateway
         _options = options;
         _logger = logger;
         _time = time;
-        var indexPool = new Pool(client, options.IndexPool);
-        var dataPool = new Pool(client, options.DataPool);
+        var indexPool = Pool.OfIndex(client, options);
+        var dataPool = Pool.OfData(client, options);
         var index = new BucketIndex(indexPool) { Logged = name => _replicator!.Wake(name) };
         _store = new BucketStore(indexPool, options, time);
         _users = new UserStore(client, options, time);
         var identities = new IdentityStore(indexPool, time);
         var tokens = new SessionTokens(indexPool);
         var topics = new TopicStore(indexPool);
-        var webhooks = new Webhooks(options.Webhooks);
+        var webhooks = new AllowedAddresses(options.Webhooks);
         _callers = new CallerStore(_users, identities, tokens, time);
         _signatures = new SignatureV4(options.Region, time, _callers.FindSecretAsync);
         _oldSignatures = new SignatureV2(options, time, _callers.FindSecretAsync);
+        var issuers = new AllowedAddresses(options.IdentityProviders);
+        var providers = new IdentityProviders(indexPool, issuers, time);
         _iam = new IamRequests(
+            providers,
             new IdentityActions(_users, identities, _callers),
             new AccessKeyActions(_users, identities, _callers),
-            new SessionActions(identities, tokens, time),
+            new SessionActions(identities, tokens, new WebTokens(providers, issuers, time), time),
             new TopicActions(topics, webhooks, options.Region)
         );
         _notifier = new Notifier(topics, webhooks, options.Region, time, logger);
@@ -103,7 +111,10 @@ public sealed partial class S3Gateway
         );
         var uploads = new Multipart(indexPool, index, time, options);
         var mover = new ObjectMover(index, data, time);
-        _lifecycle = new LifecycleRunner(indexPool, changes, uploads, mover, classes, options, time, logger);
+        _lifecycle = new LifecycleRunner(indexPool, changes, uploads, mover, classes, time, logger);
+        _reports = [new InventoryWriter(indexPool, _store, PutAsync, time), new SizeMeter(indexPool, time)];
+        _rounds = new BucketRounds(indexPool, options, time, logger);
+        _meter = new RequestMeter(indexPool, time, logger);
         _multipart = new MultipartRequests(uploads, _copies, data, encryption, classes, time);
         _buckets = new BucketRequests(
             _store,
@@ -126,13 +137,14 @@ public sealed partial class S3Gateway
     internal MemoryBudget Memory { get; }
 
     /// <summary>Does what nobody waits for, round after round: removes what lifecycle rules end and the data of deleted
-    /// and replaced objects, and copies objects to other buckets.</summary>
+    /// and replaced objects, copies objects to other buckets, and writes inventories and usage.</summary>
     /// <param name="cancellation">Ends it.</param>
     /// <returns>Ends with the cancellation.</returns>
     public Task CollectGarbageAsync(CancellationToken cancellation) =>
         Task.WhenAll(
             _garbage.RunAsync(_options.GarbageInterval, cancellation),
-            _lifecycle.RunAsync(cancellation),
+            _rounds.RunAsync([_lifecycle, .. _reports], cancellation),
+            _meter.RunAsync(cancellation),
             _replicator.RunAsync(cancellation)
         );
 
@@ -146,7 +158,15 @@ public sealed partial class S3Gateway
     /// <summary>Carries out buckets' lifecycle rules once.</summary>
     /// <param name="cancellation">Gives up; what is left is done in the next round.</param>
     /// <returns>When it is done.</returns>
-    public ValueTask RunLifecycleOnceAsync(CancellationToken cancellation) => _lifecycle.RunOnceAsync(cancellation);
+    public ValueTask RunLifecycleOnceAsync(CancellationToken cancellation) =>
+        _rounds.RunOnceAsync([_lifecycle], cancellation);
+
+    /// <summary>Writes inventories and usage once; not beside <see cref="CollectGarbageAsync"/>.</summary>
+    internal async ValueTask ReportOnceAsync(CancellationToken cancellation)
+    {
+        await _rounds.RunOnceAsync(_reports, cancellation);
+        await _meter.WriteAsync(cancellation);
+    }
 
     /// <summary>Gives memory that busy times needed back to the system.</summary>
     /// <param name="cancellation">Ends it.</param>
@@ -169,7 +189,7 @@ public sealed partial class S3Gateway
     )]
     public async Task HandleAsync(HttpContext context)
     {
-        string requestId = RandomNumberGenerator.GetHexString(16, lowercase: true);
+        string requestId = RandomText.Hex(16);
         DateTimeOffset began = _time.GetUtcNow();
         var outcome = new RequestOutcome();
         Introduce(context.Response, requestId);
@@ -187,6 +207,7 @@ public sealed partial class S3Gateway
             outcome.Error = await ReportAsync(context, error, requestId);
         }
 
+        _meter.Add(context, outcome);
         _log.Add(context, outcome, began);
         _notifier.Add(context, outcome);
     }
@@ -336,6 +357,7 @@ public sealed partial class S3Gateway
                 _ => _objects.HandleAsync(call, bucket, key),
             }
         );
+        call.Outcome.BytesIn = call.Body.BytesRead;
     }
 
     private (string Bucket, string Key) Target(HttpRequest request)
@@ -440,7 +462,12 @@ public sealed partial class S3Gateway
     {
         var context = new DefaultHttpContext { RequestAborted = cancellation };
         context.Request.Method = HttpMethods.Put;
-        context.Request.ContentType = "text/plain";
+        context.Request.ContentType = Path.GetExtension(key) switch
+        {
+            ".json" => "application/json",
+            ".gz" => "application/gzip",
+            _ => "text/plain",
+        };
         context.Request.ContentLength = content.Length;
         var unsigned = new AuthenticatedRequest("", PayloadMode.Unsigned, "", [], "", "", "");
         using var body = new PayloadReader(new MemoryStream(content), unsigned, content.Length, "", null);

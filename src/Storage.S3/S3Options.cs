@@ -93,6 +93,13 @@ public sealed record S3Options
     /// otherwise. Shorter ones than 24 hours are for tests.</summary>
     public TimeSpan LifecycleDay { get; init; } = TimeSpan.FromDays(1);
 
+    /// <summary>Addresses at which OpenID Connect providers may be asked for their keys, as <see cref="Webhooks"/>.
+    /// Null for none.</summary>
+    public string? IdentityProviders { get; init; }
+
+    /// <summary>Operations on the cluster are not given up after a minute of real time: for the simulator.</summary>
+    internal bool WaitsForEver { get; init; }
+
     /// <summary>The bucket that a host names as a website, or null.</summary>
     internal string? WebsiteOfHost(string host) =>
         WebsiteDomain is { } domain && host.EndsWith("." + domain, StringComparison.OrdinalIgnoreCase)

@@ -10,7 +10,7 @@ using Storage.S3.Protocol;
 
 namespace Storage.S3;
 
-/// <summary>Serves a gateway over HTTP/1.1 or HTTPS with Kestrel.</summary>
+/// <summary>Serves a gateway with Kestrel: HTTP/1.1, and over TLS HTTP/2 as well.</summary>
 public static class S3Server
 {
     /// <summary>Builds the server; the caller runs it.</summary>
@@ -37,12 +37,17 @@ public static class S3Server
             kestrel.Limits.MaxConcurrentConnections = options.MostConnections;
             kestrel.Limits.MinRequestBodyDataRate = new MinDataRate(100, TimeSpan.FromSeconds(60));
             kestrel.Limits.MinResponseDataRate = new MinDataRate(100, TimeSpan.FromSeconds(60));
+
+            // The connection's window has room for all streams, so those that wait for memory hold up no other.
+            kestrel.Limits.Http2.MaxStreamsPerConnection = 100;
+            kestrel.Limits.Http2.InitialStreamWindowSize = 64 << 10;
+            kestrel.Limits.Http2.InitialConnectionWindowSize = 100 * (64 << 10);
             kestrel.AllowSynchronousIO = false;
             kestrel.RequestHeaderEncodingSelector = _ => HeaderText.Incoming;
             kestrel.ResponseHeaderEncodingSelector = _ => Encoding.UTF8;
             kestrel.Listen(IPAddress.Parse(options.Listen.Host), options.Listen.Port, listen =>
             {
-                listen.Protocols = HttpProtocols.Http1;
+                listen.Protocols = certificate is null ? HttpProtocols.Http1 : HttpProtocols.Http1AndHttp2;
                 if (certificate is not null)
                 {
                     listen.UseHttps(

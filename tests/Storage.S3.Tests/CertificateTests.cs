@@ -1,7 +1,11 @@
+using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Storage.S3.Backend;
+using Storage.S3.Buckets;
+using Storage.S3.Settings;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -39,6 +43,32 @@ public sealed class CertificateTests : IAsyncLifetime
         Write("two.test");
         File.SetLastWriteTimeUtc(Certificate, DateTime.UtcNow.AddMinutes(2));
         Assert.Equal("CN=two.test", (await AskAsync()).Subject);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3 << 20)]
+    public async Task ObjectsTravelOverHttp2(int length)
+    {
+        const string Open = """{"Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}""";
+        var buckets = new BucketStore(
+            Pool.OfIndex(_gateway!.Cluster, _gateway.Options),
+            _gateway.Options,
+            TimeProvider.System
+        );
+        await buckets.CreateAsync("open", _gateway.User.Id, default, BucketSettings.None.With("policy", Open));
+        using var handler = new SocketsHttpHandler();
+        handler.SslOptions.RemoteCertificateValidationCallback = (_, shown, _, _) => shown?.Subject == "CN=one.test";
+        using var client = new HttpClient(handler)
+        {
+            DefaultRequestVersion = HttpVersion.Version20,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+            DefaultRequestHeaders = { ExpectContinue = true },
+        };
+        byte[] content = RandomNumberGenerator.GetBytes(length);
+        var address = new Uri(_gateway.Endpoint, "/open/key");
+        (await client.PutAsync(address, new ByteArrayContent(content))).EnsureSuccessStatusCode();
+        Assert.Equal(content, await client.GetByteArrayAsync(address));
     }
 
     private async Task<(string Subject, string Status)> AskAsync()

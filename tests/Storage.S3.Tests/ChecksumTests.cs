@@ -25,6 +25,18 @@ public sealed class ChecksumTests(GatewayFixture gateway) : IClassFixture<Gatewa
     }
 
     [Theory]
+    [InlineData("xxhash64", "70bbN1HY6Zk=")]
+    [InlineData("xxhash3", "LQaABTjTlMI=")]
+    [InlineData("xxhash128", "maoG0wFHmNhgAcMkRo1Jfw==")]
+    public async Task TheXxHashOfNothingFitsOnlyNothing(string algorithm, string value)
+    {
+        string target = $"/{await gateway.NewBucketAsync()}/k";
+        string[] headers = [$"x-amz-checksum-{algorithm}: {value}"];
+        Assert.Equal(200, await WireClient.StatusAsync(gateway, "PUT", target, headers));
+        Assert.Equal(400, await WireClient.StatusAsync(gateway, "PUT", target, headers, "something"));
+    }
+
+    [Theory]
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(1000)]

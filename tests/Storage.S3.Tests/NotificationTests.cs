@@ -117,7 +117,7 @@ public sealed class NotificationTests : IAsyncLifetime
     [InlineData("/hook", false)]
     [InlineData("http://b.test/any/%2e", true)]
     public void OnlyWhatTheOperatorAllowsIsCalled(string address, bool allowed) =>
-        Assert.Equal(allowed, new Webhooks("http://a.test/hook, http://b.test").Find(address) is not null);
+        Assert.Equal(allowed, new AllowedAddresses("http://a.test/hook, http://b.test").Find(address) is not null);
 
     [Fact]
     public async Task ATopicElsewhereIsRefused()

@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
+using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging;
 using Storage.S3.Protocol;
 using Xunit;
@@ -9,7 +10,7 @@ namespace Storage.S3.Tests;
 
 /// <summary>Nothing is taken for something else: what the gateway does not serve is refused, and changes
 /// nothing.</summary>
-public sealed class OperationTableTests(GatewayFixture gateway) : IClassFixture<GatewayFixture>
+public sealed partial class OperationTableTests(GatewayFixture gateway) : IClassFixture<GatewayFixture>
 {
     // Prints what the installed SDK can ask for, as operations.txt has it.
     private const string ListOfTheSdk = """
@@ -71,6 +72,40 @@ public sealed class OperationTableTests(GatewayFixture gateway) : IClassFixture<
         Assert.All(Enum.GetNames<S3Action>(), name => Assert.Contains($"`{name}`", manual, StringComparison.Ordinal));
     }
 
+    [Fact]
+    public void TheManualsTableOfRequestsIsThatOfTheCode()
+    {
+        string page = Path.Combine(Vectors(), "../../../docs/s3-requests.md");
+        string[] lines = File.ReadAllLines(page);
+        string[] wanted =
+        [
+            .. lines.TakeWhile(line => !line.StartsWith("| `", StringComparison.Ordinal)),
+            .. OperationTable.Served.Select(Row),
+        ];
+        if (Environment.GetEnvironmentVariable("STORAGE_REWRITE_MANUAL") == "1")
+        {
+            File.WriteAllLines(page, wanted);
+        }
+
+        Assert.True(wanted.SequenceEqual(File.ReadAllLines(page)), "run this test with STORAGE_REWRITE_MANUAL=1");
+
+        static string Row(ServedOperation row) =>
+            $"| `{row.Action}` | {row.Method} {row.Scope.ToString().ToLowerInvariant()} | {Cell(row.Selectors)} | "
+            + $"{Cell(row.Parameters)} | {Cell(row.Headers.Select(name => Short(row, name)).Distinct())} |";
+
+        static string Cell(IEnumerable<string> names) =>
+            string.Join(", ", names).Replace("*", "…", StringComparison.Ordinal);
+
+        static string Short(ServedOperation row, string header) =>
+            row.Headers.Contains("x-amz-trailer")
+            && OperationTable.Served.First(plain => plain.Action == S3Action.PutBucketCors).Headers.Contains(header)
+                ? "BODY"
+                : Family().Replace(header, "$1*").Replace("x-amz-", "", StringComparison.Ordinal);
+    }
+
+    [GeneratedRegex("(-grant-|-customer-|-copy-source-if-).*")]
+    private static partial Regex Family();
+
     [Theory]
     [InlineData("GET", "?foo")]
     [InlineData("DELETE", "?acl")]
@@ -89,7 +124,7 @@ public sealed class OperationTableTests(GatewayFixture gateway) : IClassFixture<
     [InlineData("x-amz-server-side-encryption-context: e30=")]
     [InlineData("x-amz-website-redirect-location: /other")]
     [InlineData("x-amz-write-offset-bytes: 3")]
-    [InlineData("x-amz-checksum-xxhash64: AAAAAAAAAAA=")]
+    [InlineData("x-amz-checksum-adler32: AAAAAAAAAAA=")]
     [InlineData("x-amz-something-new: yes")]
     [InlineData("Content-Range: bytes 0-2/10")]
     [InlineData("If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT")]

@@ -36,6 +36,11 @@ internal static class S3DaemonVerbs
             Description = "Addresses that notifications may be sent to, with commas; default none.",
             HelpName = "URL",
         };
+        var providers = new Option<string?>("--identity-providers")
+        {
+            Description = "Addresses of OpenID Connect providers and their keys, with commas; default none.",
+            HelpName = "URL",
+        };
         var certificate = new Option<string?>("--certificate")
         {
             Description = "Certificate to serve HTTPS with, PEM; default plain HTTP.",
@@ -58,6 +63,7 @@ internal static class S3DaemonVerbs
             memory,
             connections,
             webhooks,
+            providers,
             websites,
             certificate,
             certificateKey,
@@ -75,7 +81,8 @@ internal static class S3DaemonVerbs
                         Certificate = run.Get(certificate),
                         CertificateKey = run.Get(certificateKey),
                         WebsiteDomain = run.Get(websites),
-                        Webhooks = WebhooksOf(run.Get(webhooks)),
+                        Webhooks = AddressesOf(webhooks.Name, run.Get(webhooks)),
+                        IdentityProviders = AddressesOf(providers.Name, run.Get(providers)),
                         MemoryBytes = run.Get(memory) is { } size
                             ? Least("--memory", Amount.ParseBytes(size), 16 << 20)
                             : options.MemoryBytes,
@@ -101,14 +108,14 @@ internal static class S3DaemonVerbs
             HelpName = "DOMAIN",
         };
 
-    private static string? WebhooksOf(string? addresses) =>
+    private static string? AddressesOf(string option, string? addresses) =>
         (addresses ?? "")
             .Split(',', StringSplitOptions.RemoveEmptyEntries)
             .FirstOrDefault(address =>
                 !Uri.TryCreate(address.Trim(), UriKind.Absolute, out Uri? uri) || uri.Scheme is not ("http" or "https")
             )
             is { } wrong
-            ? throw new OperatorException($"--webhooks: '{wrong}' is no address; write http://HOST:PORT/PATH.")
+            ? throw new OperatorException($"{option}: '{wrong}' is no address; write http://HOST:PORT/PATH.")
             : addresses;
 
     private static long Least(string option, long value, long least) =>

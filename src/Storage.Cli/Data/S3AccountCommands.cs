@@ -44,7 +44,7 @@ internal static class S3AccountCommands
                 )
             ),
             SetQuota(),
-            Usage(),
+            S3UsageCommand.Build(User()),
         ];
 
     private static Argument<string> User() => new("USER") { Description = "The user's id, or TENANT$ID." };
@@ -276,53 +276,8 @@ internal static class S3AccountCommands
                 }));
     }
 
-    private static Verb Usage()
-    {
-        Argument<string> user = User();
-        return new Verb("usage", "Counts what a user's buckets hold.", "storage s3 usage alice") { user }.Does(
-            (run, cancellation) => RunAsync(run, cancellation, async admin =>
-                {
-                    IReadOnlyList<S3Usage> buckets = await admin
-                        .CountAsync(run.Get(user), cancellation)
-                        .ConfigureAwait(false);
-                    if (run.Json)
-                    {
-                        Console.Out.WriteLine(
-                            MessageJson.Write(writer =>
-                            {
-                                writer.WriteStartArray();
-                                foreach (S3Usage bucket in buckets)
-                                {
-                                    writer.WriteStartObject();
-                                    writer.WriteString("bucket", bucket.Bucket);
-                                    writer.WriteNumber("objects", bucket.Objects);
-                                    writer.WriteNumber("bytes", bucket.Bytes);
-                                    writer.WriteEndObject();
-                                }
-
-                                writer.WriteEndArray();
-                            })
-                        );
-                        return;
-                    }
-
-                    Table table = Terminal.Table("BUCKET", "OBJECTS", "BYTES");
-                    foreach (S3Usage bucket in buckets)
-                    {
-                        table.Row(
-                            bucket.Bucket,
-                            bucket.Objects.ToString(CultureInfo.InvariantCulture),
-                            bucket.Bytes.ToString(CultureInfo.InvariantCulture)
-                        );
-                    }
-
-                    run.Out.Write(table);
-                })
-        );
-    }
-
 #pragma warning disable CA1068 // a function reads best as the last argument
-    private static Task RunAsync(Invocation run, CancellationToken cancellation, Func<S3Admin, Task> function) =>
+    internal static Task RunAsync(Invocation run, CancellationToken cancellation, Func<S3Admin, Task> function) =>
 #pragma warning restore CA1068
         DataSession.RunAsync(run, cancellation, async client =>
         {

@@ -13,6 +13,9 @@ internal sealed record Caller(string Account)
     /// <summary>A part of the gateway that works for a bucket's owner, by the name that AWS gives it.</summary>
     internal string? Service { get; init; }
 
+    /// <summary>The provider that vouches for a stranger who wants a role; policies know them by it alone.</summary>
+    internal string? Provider { get; init; }
+
     internal bool IsAnonymous => Account.Length == 0;
 
     /// <summary>A user or role that works for the account, as far as <see cref="Policies"/> allow; null for the account
@@ -41,6 +44,7 @@ internal sealed record Caller(string Account)
     /// <summary>Names by which a policy may mean this very caller.</summary>
     internal IEnumerable<string> OwnNames =>
         Service is not null ? ["Service:" + Service]
+        : Provider is not null ? ["Federated:" + Provider]
         : IsAnonymous ? []
         : Identity is null ? NamesOf(Account)
         : [Identity.Arn, Identity.RoleArn ?? Identity.Arn];

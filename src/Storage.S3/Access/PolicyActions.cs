@@ -92,6 +92,10 @@ internal static class PolicyActions
                     "PutBucketLifecycleConfiguration" or "DeleteBucketLifecycle" => "PutLifecycleConfiguration",
                     "GetBucketNotificationConfiguration" => "GetBucketNotification",
                     "PutBucketNotificationConfiguration" => "PutBucketNotification",
+                    "GetBucketInventoryConfiguration" or "ListBucketInventoryConfigurations" =>
+                        "GetInventoryConfiguration",
+                    "PutBucketInventoryConfiguration" or "DeleteBucketInventoryConfiguration" =>
+                        "PutInventoryConfiguration",
                     "GetBucketReplication" => "GetReplicationConfiguration",
                     "PutBucketReplication" or "DeleteBucketReplication" => "PutReplicationConfiguration",
                     "GetObjectLockConfiguration" => "GetBucketObjectLockConfiguration",

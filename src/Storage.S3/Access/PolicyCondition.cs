@@ -30,7 +30,7 @@ internal sealed class PolicyCondition
     private readonly bool _isNegated;
     private readonly bool _forAll;
 
-    private PolicyCondition(string name, string key, string[] values)
+    private PolicyCondition(string name, string key, string[] values, PolicyKind kind)
     {
         _key = key;
         _values = values;
@@ -48,7 +48,7 @@ internal sealed class PolicyCondition
             throw PolicyDocument.Malformed($"there is no condition operator '{name}'");
         }
 
-        if (!RequestFacts.IsKnown(key))
+        if (!RequestFacts.IsKnown(key) && !(kind == PolicyKind.Trust && RequestFacts.IsClaim(key)))
         {
             throw PolicyDocument.Malformed($"there is no condition key '{key}'");
         }
@@ -66,13 +66,13 @@ internal sealed class PolicyCondition
         && s_narrow.Contains(_key, StringComparer.OrdinalIgnoreCase)
         && Array.TrueForAll(_values, value => value is not ("*" or "0.0.0.0/0" or "::/0"));
 
-    internal static PolicyCondition[] ParseAll(JsonElement json) =>
+    internal static PolicyCondition[] ParseAll(JsonElement json, PolicyKind kind) =>
         [
             .. json.EnumerateObject()
                 .SelectMany(block =>
                     block
                         .Value.EnumerateObject()
-                        .Select(key => new PolicyCondition(block.Name, key.Name, PolicyStatement.Texts(key)))
+                        .Select(key => new PolicyCondition(block.Name, key.Name, PolicyStatement.Texts(key), kind))
                 ),
         ];
 

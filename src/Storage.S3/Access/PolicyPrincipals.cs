@@ -50,7 +50,7 @@ internal sealed class PolicyPrincipals
 
     internal bool Include(PolicyQuestion question) =>
         (
-            (_names.Contains("*") && question.Caller.Service is null)
+            (_names.Contains("*") && question.Caller is { Service: null, Provider: null })
             || (question.OwnNamesOnly ? question.Caller.OwnNames : question.Caller.Names).Any(_names.Contains)
         ) != IsException;
 

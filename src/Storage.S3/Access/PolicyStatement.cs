@@ -49,7 +49,7 @@ internal sealed class PolicyStatement
                 case "Principal" when kind == PolicyKind.Identity && property.Value.ValueEquals("*"):
                     break; // it is about whoever has it
                 case "Condition":
-                    statement._conditions = PolicyCondition.ParseAll(property.Value);
+                    statement._conditions = PolicyCondition.ParseAll(property.Value, kind);
                     break;
                 default:
                     throw PolicyDocument.Malformed($"'{property.Name}' of a statement is unknown or has a wrong value");

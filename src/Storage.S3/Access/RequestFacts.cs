@@ -65,6 +65,13 @@ internal sealed partial class RequestFacts(
         "x-amz-website-redirect-location",
     ];
 
+    /// <summary>What a web identity's token says, or null.</summary>
+    internal ILookup<string, string>? Claims { get; init; }
+
+    /// <summary>Whether a key has the form PROVIDER:CLAIM.</summary>
+    internal static bool IsClaim(string key) =>
+        key.ToLowerInvariant().Split(':') is [not ("aws" or "s3" or "sts" or "iam"), _, ..];
+
     /// <summary>Whether a condition may ask for a key; their case does not matter.</summary>
     internal static bool IsKnown(string key)
     {
@@ -78,6 +85,11 @@ internal sealed partial class RequestFacts(
     /// <summary>The values of a key; none if it says nothing here.</summary>
     internal string[] Find(string key)
     {
+        if (Claims is not null && IsClaim(key))
+        {
+            return [.. Claims[key]];
+        }
+
         string name = key.ToLowerInvariant();
         if (extra?.TryGetValue(name, out string? given) == true)
         {

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.IO.Hashing;
 using System.Security.Cryptography;
 using Microsoft.AspNetCore.Http;
 using Storage.Coding;
@@ -12,6 +13,7 @@ public sealed class ChecksumVerifier : IDisposable
 {
     private const string Prefix = "x-amz-checksum-";
     private readonly IncrementalHash? _hash;
+    private readonly NonCryptographicHashAlgorithm? _xxHash;
     private readonly ReflectedCrc? _crc;
     private ulong _value;
 
@@ -20,12 +22,28 @@ public sealed class ChecksumVerifier : IDisposable
         Algorithm = algorithm;
         Expected = expected;
         _crc = CrcOf(algorithm);
-        _hash = _crc is not null ? null : IncrementalHash.CreateHash(new HashAlgorithmName(algorithm));
+        _xxHash = algorithm switch
+        {
+            "XXHASH64" => new XxHash64(),
+            "XXHASH3" => new XxHash3(),
+            "XXHASH128" => new XxHash128(),
+            _ => null,
+        };
+        _hash =
+            _crc is not null || _xxHash is not null
+                ? null
+                : IncrementalHash.CreateHash(new HashAlgorithmName(algorithm));
     }
 
     /// <summary>Algorithms that are checked, by their names in S3's documents.</summary>
     public static IReadOnlyList<string> Algorithms { get; } =
-    ["CRC32", "CRC32C", "CRC64NVME", "SHA1", "SHA256", "SHA512", "MD5"];
+    ["CRC32", "CRC32C", "CRC64NVME", "SHA1", "SHA256", "SHA512", "MD5", "XXHASH64", "XXHASH3", "XXHASH128"];
+
+    // Every request is searched for all of them.
+    private static readonly (string Algorithm, string Header)[] s_headers =
+    [
+        .. Algorithms.Select(algorithm => (algorithm, HeaderOf(algorithm))),
+    ];
 
     /// <summary>One of <see cref="Algorithms"/>.</summary>
     public string Algorithm { get; }
@@ -70,9 +88,9 @@ public sealed class ChecksumVerifier : IDisposable
     public static (string Algorithm, string Value)? Given(HttpRequest request)
     {
         (string, string)? found = null;
-        foreach (string algorithm in Algorithms)
+        foreach ((string algorithm, string header) in s_headers)
         {
-            string value = request.Headers[HeaderOf(algorithm)].ToString();
+            string value = request.Headers[header].ToString();
             if (value.Length == 0)
             {
                 continue;
@@ -116,7 +134,8 @@ public sealed class ChecksumVerifier : IDisposable
     {
         if (_crc is null)
         {
-            _hash!.AppendData(data);
+            _hash?.AppendData(data);
+            _xxHash?.Append(data);
             return;
         }
 
@@ -129,7 +148,9 @@ public sealed class ChecksumVerifier : IDisposable
     /// <exception cref="S3Exception">They differ, or the promised trailer did not come.</exception>
     public void Verify()
     {
-        Value = _crc is null ? Convert.ToBase64String(_hash!.GetHashAndReset()) : Text(_crc, _value);
+        Value = _crc is null
+            ? Convert.ToBase64String(_hash?.GetHashAndReset() ?? _xxHash!.GetHashAndReset())
+            : Text(_crc, _value);
         if (Expected is not null && Value != Expected)
         {
             throw new S3Exception(

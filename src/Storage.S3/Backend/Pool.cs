@@ -18,8 +18,17 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
     internal IObjectClient Client => client;
 
+    private bool WaitsForEver { get; init; }
+
+    internal static Pool OfIndex(IObjectClient client, S3Options options) =>
+        new(client, options.IndexPool) { WaitsForEver = options.WaitsForEver };
+
+    internal static Pool OfData(IObjectClient client, S3Options options) =>
+        new(client, options.DataPool) { WaitsForEver = options.WaitsForEver };
+
     /// <summary>The pool that a segment names; 0 stands for this one.</summary>
-    internal Pool At(long pool) => pool == 0 ? this : new Pool(client, $"with the id {pool}", pool);
+    internal Pool At(long pool) =>
+        pool == 0 ? this : new Pool(client, $"with the id {pool}", pool) { WaitsForEver = WaitsForEver };
 
     internal async ValueTask<long> GetIdAsync(CancellationToken cancellation)
     {
@@ -83,7 +92,7 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
     {
         long pool = await GetIdAsync(cancellation);
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        timeout.CancelAfter(s_patience);
+        timeout.CancelAfter(WaitsForEver ? Timeout.InfiniteTimeSpan : s_patience);
         try
         {
             return await client.ExecuteAsync(

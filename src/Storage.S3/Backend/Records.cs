@@ -5,6 +5,7 @@ using Storage.S3.Buckets;
 using Storage.S3.Events;
 using Storage.S3.Iam;
 using Storage.S3.Import;
+using Storage.S3.Metering;
 using Storage.S3.Replication;
 using Storage.S3.Settings;
 using Storage.S3.Users;
@@ -426,6 +427,8 @@ internal sealed record KeyRecord : IVersioned
 [JsonSerializable(typeof(EncryptionKeyRecord))]
 [JsonSerializable(typeof(Identity))]
 [JsonSerializable(typeof(SessionGrant))]
+[JsonSerializable(typeof(IdentityProvider))]
+[JsonSerializable(typeof(UsageRecord))]
 [JsonSerializable(typeof(Topic))]
 [JsonSerializable(typeof(ImportSource))]
 [JsonSerializable(typeof(ChangeRecord))]

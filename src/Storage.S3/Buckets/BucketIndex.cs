@@ -425,7 +425,7 @@ internal sealed class BucketIndex(Pool pool)
             operation.Add(
                 OperationCode.SetOmap,
                 key: IndexNames.Touch(key),
-                value: System.Security.Cryptography.RandomNumberGenerator.GetBytes(8)
+                value: Encoding.ASCII.GetBytes(RandomText.Hex(16))
             );
         }
     }

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Text;
 using Storage.Client;
 using Storage.Messaging;
@@ -218,5 +217,5 @@ internal sealed class BucketNames(Pool pool)
 
     private static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
 
-    private static string Nonce() => RandomNumberGenerator.GetHexString(16, lowercase: true);
+    private static string Nonce() => RandomText.Hex(16);
 }

@@ -2,6 +2,7 @@ using System.Xml.Linq;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Events;
+using Storage.S3.Inventory;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
 using Storage.S3.Replication;
@@ -27,6 +28,7 @@ internal sealed class BucketRequests(
     private readonly SettingRequests _settings = new(buckets, classes);
     private readonly AccessRequests _access = new(buckets);
     private readonly LoggingRequests _logging = new(buckets);
+    private readonly InventoryRequests _inventories = new(buckets);
 
     internal async Task ListBucketsAsync(S3Call call)
     {
@@ -140,6 +142,7 @@ internal sealed class BucketRequests(
                     !await _settings.TryHandleAsync(call, bucket)
                     && !await _access.TryHandleAsync(call, bucket)
                     && !await _logging.TryHandleAsync(call, bucket)
+                    && !await _inventories.TryHandleAsync(call, bucket)
                     && !await notifications.TryHandleAsync(call, bucket)
                     && !await replication.TryHandleAsync(call, bucket)
                 )

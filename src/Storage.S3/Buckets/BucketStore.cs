@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Security.Cryptography;
 using Storage.Cluster;
 using Storage.S3.Access;
 using Storage.S3.Backend;
@@ -17,6 +16,7 @@ namespace Storage.S3.Buckets;
 internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider time)
 {
     private const int MostAttempts = 100;
+    private const int MostRepetitions = 5;
     private static readonly TimeSpan s_cacheLife = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
 
@@ -81,8 +81,8 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         return UseAsync(access, serve, () => call.Body.IsRepeatable, call.Cancellation);
     }
 
-    /// <summary>Serves a request on a bucket, if the caller may; once more if the record at hand named one that
-    /// another gateway has replaced.</summary>
+    /// <summary>Serves a request on a bucket, if the caller may; again if another gateway has replaced the bucket,
+    /// its settings or its index.</summary>
     /// <param name="access">What is asked for, and by whom.</param>
     /// <param name="serve">Serves the request.</param>
     /// <param name="isRepeatable">Whether it can be served again; not if a part of its body was read and is
@@ -96,22 +96,24 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         CancellationToken cancellation
     )
     {
-        try
+        for (int attempt = 1; ; attempt++)
         {
             try
             {
                 await serve(await OpenAsync(access, cancellation));
+                return;
             }
-            catch (StaleBucketException stale) when (isRepeatable())
+            catch (StaleBucketException stale)
             {
                 Forget(stale.Bucket.Name);
-                await serve(await OpenAsync(access, cancellation));
+                if (attempt == MostRepetitions || !isRepeatable())
+                {
+                    // A bucket with new settings or a new index is not gone; a tool that mirrors it would believe that.
+                    throw (await FindAsync(stale.Bucket.Name, cancellation))?.Id == stale.Bucket.Id
+                        ? new S3Exception(S3Error.ServiceUnavailable, "The bucket was changed meanwhile. Try again.")
+                        : new S3Exception(S3Error.NoSuchBucket);
+                }
             }
-        }
-        catch (StaleBucketException stale)
-        {
-            Forget(stale.Bucket.Name);
-            throw new S3Exception(S3Error.NoSuchBucket); // it was removed while the request was served
         }
     }
 
@@ -136,10 +138,7 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
                 throw new StaleBucketException(known);
             }
 
-            BucketRecord bucket = state.Bucket with
-            {
-                Settings = change(state.Bucket.Settings).As(RandomNumberGenerator.GetHexString(16, lowercase: true)),
-            };
+            BucketRecord bucket = state.Bucket with { Settings = change(state.Bucket.Settings).As(RandomText.Hex(16)) };
             if (await _names.ReplaceAsync(state, bucket, cancellation))
             {
                 Forget(known.Name);
@@ -272,7 +271,7 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         {
             Stored = settings,
             Name = name,
-            Id = RandomNumberGenerator.GetHexString(16, lowercase: true),
+            Id = RandomText.Hex(16),
             Owner = owner,
             CreatedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
             Shards = options.IndexShards,

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using System.Text;
 using Storage.Client;
 using Storage.Cluster;
@@ -217,7 +216,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     private static string[] ShardsOf(BucketRecord bucket) =>
         [.. Enumerable.Range(0, bucket.Shards).Select(shard => BucketShards.ShardName(bucket, shard))];
 
-    private static string NewRevision() => RandomNumberGenerator.GetHexString(16, lowercase: true);
+    private static string NewRevision() => RandomText.Hex(16);
 
     // Changes a shard's state. False if it is another one than expected.
     private async Task<bool> TurnAsync(string shard, byte[] from, byte[] to, CancellationToken cancellation)

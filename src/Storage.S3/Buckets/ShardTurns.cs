@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Security.Cryptography;
 using System.Text;
 using Storage.Client;
 using Storage.Messaging;
@@ -46,7 +45,7 @@ internal sealed class ShardTurns(Pool pool, string attribute, TimeProvider time)
             return false;
         }
 
-        string mine = $"{(now + period).ToUnixTimeMilliseconds()} {RandomNumberGenerator.GetHexString(16)}";
+        string mine = $"{(now + period).ToUnixTimeMilliseconds()} {RandomText.Hex(16)}";
         ObjectOperation take = new ObjectOperation()
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.CompareAttribute, attribute, before)

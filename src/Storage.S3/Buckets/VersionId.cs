@@ -17,7 +17,7 @@ internal static class VersionId
 
     private const int Length = 32;
 
-    internal static string New(long order) => PlaceOf(order) + RandomNumberGenerator.GetHexString(16, lowercase: true);
+    internal static string New(long order) => PlaceOf(order) + RandomText.Hex(16);
 
     /// <summary>The id that a version of another store gets here; the same each time.</summary>
     internal static string Of(long order, string sourceId) =>

@@ -42,7 +42,7 @@ public sealed class KeyService
     public KeyService(IObjectClient client, S3Options options, TimeProvider time)
     {
         ArgumentNullException.ThrowIfNull(options);
-        _pool = new Pool(client, options.IndexPool);
+        _pool = Pool.OfIndex(client, options);
         _time = time;
     }
 

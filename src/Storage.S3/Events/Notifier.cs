@@ -13,7 +13,7 @@ namespace Storage.S3.Events;
 /// </summary>
 internal sealed partial class Notifier(
     TopicStore topics,
-    Webhooks webhooks,
+    AllowedAddresses webhooks,
     string region,
     TimeProvider time,
     ILogger logger

@@ -5,7 +5,7 @@ using Storage.S3.Iam;
 namespace Storage.S3.Events;
 
 /// <summary>The part of SNS that notifications of buckets need: topics, each with an address to call.</summary>
-internal sealed class TopicActions(TopicStore topics, Webhooks webhooks, string region) : IIamActions
+internal sealed class TopicActions(TopicStore topics, AllowedAddresses webhooks, string region) : IIamActions
 {
     public async ValueTask<object[]?> RunAsync(IamCall call)
     {

@@ -36,7 +36,6 @@ internal sealed class IdentityActions(UserStore users, IdentityStore identities,
             "RemoveUserFromGroup" => await JoinAsync(call, isMember: false),
             "ListGroupsForUser" => await ListGroupsAsync(call),
             "GetAccountSummary" => await SummarizeAsync(call),
-            "ListOpenIDConnectProviders" => ListProviders(call),
             _ => await RunOnPoliciesAsync(call),
         };
         bool isRead =
@@ -303,13 +302,6 @@ internal sealed class IdentityActions(UserStore users, IdentityStore identities,
         );
     }
 
-    // There are none, for none can be created; tools that clean up an account ask all the same.
-    private static object[] ListProviders(IamCall call)
-    {
-        call.Expect($"arn:aws:iam::{AccountOf(call.Caller)}:oidc-provider/*");
-        return [new XElement("OpenIDConnectProviderList")];
-    }
-
     private async ValueTask<object[]> SummarizeAsync(IamCall call)
     {
         string account = AccountOf(call.Caller);
@@ -410,7 +402,7 @@ internal sealed class IdentityActions(UserStore users, IdentityStore identities,
             : throw IamException.Denied(question.Action);
     }
 
-    private static string AccountOf(Caller caller) => caller.IsAdministrator ? CallerStore.Everybody : caller.Account;
+    internal static string AccountOf(Caller caller) => caller.IsAdministrator ? CallerStore.Everybody : caller.Account;
 
     private static string TrustOf(IamCall call, string parameter)
     {

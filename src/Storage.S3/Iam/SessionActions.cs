@@ -1,11 +1,17 @@
 using System.Security.Cryptography;
 using System.Xml.Linq;
 using Storage.S3.Access;
+using Storage.S3.Protocol;
 
 namespace Storage.S3.Iam;
 
 /// <summary>STS: temporary credentials, and who a caller is.</summary>
-internal sealed class SessionActions(IdentityStore identities, SessionTokens tokens, TimeProvider time) : IIamActions
+internal sealed class SessionActions(
+    IdentityStore identities,
+    SessionTokens tokens,
+    WebTokens webTokens,
+    TimeProvider time
+) : IIamActions
 {
     private const int LongestSession = 129_600;
 
@@ -47,36 +53,63 @@ internal sealed class SessionActions(IdentityStore identities, SessionTokens tok
                     ),
                 ];
             case "AssumeRole":
-                return await AssumeAsync(call);
+                if (caller.IsAnonymous)
+                {
+                    throw IamException.Denied("sts:AssumeRole");
+                }
+
+                return await AssumeAsync(call, claims: null);
+            case "AssumeRoleWithWebIdentity":
+                return await AssumeByTokenAsync(call);
             default:
                 return null;
         }
     }
 
-    private async ValueTask<object[]> AssumeAsync(IamCall call)
+    private static (string Account, string Name) RoleOf(string arn) =>
+        arn.Length <= 2048
+        && arn.Split(':') is ["arn", "aws", "iam", "", { Length: <= 256 } account, var path]
+        && path.StartsWith("role/", StringComparison.Ordinal)
+            ? (account, path[(path.LastIndexOf('/') + 1)..])
+            : throw IamException.Invalid($"{arn} is no role.");
+
+    private async ValueTask<object[]> AssumeByTokenAsync(IamCall call)
     {
-        string arn = call.Need("RoleArn");
-        string session = call.NeedName("RoleSessionName", 64);
-        string[] parts = arn.Split(':');
-        if (
-            parts is not ["arn", "aws", "iam", "", var account, var path]
-            || !path.StartsWith("role/", StringComparison.Ordinal)
-        )
+        string account = RoleOf(call.Need("RoleArn")).Account;
+        WebIdentity who = await webTokens.CheckAsync(account, call.Need("WebIdentityToken"), call.Cancellation);
+        string provider = IdentityProvider.ArnOf(account, IdentityProvider.NameOf(who.Provider.Url));
+        return
+        [
+            .. await AssumeAsync(
+                call with
+                {
+                    Caller = new Caller(who.Provider.Creator) { Provider = provider },
+                },
+                who.Claims
+            ),
+            new XElement("SubjectFromWebIdentityToken", S3Xml.Printable(who.Subject)),
+            new XElement("Audience", who.Audience),
+            new XElement("Provider", provider),
+        ];
+    }
+
+    private async ValueTask<object[]> AssumeAsync(IamCall call, ILookup<string, string>? claims)
+    {
+        // Ignored, they would leave the session with more rights than was asked for.
+        if (call.Form.ContainsKey("PolicyArns.member.1.arn"))
         {
-            throw IamException.Invalid($"{arn} is no role.");
+            throw IamException.Invalid("PolicyArns is not implemented. Use Policy.");
         }
 
-        Identity? role = await identities.TryFindAsync(
-            account,
-            IdentityKind.Role,
-            path[(path.LastIndexOf('/') + 1)..],
-            call.Cancellation
-        );
+        string arn = call.Need("RoleArn");
+        string session = call.NeedName("RoleSessionName", 64);
+        (string account, string name) = RoleOf(arn);
+        Identity? role = await identities.TryFindAsync(account, IdentityKind.Role, name, call.Cancellation);
         var question = new PolicyQuestion(
             call.Caller,
-            "sts:AssumeRole",
+            "sts:" + call.Action,
             arn,
-            new RequestFacts(call.Caller, call.Request)
+            new RequestFacts(call.Caller, call.Request) { Claims = claims }
         );
         if (
             role is null
@@ -86,7 +119,7 @@ internal sealed class SessionActions(IdentityStore identities, SessionTokens tok
             || PolicyDocument.Judge(call.Caller.Granted, question) == PolicyAnswer.Deny
         )
         {
-            throw IamException.Denied($"sts:AssumeRole on {arn}");
+            throw IamException.Denied($"sts:{call.Action} on {arn}");
         }
 
         string? policy = call.Value("Policy") is { Length: > 0 } text ? text : null;

@@ -69,14 +69,14 @@ public sealed class S3Import
     public S3Import(IObjectClient client, S3Options options, TimeProvider time)
     {
         ArgumentNullException.ThrowIfNull(options);
-        _pool = new Pool(client, options.IndexPool);
+        _pool = Pool.OfIndex(client, options);
         _options = options;
         _time = time;
         _buckets = new BucketStore(_pool, options, time);
         _index = new BucketIndex(_pool);
         _sources = new ImportSources(_pool, time);
         var memory = new MemoryBudget(options.MemoryBytes, options.ClientPatience, time);
-        _data = new ObjectData(new Pool(client, options.DataPool), memory, options, _sources);
+        _data = new ObjectData(Pool.OfData(client, options), memory, options, _sources);
         _secret = new ClusterSecret(_pool);
     }
 

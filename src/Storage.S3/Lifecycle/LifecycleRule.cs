@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Security.Cryptography;
 using System.Xml.Linq;
 using Storage.S3.Backend;
 using Storage.S3.Objects;
@@ -84,7 +83,7 @@ internal sealed record LifecycleRule
             if (string.IsNullOrEmpty(S3Xml.Child(rule, "ID")))
             {
                 rule.Element(S3Xml.Namespace + "ID")?.Remove();
-                rule.AddFirst(S3Xml.Element("ID", RandomNumberGenerator.GetHexString(32, lowercase: true)));
+                rule.AddFirst(S3Xml.Element("ID", RandomText.Hex(32)));
             }
 
             string id = S3Xml.Child(rule, "ID")!;

@@ -1,7 +1,4 @@
-using System.Globalization;
 using Microsoft.Extensions.Logging;
-using Storage.Client;
-using Storage.Cluster;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Objects;
@@ -10,98 +7,28 @@ using Storage.Wire;
 
 namespace Storage.S3.Lifecycle;
 
-/// <summary>Carries out the lifecycle rules of all buckets. Gateways share the buckets of each round; two may have one
-/// at once, since each removal counts only for what was judged.</summary>
+/// <summary>Carries out a bucket's lifecycle rules. Each removal counts only for what was judged.</summary>
 internal sealed partial class LifecycleRunner(
     Pool pool,
     ObjectChanges changes,
     Multipart uploads,
     ObjectMover mover,
     StorageClasses classes,
-    S3Options options,
     TimeProvider time,
     ILogger logger
-)
+) : IBucketChore
 {
     private const int PageSize = 1000;
-    private const string DaySetting = "s3_lifecycle_day";
 
-    /// <summary>How long a day is at this moment: a setting of the cluster, in seconds.</summary>
-    private TimeSpan Day =>
-        (
-            pool.Client.Map?.Configuration.GetValueOrDefault("s3/" + DaySetting)
-            ?? pool.Client.Map?.Configuration.GetValueOrDefault("global/" + DaySetting)
-        )
-            is { } text
-        && double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double seconds)
-            ? TimeSpan.FromSeconds(seconds)
-            : options.LifecycleDay;
+    public string Name => "lifecycle";
 
-    /// <summary>Goes round until it is told to end.</summary>
-    internal async Task RunAsync(CancellationToken cancellation)
+    public bool Concerns(BucketRecord bucket) => LifecycleRule.Of(bucket.Settings).Length > 0;
+
+    public async ValueTask RunAsync(BucketRecord bucket, TimeSpan day, CancellationToken cancellation)
     {
-        var done = time.GetTimestamp();
-        while (true)
-        {
-            // The day may get shorter meanwhile.
-            await Task.Delay(TimeSpan.FromSeconds(1), time, cancellation);
-            TimeSpan pause = Day / 24;
-            if (time.GetElapsedTime(done) < pause)
-            {
-                continue;
-            }
-
-            try
-            {
-                await RunOnceAsync(cancellation, pause * 0.9);
-            }
-            catch (Exception error) when (error is not OperationCanceledException)
-            {
-                LogFailed(logger, error);
-            }
-
-            done = time.GetTimestamp();
-        }
-    }
-
-    /// <summary>Removes and moves what is due in all buckets.</summary>
-    /// <param name="cancellation">Gives up; what is left is done in the next round.</param>
-    /// <param name="period">Leaves out buckets that another gateway has taken, and takes others for so long. Without it
-    /// all are worked off.</param>
-    internal async ValueTask RunOnceAsync(CancellationToken cancellation, TimeSpan? period = null)
-    {
-        var turns = new ShardTurns(pool, "lifecycle", time);
-        var names = new BucketNames(pool);
-        var clock = new LifecycleClock(Day);
-        long id = await pool.GetIdAsync(cancellation);
-        await foreach (ObjectId found in pool.Client.EnumerateObjectsAsync(id, cancellation))
-        {
-            if (!found.Name.StartsWith(BucketNames.Prefix, StringComparison.Ordinal))
-            {
-                continue;
-            }
-
-            string name = found.Name[BucketNames.Prefix.Length..];
-            try
-            {
-                if (
-                    (await names.ReadAsync(name, cancellation)).Bucket is { } bucket
-                    && LifecycleRule.Of(bucket.Settings) is { Length: > 0 } rules
-                    && (
-                        period is not { } length
-                        || await turns.TryTakeAsync(BucketShards.ShardName(bucket, 0), length, cancellation)
-                    )
-                )
-                {
-                    await RunAsync(bucket, rules, clock, cancellation);
-                    await EndUploadsAsync(bucket, rules, clock, cancellation);
-                }
-            }
-            catch (Exception error) when (error is S3Exception or StaleBucketException or MalformedDataException)
-            {
-                LogSkipped(logger, name, error);
-            }
-        }
+        LifecycleRule[] rules = LifecycleRule.Of(bucket.Settings);
+        await RunAsync(bucket, rules, new LifecycleClock(day), cancellation);
+        await EndUploadsAsync(bucket, rules, new LifecycleClock(day), cancellation);
     }
 
     private async ValueTask RunAsync(
@@ -283,12 +210,6 @@ internal sealed partial class LifecycleRunner(
         } while (page.More);
     }
 
-    [LoggerMessage(20, LogLevel.Warning, "Carrying out lifecycle rules stopped; it goes on at the next round")]
-    private static partial void LogFailed(ILogger logger, Exception error);
-
     [LoggerMessage(22, LogLevel.Warning, "An object stays in its storage class, as it cannot be read: {Bucket}/{Key}")]
     private static partial void LogNotMoved(ILogger logger, string bucket, string key, Exception error);
-
-    [LoggerMessage(21, LogLevel.Warning, "The lifecycle rules of bucket {Bucket} were not carried out")]
-    private static partial void LogSkipped(ILogger logger, string bucket, Exception error);
 }

@@ -124,7 +124,7 @@ internal sealed class MemoryBudget(long total, TimeSpan patience, TimeProvider t
     {
         while (!client.IsCompleted)
         {
-            await client.WaitAsync(patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await client.WaitAsync(patience, time).Ended();
             if (!client.IsCompleted && IsShort)
             {
                 return false;

@@ -33,7 +33,7 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
     )
     {
         BucketIndex.CheckKey(record.Key);
-        string id = RandomNumberGenerator.GetHexString(UploadIdLength, lowercase: true);
+        string id = RandomText.Hex(UploadIdLength);
 
         // The entry first: an upload that is listed and has no object yet can be aborted and expires, an object that
         // nothing lists would stay.
@@ -369,7 +369,7 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
             Encoding.UTF8.GetString(uploadKey[^UploadIdLength..])
         );
 
-    internal static string NewGarbageId() => RandomNumberGenerator.GetHexString(24, lowercase: true);
+    internal static string NewGarbageId() => RandomText.Hex(24);
 
     internal static async ValueTask CloseAsync(Pool index, string upload, CancellationToken cancellation)
     {

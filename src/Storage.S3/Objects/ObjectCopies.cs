@@ -233,7 +233,7 @@ internal sealed class ObjectCopies(
         }
         finally
         {
-            await Task.WhenAll(inFlight).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.WhenAll(inFlight).Ended();
         }
 
         checksum?.Verify();

@@ -98,10 +98,10 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
         {
             if (ahead.Count > 0)
             {
-                await stop.CancelAsync();
+                stop.Cancel();
                 foreach ((Task<DataPiece> read, int count) in ahead)
                 {
-                    await ((Task)read).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                    await read.Ended();
                     if (read.IsCompletedSuccessfully)
                     {
                         read.Result.Dispose();

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Storage.Cluster;
 using Storage.Reactor;
 using Storage.S3.Authentication;
@@ -29,7 +28,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
     internal static Segment NewSmall(byte[]? secret) =>
         new()
         {
-            Id = RandomNumberGenerator.GetHexString(24, lowercase: true),
+            Id = RandomText.Hex(24),
             IsSmall = true,
             Key = secret is null ? null : SegmentCipher.NewKey(secret),
         };
@@ -44,7 +43,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
     internal Segment NewSegment(byte[]? secret, long pool = 0) =>
         new()
         {
-            Id = RandomNumberGenerator.GetHexString(24, lowercase: true),
+            Id = RandomText.Hex(24),
             Size = -1,
             Chunk = ChunkOf(data.Options),
             Pool = pool,
@@ -133,11 +132,11 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         finally
         {
             // After a failure the rest must end before the caller goes on; the first failure is the one to report.
-            await Task.WhenAll(inFlight).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.WhenAll(inFlight).Ended();
             if (_arrival is not null)
             {
-                await stop.CancelAsync();
-                await _arrival.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                stop.Cancel();
+                await _arrival.Ended();
             }
         }
 

@@ -46,7 +46,11 @@ internal sealed class ExpectContinue : Stream
     /// <summary>Prepares a request's body, if its client waits.</summary>
     internal static void Attach(HttpContext context)
     {
-        if (!context.Request.Headers.Expect.ToString().Equals("100-continue", StringComparison.OrdinalIgnoreCase))
+        // HTTP/2 has frames: no answer is misread, and a body that is not wanted ends with its stream.
+        if (
+            HttpProtocol.IsHttp2(context.Request.Protocol)
+            || !context.Request.Headers.Expect.ToString().Equals("100-continue", StringComparison.OrdinalIgnoreCase)
+        )
         {
             return;
         }

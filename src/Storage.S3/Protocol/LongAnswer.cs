@@ -31,7 +31,7 @@ internal sealed class LongAnswer
         {
             while (true)
             {
-                await ((Task)work).WaitAsync(patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await ((Task)work).WaitAsync(patience, time).Ended();
                 if (work.IsCompleted)
                 {
                     break;
@@ -43,7 +43,7 @@ internal sealed class LongAnswer
         finally
         {
             // If the client is gone, the work ends soon, and nothing may go on behind the request's back.
-            await ((Task)work).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await work.Ended();
         }
 
         LongResult result = await work;

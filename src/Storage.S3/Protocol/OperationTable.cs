@@ -131,6 +131,10 @@ internal static class OperationTable
             headers: s_body + " x-amz-transition-default-minimum-object-size"
         ),
         Row(DeleteBucketLifecycle, "DELETE", Bucket, "lifecycle"),
+        Row(ListBucketInventoryConfigurations, "GET", Bucket, "inventory"),
+        Row(GetBucketInventoryConfiguration, "GET", Bucket, "inventory id"),
+        Row(PutBucketInventoryConfiguration, "PUT", Bucket, "inventory id", headers: s_body),
+        Row(DeleteBucketInventoryConfiguration, "DELETE", Bucket, "inventory id"),
         Row(GetBucketLogging, "GET", Bucket, "logging"),
         Row(PutBucketLogging, "PUT", Bucket, "logging", headers: s_body),
         Row(GetBucketNotificationConfiguration, "GET", Bucket, "notification"),

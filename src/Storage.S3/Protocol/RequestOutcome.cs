@@ -29,6 +29,9 @@ internal sealed class RequestOutcome
     /// <summary>Code of the error that was answered; empty if there was none.</summary>
     internal string Error { get; set; } = "";
 
+    /// <summary>Bytes of its body, once a request on an object has succeeded.</summary>
+    internal long BytesIn { get; set; }
+
     internal IReadOnlyList<TouchedObject> Objects
     {
         get

@@ -58,6 +58,10 @@ internal enum S3Action
     DeleteBucketEncryption,
     PutBucketLifecycleConfiguration,
     DeleteBucketLifecycle,
+    ListBucketInventoryConfigurations,
+    GetBucketInventoryConfiguration,
+    PutBucketInventoryConfiguration,
+    DeleteBucketInventoryConfiguration,
 
     GetObject,
     HeadObject,

@@ -16,7 +16,7 @@ internal sealed class ReplicationLease(Pool pool, TimeProvider time)
 {
     private const string Attribute = "replicator";
     private static readonly TimeSpan s_life = TimeSpan.FromSeconds(30);
-    private readonly string _self = RandomNumberGenerator.GetHexString(16, lowercase: true);
+    private readonly string _self = RandomText.Hex(16);
     private readonly ConcurrentDictionary<string, (string Value, long Since)> _seen = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, (string Value, long Since)> _held = new(StringComparer.Ordinal);
 

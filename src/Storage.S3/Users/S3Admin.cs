@@ -4,6 +4,7 @@ using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Encryption;
 using Storage.S3.Iam;
+using Storage.S3.Metering;
 using Storage.S3.Protocol;
 using Storage.S3.Replication;
 
@@ -12,6 +13,7 @@ namespace Storage.S3.Users;
 /// <summary>What an operator does with users and buckets beside making them: keys, policies, quotas, usage.</summary>
 public sealed class S3Admin
 {
+    private readonly Pool _pool;
     private readonly UserStore _users;
     private readonly IdentityStore _identities;
     private readonly BucketStore _buckets;
@@ -26,7 +28,7 @@ public sealed class S3Admin
     public S3Admin(IObjectClient client, S3Options options, TimeProvider time)
     {
         ArgumentNullException.ThrowIfNull(options);
-        var pool = new Pool(client, options.IndexPool);
+        Pool pool = _pool = Pool.OfIndex(client, options);
         _users = new UserStore(client, options, time);
         _identities = new IdentityStore(pool, time);
         _buckets = new BucketStore(pool, options, time);
@@ -173,6 +175,17 @@ public sealed class S3Admin
 
         return usage;
     }
+
+    /// <summary>Reads what was done with a user's buckets; requests show after 10 seconds.</summary>
+    /// <param name="user">Id, or TENANT$ID.</param>
+    /// <param name="month">Any day of the month, UTC; 13 are kept.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>By the buckets' names, also of those that are gone.</returns>
+    public async ValueTask<IReadOnlyDictionary<string, S3Activity>> ReadActivityAsync(
+        string user,
+        DateOnly month,
+        CancellationToken cancellation
+    ) => await UsageBook.ReadAsync(_pool, user, month, cancellation);
 
     /// <summary>Lets gateways copy objects to another store, in place of one of the same name.</summary>
     /// <param name="store">The store.</param>

@@ -1,4 +1,3 @@
-using System.Security.Cryptography;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
@@ -35,7 +34,7 @@ public sealed class UserStore : IUserNames
     /// <param name="time">The clock.</param>
     public UserStore(IObjectClient client, S3Options options, TimeProvider time)
     {
-        _pool = new Pool(client, options.IndexPool);
+        _pool = Pool.OfIndex(client, options);
         _time = time;
         _owned = new OwnedBuckets(_pool);
         _identities = new IdentityStore(_pool, time);
@@ -423,8 +422,7 @@ public sealed class UserStore : IUserNames
         return key;
     }
 
-    private static AccessKeyPair NewPair() =>
-        new(RandomNumberGenerator.GetString(KeyAlphabet, 20), RandomNumberGenerator.GetString(SecretAlphabet, 40));
+    private static AccessKeyPair NewPair() => new(RandomText.Of(KeyAlphabet, 20), RandomText.Of(SecretAlphabet, 40));
 
     private async ValueTask WriteKeyAsync(string accessKey, KeyRecord key, CancellationToken cancellation)
     {

@@ -1,9 +1,9 @@
-namespace Storage.S3.Events;
+namespace Storage.S3;
 
 /// <summary>The addresses that the operator lets the gateway call; none by default, because a gateway may reach what
 /// its users must not.</summary>
 /// <param name="allowed">Addresses with commas. Each allows itself and what lies below its path.</param>
-internal sealed class Webhooks(string? allowed)
+internal sealed class AllowedAddresses(string? allowed)
 {
     private readonly Uri[] _allowed =
     [

@@ -1,0 +1,166 @@
+using System.Text;
+using System.Xml.Linq;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.S3.Backend;
+
+namespace Storage.S3.Iam;
+
+/// <summary>An OpenID Connect provider whose tokens an account accepts.</summary>
+/// <param name="Url">What its tokens name as their issuer.</param>
+/// <param name="Clients">The audiences that are accepted.</param>
+/// <param name="Thumbprints">Kept for clients that ask; the system's authorities judge its certificate.</param>
+/// <param name="Creator">The user who entered it.</param>
+/// <param name="CreatedUnixMilliseconds">When.</param>
+internal sealed record IdentityProvider(
+    string Url,
+    string[] Clients,
+    string[] Thumbprints,
+    string Creator,
+    long CreatedUnixMilliseconds
+) : IVersioned
+{
+    public int Version { get; init; } = 1;
+
+    /// <summary>How policies name the provider at an address: without the scheme.</summary>
+    internal static string NameOf(string url) => url.Split("://", 2)[^1];
+
+    internal static string ArnOf(string account, string name) => $"arn:aws:iam::{account}:oidc-provider/{name}";
+}
+
+/// <summary>IAM's actions on OpenID Connect providers. They stand beside an account's identities, as
+/// <c>oidc:NAME</c>.</summary>
+internal sealed class IdentityProviders(Pool pool, AllowedAddresses allowed, TimeProvider time) : IIamActions
+{
+    private const string Keys = "oidc:";
+    private const int LongestText = 255;
+    private const int MostMembers = 100;
+
+    public async ValueTask<object[]?> RunAsync(IamCall call)
+    {
+        string account = IdentityActions.AccountOf(call.Caller);
+        return call.Action switch
+        {
+            "CreateOpenIDConnectProvider" => await CreateAsync(call, account),
+            "GetOpenIDConnectProvider" => Describe(await ExpectAsync(call, account)),
+            "DeleteOpenIDConnectProvider" => await DeleteAsync(call, account),
+            "ListOpenIDConnectProviders" => await ListAsync(call, account),
+            _ => null,
+        };
+    }
+
+    /// <summary>Finds an account's provider by its name; null if there is none.</summary>
+    internal async ValueTask<IdentityProvider?> FindAsync(
+        string account,
+        string name,
+        CancellationToken cancellation
+    ) =>
+        name.Length <= LongestText
+        && await pool.GetOmapAsync(IdentityStore.Prefix + account, KeyOf(name), cancellation) is { } raw
+            ? Json.Read(raw, RecordContext.Default.IdentityProvider)
+            : null;
+
+    private async ValueTask<object[]> CreateAsync(IamCall call, string account)
+    {
+        string url = call.Need("Url");
+        string name = IdentityProvider.NameOf(url);
+        call.Expect(IdentityProvider.ArnOf(account, name));
+        if (url.Length > LongestText || allowed.Find(url) is null)
+        {
+            throw IamException.Invalid(
+                "Url is not among those that the operator allows: storage s3 run --identity-providers"
+            );
+        }
+
+        await pool.ExpectLevelAsync(FormatLevel.S3Settings, call.Cancellation);
+        var provider = new IdentityProvider(
+            url,
+            Members(call, "ClientIDList"),
+            Members(call, "ThumbprintList"),
+            call.Caller.Account,
+            time.GetUtcNow().ToUnixTimeMilliseconds()
+        );
+        ObjectOperation add = new ObjectOperation()
+            .Add(OperationCode.CompareOmap, key: KeyOf(name))
+            .Add(
+                OperationCode.SetOmap,
+                key: KeyOf(name),
+                value: Json.Write(provider, RecordContext.Default.IdentityProvider)
+            );
+        PoolResult result = await pool.ExecuteAsync(IdentityStore.Prefix + account, add, call.Cancellation);
+        if (result.Code == ResultCode.GuardFailed)
+        {
+            throw IamException.Exists($"provider {name}");
+        }
+
+        result.ThrowUnlessOk($"provider {name}");
+        return [new XElement("OpenIDConnectProviderArn", IdentityProvider.ArnOf(account, name))];
+    }
+
+    private async ValueTask<object[]> DeleteAsync(IamCall call, string account)
+    {
+        string name = IdentityProvider.NameOf((await ExpectAsync(call, account)).Url);
+        ObjectOperation remove = new ObjectOperation().Add(OperationCode.RemoveOmap, key: KeyOf(name));
+        PoolResult result = await pool.ExecuteAsync(
+            IdentityStore.Prefix + account,
+            remove,
+            call.Cancellation,
+            evenIfFull: true
+        );
+        result.ThrowUnlessOk($"provider {name}");
+        return [];
+    }
+
+    private async ValueTask<object[]> ListAsync(IamCall call, string account)
+    {
+        call.Expect(IdentityProvider.ArnOf(account, "*"));
+        var list = new XElement("OpenIDConnectProviderList");
+        await foreach (
+            (byte[] key, _) in pool.EnumerateOmapAsync(IdentityStore.Prefix + account, Keys, 100, call.Cancellation)
+        )
+        {
+            string arn = IdentityProvider.ArnOf(account, Encoding.UTF8.GetString(key)[Keys.Length..]);
+            list.Add(new XElement("member", new XElement("Arn", arn)));
+        }
+
+        return [list];
+    }
+
+    private async ValueTask<IdentityProvider> ExpectAsync(IamCall call, string account)
+    {
+        string arn = call.Need("OpenIDConnectProviderArn");
+        call.Expect(arn);
+        string name = arn.Split('/', 2)[^1];
+        return
+            arn == IdentityProvider.ArnOf(account, name)
+            && await FindAsync(account, name, call.Cancellation) is { } found
+            ? found
+            : throw IamException.Missing($"provider {arn}");
+    }
+
+    private static object[] Describe(IdentityProvider provider) =>
+        [
+            new XElement("Url", IdentityProvider.NameOf(provider.Url)),
+            new XElement("ClientIDList", provider.Clients.Select(client => new XElement("member", client))),
+            new XElement("ThumbprintList", provider.Thumbprints.Select(print => new XElement("member", print))),
+            new XElement("CreateDate", IamCall.Time(provider.CreatedUnixMilliseconds)),
+        ];
+
+    private static string[] Members(IamCall call, string list)
+    {
+        string[] members =
+        [
+            .. Enumerable
+                .Range(1, MostMembers + 1)
+                .Select(number => call.Value($"{list}.member.{number}"))
+                .TakeWhile(text => text.Length > 0),
+        ];
+        return
+            members.Length <= MostMembers
+            && members.All(text => text.Length <= LongestText && !text.Any(char.IsControl))
+            ? members
+            : throw IamException.Invalid($"{list} has up to {MostMembers} members of {LongestText} characters.");
+    }
+
+    private static byte[] KeyOf(string name) => Encoding.UTF8.GetBytes(Keys + name);
+}

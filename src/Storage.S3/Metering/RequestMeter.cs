@@ -1,0 +1,115 @@
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging;
+using Storage.Messaging;
+using Storage.S3.Backend;
+using Storage.S3.Protocol;
+
+namespace Storage.S3.Metering;
+
+/// <summary>Counts requests for the owners of their buckets, and writes the sums to the <see cref="UsageBook"/> every
+/// 10 seconds: a gateway that dies loses so much.</summary>
+internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger logger)
+{
+    private static readonly TimeSpan s_period = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_lastWrite = TimeSpan.FromSeconds(2);
+
+    private readonly string _writer = RandomText.Hex(16);
+    private readonly Lock _lock = new();
+
+    // Only who writes them uses these two.
+    private readonly Dictionary<Account, S3Activity> _sums = [];
+    private readonly HashSet<Account> _unwritten = [];
+
+    private Dictionary<Account, S3Activity> _fresh = [];
+
+    /// <summary>Counts a request that was answered. Those that were denied, or failed by our fault, are free.</summary>
+    internal void Add(HttpContext context, RequestOutcome outcome)
+    {
+        if (outcome is not { Access: { } access, Bucket: { } bucket } || context.Response.StatusCode is 403 or >= 500)
+        {
+            return;
+        }
+
+        bool isDone = context.Response.StatusCode < 300;
+        S3Activity one = access.Action switch
+        {
+            S3Action.GetObject => new(Reads: 1, BytesOut: isDone ? context.Response.ContentLength ?? 0 : 0),
+            S3Action.PutObject or S3Action.UploadPart => new(Writes: 1, BytesIn: outcome.BytesIn),
+            S3Action.ListObjects
+            or S3Action.ListObjectsV2
+            or S3Action.ListObjectVersions
+            or S3Action.ListMultipartUploads
+            or S3Action.ListParts => new(Lists: 1),
+            S3Action.DeleteObjects => new(Deletes: 1),
+            _ => context.Request.Method switch
+            {
+                "GET" or "HEAD" => new(Reads: 1),
+                "DELETE" => new(Deletes: 1),
+                _ => new(Writes: 1),
+            },
+        };
+        var account = new Account(bucket.Owner, bucket.Name, UsageBook.MonthOf(time.GetUtcNow()));
+        lock (_lock)
+        {
+            _fresh[account] = _fresh.GetValueOrDefault(account).Plus(one);
+        }
+    }
+
+    /// <summary>Writes again and again, and once more when it is told to end.</summary>
+    internal async Task RunAsync(CancellationToken cancellation)
+    {
+        using var giveUp = new CancellationTokenSource();
+        using CancellationTokenRegistration ending = cancellation.Register(() => giveUp.CancelAfter(s_lastWrite));
+        while (!cancellation.IsCancellationRequested)
+        {
+            await Task.Delay(s_period, time, cancellation).Ended();
+            try
+            {
+                await WriteAsync(giveUp.Token);
+            }
+            catch (Exception error) when (error is not OperationCanceledException)
+            {
+                LogNotWritten(logger, error.Message);
+            }
+        }
+    }
+
+    /// <summary>Writes the sums that have changed; not beside another call.</summary>
+    internal async ValueTask WriteAsync(CancellationToken cancellation)
+    {
+        Dictionary<Account, S3Activity> fresh;
+        lock (_lock)
+        {
+            (fresh, _fresh) = (_fresh, []);
+        }
+
+        foreach ((Account account, S3Activity more) in fresh)
+        {
+            _sums[account] = _sums.GetValueOrDefault(account).Plus(more);
+            _unwritten.Add(account);
+        }
+
+        foreach (Account account in _unwritten.ToArray())
+        {
+            ObjectOperation put = new ObjectOperation().Add(
+                OperationCode.SetOmap,
+                key: UsageBook.KeyOf(account.Month, account.Bucket, _writer),
+                value: Json.Write(new UsageRecord { Sums = _sums[account] }, RecordContext.Default.UsageRecord)
+            );
+            string name = UsageBook.Prefix + account.Owner;
+            (await pool.ExecuteAsync(name, put, cancellation, evenIfFull: true)).ThrowUnlessOk(name);
+            _unwritten.Remove(account);
+        }
+
+        DateOnly open = UsageBook.MonthOf(time.GetUtcNow().AddDays(-1)); // a clock may be set back
+        foreach (Account past in _sums.Keys.Where(account => account.Month < open).ToArray())
+        {
+            _sums.Remove(past);
+        }
+    }
+
+    [LoggerMessage(30, LogLevel.Warning, "Usage was not written; it is kept for the next try: {Reason}")]
+    private static partial void LogNotWritten(ILogger logger, string reason);
+
+    private readonly record struct Account(string Owner, string Bucket, DateOnly Month);
+}

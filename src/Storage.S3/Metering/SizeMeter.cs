@@ -1,0 +1,72 @@
+using Storage.Messaging;
+using Storage.S3.Backend;
+using Storage.S3.Buckets;
+using Storage.S3.Users;
+
+namespace Storage.S3.Metering;
+
+/// <summary>Counts what a bucket holds, and adds the time since the last count, times the mean of both, to the
+/// <see cref="UsageBook"/>. Counting reads the whole index, so large buckets are counted less often.</summary>
+internal sealed class SizeMeter(Pool pool, TimeProvider time) : IBucketChore
+{
+    private const string Writer = "stored";
+    private const double ObjectsPerHour = 100_000;
+
+    public string Name => "metering";
+
+    public bool Concerns(BucketRecord bucket) => true;
+
+    public async ValueTask RunAsync(BucketRecord bucket, TimeSpan day, CancellationToken cancellation)
+    {
+        DateTimeOffset now = time.GetUtcNow();
+        DateOnly month = UsageBook.MonthOf(now);
+        string book = UsageBook.Prefix + bucket.Owner;
+        var change = new ObjectOperation();
+        UsageRecord? present = await ReadAsync(month);
+        SizeSample? last = (present ?? await ReadAsync(month.AddMonths(-1)))?.Last;
+        if (last?.BucketId != bucket.Id)
+        {
+            // What an old bucket held before it was first counted is not known.
+            long since = Math.Max(bucket.CreatedUnixMilliseconds, now.AddHours(-1).ToUnixTimeMilliseconds());
+            last = new SizeSample(bucket.Id, since, 0, 0);
+        }
+
+        double hours = (now - DateTimeOffset.FromUnixTimeMilliseconds(last.UnixMilliseconds)).TotalHours;
+        if (hours < Math.Min(24, last.Objects / ObjectsPerHour))
+        {
+            return;
+        }
+
+        S3Usage held = await new UsageCounter(pool).CountAsync(bucket, cancellation);
+        var record = new UsageRecord
+        {
+            Sums = new S3Activity(
+                GibHours: (present?.Sums.GibHours ?? 0) + ((last.Bytes + held.Bytes) / 2.0 / (1 << 30) * hours)
+            ),
+            Last = new SizeSample(bucket.Id, now.ToUnixTimeMilliseconds(), held.Objects, held.Bytes),
+        };
+        change.Add(
+            OperationCode.SetOmap,
+            key: UsageBook.KeyOf(month, bucket.Name, Writer),
+            value: Json.Write(record, RecordContext.Default.UsageRecord)
+        );
+        PoolResult result = await pool.ExecuteAsync(
+            book,
+            present is null ? UsageBook.Forget(change, month) : change,
+            cancellation,
+            evenIfFull: true
+        );
+        if (result.Code != ResultCode.GuardFailed) // another gateway has counted this time
+        {
+            result.ThrowUnlessOk(book);
+        }
+
+        async ValueTask<UsageRecord?> ReadAsync(DateOnly of)
+        {
+            byte[] key = UsageBook.KeyOf(of, bucket.Name, Writer);
+            byte[]? raw = await pool.GetOmapAsync(book, key, cancellation);
+            change.Add(OperationCode.CompareOmap, key: key, value: raw);
+            return raw is null ? null : Json.Read(raw, RecordContext.Default.UsageRecord);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+using Microsoft.Extensions.Logging.Abstractions;
+using Storage.Messaging;
+using Storage.S3.Metering;
+using Storage.S3.Protocol;
+using Storage.S3.Tests.Kit;
+using Storage.S3.Users;
+using Xunit;
+
+namespace Storage.S3.Tests;
+
+/// <summary>Requests, traffic and what is stored over time are counted, each once.</summary>
+public sealed class UsageTests(GatewayFixture gateway) : IClassFixture<GatewayFixture>
+{
+    [Fact]
+    public async Task RequestsCountByClassAlsoWhenTheBookCouldNotBeWrittenForAWhile()
+    {
+        string bucket = await gateway.NewBucketAsync();
+        await gateway.PutAsync(bucket, "k", new byte[1000]);
+        await gateway.Gateway.ReportOnceAsync(default);
+        await gateway.GetAsync(bucket, "k");
+        await gateway.Client.GetObjectMetadataAsync(bucket, "k");
+        await gateway.Client.ListObjectsAsync(bucket);
+        await gateway.Client.DeleteObjectAsync(bucket, "k");
+        gateway.Cluster.Fault = (_, name, _) =>
+            name.StartsWith(UsageBook.Prefix, StringComparison.Ordinal) ? ResultCode.IoError : ResultCode.Ok;
+        await Assert.ThrowsAsync<S3Exception>(() => gateway.Gateway.ReportOnceAsync(default).AsTask());
+        gateway.Cluster.Fault = null;
+
+        // A request is counted after its client has the answer.
+        var expected = new S3Activity(Reads: 2, Writes: 1, Lists: 1, Deletes: 1, BytesIn: 1000, BytesOut: 1000);
+        S3Activity counted = default;
+        for (int look = 0; look < 500 && counted != expected; look++)
+        {
+            await Task.Delay(20);
+            await gateway.Gateway.ReportOnceAsync(default);
+            counted = await ReadAsync(bucket) with { GibHours = 0 };
+        }
+
+        Assert.Equal(expected, counted);
+    }
+
+    [Fact]
+    public async Task WhatIsStoredAddsUpOverTimeHoweverManyGatewaysCount()
+    {
+        string bucket = await gateway.NewBucketAsync();
+        await gateway.PutAsync(bucket, "k", new byte[1 << 20]);
+        foreach (int hours in (int[])[0, 512, 512, 1024])
+        {
+            var clock = new TestClock(TimeSpan.FromHours(hours), 1);
+            await new S3Gateway(gateway.Cluster, gateway.Options, clock, NullLogger.Instance).ReportOnceAsync(default);
+        }
+
+        Assert.Equal(1, (await ReadAsync(bucket)).GibHours, precision: 3);
+    }
+
+    private async Task<S3Activity> ReadAsync(string bucket)
+    {
+        var admin = new S3Admin(gateway.Cluster, gateway.Options, TimeProvider.System);
+        DateOnly now = UsageBook.MonthOf(DateTimeOffset.UtcNow);
+        S3Activity sum = default;
+        for (int month = -1; month <= 2; month++)
+        {
+            sum = sum.Plus(
+                (await admin.ReadActivityAsync(gateway.User.Id, now.AddMonths(month), default)).GetValueOrDefault(
+                    bucket
+                )
+            );
+        }
+
+        return sum;
+    }
+}
