@@ -23,6 +23,13 @@ public sealed class ClusterSimulationTests
         Assert.NotEqual(first.TraceHash, new SimulationRun(12, s_short).Execute().TraceHash);
     }
 
+    [Fact]
+    public void ASeedWithS3GatewaysRepeatsItself() =>
+        Assert.Equal(
+            new SimulationRun(1, Scenario.Load("s3")).Execute().TraceHash,
+            new SimulationRun(1, Scenario.Load("s3")).Execute().TraceHash
+        );
+
     // The first condition is that a primary's disk has what no other disk has; the first thing to do there is to leave
     // it alone with that.
     [Fact]
@@ -54,6 +61,9 @@ public sealed class ClusterSimulationTests
     [InlineData("full", 6)]
     [InlineData("beyond", 8)]
     [InlineData("monitors", 10)]
+    [InlineData("clones", 4)]
+    [InlineData("groups", 4)]
+    [InlineData("s3", 8)]
     [InlineData("default", 60)]
     public void NothingIsLostAndEverythingConverges(string name, ulong seeds)
     {

@@ -137,6 +137,10 @@ public sealed record Scenario
     /// <summary>Gateways whose guests write to volumes of one group, while operators take snapshots of it.</summary>
     public int Groupers { get; init; }
 
+    /// <summary>S3 gateways whose clients use the same buckets. Only without upgrades: versions need the newest
+    /// formats.</summary>
+    public int S3Gateways { get; init; }
+
     /// <summary>Virtual time during which faults are injected.</summary>
     public TimeSpan Duration { get; init; } = TimeSpan.FromSeconds(30);
 
@@ -351,15 +355,38 @@ public sealed record Scenario
         },
         new Scenario
         {
+            Name = "s3",
+            S3Gateways = 2,
+            LockShare = 0,
+            SnapshotShare = 0,
+            UpgradeShare = 0,
+            Clients = 1,
+            Volumes = 0,
+            Objects = 2,
+            Duration = TimeSpan.FromSeconds(20),
+            FaultInterval = TimeSpan.FromSeconds(2),
+            Faults = Mix(
+                (FaultKind.CrashClient, 5),
+                (FaultKind.Pause, 3),
+                (FaultKind.CrashOsd, 2),
+                (FaultKind.CrashAtEffect, 2),
+                (FaultKind.Partition, 2),
+                (FaultKind.BreakConnections, 2),
+                (FaultKind.SlowNetwork, 2),
+                (FaultKind.PoolSplit, 1)
+            ),
+        },
+        new Scenario
+        {
             Name = "clones",
             Cloners = 1,
             LockShare = 0,
             SnapshotShare = 0,
             UpgradeShare = 0,
-            Clients = 1,
-            Volumes = 1,
+            Clients = 0,
+            Volumes = 0,
             Objects = 4,
-            Duration = TimeSpan.FromSeconds(40),
+            Duration = TimeSpan.FromSeconds(30),
             FaultInterval = TimeSpan.FromSeconds(3),
             Faults = Mix(
                 (FaultKind.CrashOsd, 4),
@@ -666,7 +693,7 @@ public sealed record Scenario
             || MinSize > Size
             || PgCount is < 1 or > 256
             || Objects < 1
-            || Clients < 1
+            || Clients < (Cloners > 0 ? 0 : 1)
             || Concurrency < 1
             || LogEntries < 1
             || Operators < 0
@@ -674,6 +701,7 @@ public sealed record Scenario
             || Guests < 0
             || Cloners < 0
             || Groupers < 0
+            || S3Gateways < 0
             || BackfillBatchObjects < 1
             || RecoveryChunkBytes < 4096
             || RaftAppendBytes < 1
@@ -764,6 +792,7 @@ public sealed record Scenario
             ("guests", Guests),
             ("cloners", Cloners),
             ("groupers", Groupers),
+            ("s3_gateways", S3Gateways),
             ("duration_s", Duration.TotalSeconds),
             ("fault_interval_s", FaultInterval.TotalSeconds),
             ("fault_length", FaultLength),
@@ -815,6 +844,7 @@ public sealed record Scenario
             "lock_share" => this with { LockShare = number },
             "guests" => this with { Guests = (int)number },
             "cloners" => this with { Cloners = (int)number },
+            "s3_gateways" => this with { S3Gateways = (int)number },
             "groupers" => this with { Groupers = (int)number },
             "fault_length" => this with { FaultLength = number },
             "duration_s" => this with { Duration = TimeSpan.FromSeconds(number) },

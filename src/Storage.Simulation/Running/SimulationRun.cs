@@ -2,6 +2,8 @@ using System.Globalization;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Rpc.Admin;
+using Storage.S3.Backend;
+using Storage.Simulation.Buckets;
 using Storage.Simulation.Checking;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Faults;
@@ -104,6 +106,7 @@ public sealed class SimulationRun
         }
 #pragma warning restore CA1031
 
+        RandomText.Simulated = null;
         foreach (OsdNode osd in cluster.Osds)
         {
             osd.Collect();
@@ -132,6 +135,8 @@ public sealed class SimulationRun
 
     private void Work(SimulatedCluster cluster, FaultPlan plan)
     {
+        var buckets = new BucketModel();
+        BucketNode[] gateways = StartS3Gateways(cluster, buckets);
         SnapshotNode? snapshots = StartSnapshots(cluster);
         ClientNode[] clients =
         [
@@ -182,7 +187,7 @@ public sealed class SimulationRun
             cluster.Operator.Run(_ => each.Start(OnBroken), null);
         }
 
-        var driver = new FaultDriver(cluster, [.. clients, .. lockers, .. guests, .. groupers], OnBroken);
+        var driver = new FaultDriver(cluster, [.. clients, .. lockers, .. guests, .. groupers, .. gateways], OnBroken);
         driver.Start(plan);
         Task upgrade = RunUnderFaults(cluster, driver);
         driver.HealAll();
@@ -195,6 +200,7 @@ public sealed class SimulationRun
         }
 
         snapshots?.Stop();
+        Array.ForEach(gateways, gateway => gateway.Workload?.Stop());
         foreach (LockNode locker in lockers)
         {
             locker.Workload?.Stop();
@@ -260,6 +266,7 @@ public sealed class SimulationRun
                 && operators.All(o => o.Running == 0)
                 && lockers.All(l => l.Workload is null or { IsRunning: false })
                 && guests.All(g => g.Workload is null or { IsRunning: false })
+                && gateways.All(g => g.Workload is null or { IsRunning: false })
                 && cloners.All(c => !c.Workload!.IsRunning)
                 && groupers.All(g => g.Workload is null or { IsRunning: false }),
             deadline,
@@ -279,6 +286,31 @@ public sealed class SimulationRun
                 "final reads without an answer"
             );
         }
+
+        if (!_gaveUp && gateways.Length > 0)
+        {
+            Task end = _reader.Do(new BucketOwner(_reader, buckets).EndAsync);
+            AwaitAll(cluster, [end], TimeSpan.FromMinutes(10), "buckets are not read and removed");
+        }
+    }
+
+    private BucketNode[] StartS3Gateways(SimulatedCluster cluster, BucketModel model)
+    {
+        if (_scenario.S3Gateways == 0)
+        {
+            return [];
+        }
+
+        RandomText.Simulated = cluster.NextRandom();
+        var owner = new ClientNode(cluster, _scenario.Clients + 2, _history, OnBroken, isIdle: true);
+        owner.Start();
+        AwaitAll(cluster, [owner.Do(new BucketOwner(owner, model).BeginAsync)], TimeSpan.FromSeconds(30), "no buckets");
+        BucketNode[] gateways =
+        [
+            .. Enumerable.Range(0, _scenario.S3Gateways).Select(i => new BucketNode(cluster, i, model, OnBroken)),
+        ];
+        Array.ForEach(gateways, gateway => gateway.Start());
+        return gateways;
     }
 
     // False if an operator has to decide first.

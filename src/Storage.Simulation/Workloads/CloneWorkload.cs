@@ -64,6 +64,11 @@ internal sealed class CloneWorkload(
         VolumeName first = NextName();
         await CommandAsync(store => store.CreateAsync(first, LargestSize, ObjectOrder).AsTask(), VolumeProblem.Exists);
         _disks.Add(new Disk(first, new byte[LargestSize], 0));
+        if (Draws.Next(4) == 0)
+        {
+            await MakeLongestChainAsync();
+        }
+
         while (!IsStopped)
         {
             await PauseAsync(cluster.Scenario.ThinkTime / 3);
@@ -81,6 +86,24 @@ internal sealed class CloneWorkload(
         {
             await RemoveAsync(_disks[Draws.Next(_disks.Count)]);
         }
+    }
+
+    // Chance alone never gets so deep. Some links lose their names, and live on for their clones.
+    private async Task MakeLongestChainAsync()
+    {
+        while (_disks[^1] is { Depth: < LongestChain } last && !IsStopped)
+        {
+            last.Open = await OpenAsync(last.Name);
+            await (Draws.Next(4) == 0 ? ClearAsync(last) : WriteAsync(last));
+            await SnapshotAsync(last);
+            await CloneAsync(last);
+            if (Draws.Next(4) == 0)
+            {
+                await RemoveAsync(last);
+            }
+        }
+
+        cluster.Coverage.Count(IsStopped ? "volume.shorter_chain" : "volume.longest_chain");
     }
 
     private async Task ActAsync(Disk disk)
@@ -418,6 +441,11 @@ internal sealed class CloneWorkload(
         byte[] read = new byte[length];
         read.AsSpan().Fill(0xA5);
         ResultCode result = await volume.ReadAsync(offset, read);
+        if (result != ResultCode.Ok && cluster.Damaged.Count == 0 && !cluster.IsDataGivenUp)
+        {
+            throw new SimulationFailedException($"{volume.Info.Name} cannot be read, and no copy is damaged: {result}");
+        }
+
         int same = expected.AsSpan(offset, length).CommonPrefixLength(read);
         if (result == ResultCode.Ok && same < length && !cluster.IsDataGivenUp)
         {
@@ -476,6 +504,7 @@ internal sealed class CloneWorkload(
             catch (Exception e)
                 when (way.IsDead
                     || e is ObjectOperationException { Result: ResultCode.NoSpace or ResultCode.IoError }
+                    || e is ObjectOperationException { Result: ResultCode.Blocklisted } // so slow that it seemed dead
                     || e is VolumeException { Problem: not VolumeProblem.Invalid }
                 )
             {

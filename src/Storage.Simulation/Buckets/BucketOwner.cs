@@ -1,0 +1,123 @@
+using System.Xml.Linq;
+using Microsoft.Extensions.Logging.Abstractions;
+using Storage.Client;
+using Storage.S3;
+using Storage.S3.Backend;
+using Storage.S3.Buckets;
+using Storage.S3.Users;
+using Storage.Simulation.Clusters;
+
+namespace Storage.Simulation.Buckets;
+
+/// <summary>Makes the buckets before the faults. After them it reads everything, and removes it by S3's own means, so
+/// that the search for leaks finds what those have lost sight of.</summary>
+/// <param name="node">The client as which it is called.</param>
+/// <param name="model">What has to be there.</param>
+internal sealed class BucketOwner(ClientNode node, BucketModel model)
+{
+    private const string User = "owner";
+
+    private readonly IObjectClient _client = node.Client!;
+    private readonly TimeProvider _time = node.Loop!.TimeProvider;
+    private TimeSpan _ahead;
+
+    private UserStore Users => new(_client, BucketNode.Options, _time);
+
+    public async Task BeginAsync()
+    {
+        model.Credentials = (await Users.CreateAsync(User, "", "", "", default)).Keys[0];
+        GatewayLink link = NewLink();
+        foreach (string bucket in BucketModel.Buckets)
+        {
+            string? locks = bucket == BucketModel.Versioned ? "x-amz-bucket-object-lock-enabled:true" : null;
+            (await link.SendAsync("PUT", $"/{bucket}/", header: locks)).ExpectOk();
+        }
+    }
+
+    public async Task EndAsync()
+    {
+        await CollectAsync(); // first: it must not take what is needed
+        GatewayLink link = NewLink();
+        var client = new BucketClient(link, model, node.Cluster.Coverage);
+        await client.ListVersionsAsync();
+        foreach (KeyModel key in model.Keys)
+        {
+            (await link.SendAsync("GET", key.Path)).Expect(404);
+            await client.GetAsync(key);
+            await Task.WhenAll(
+                key.Writes.Where(write => write.Version is not null).Select(write => client.GetVersionAsync(key, write))
+            );
+        }
+
+        var names = new BucketNames(Pool.OfIndex(_client, BucketNode.Options));
+        foreach (string bucket in BucketModel.Buckets)
+        {
+            await client.ListAsync(bucket);
+            if ((await names.ReadAsync(bucket, default)).Bucket is { } record)
+            {
+                node.Cluster.Coverage.Count("s3.resharded", record.Generation);
+                await RemoveAsync(link, bucket);
+            }
+        }
+
+        await CollectAsync();
+        await Users.RemoveAsync(User, default);
+    }
+
+    private static async Task RemoveAsync(GatewayLink link, string bucket)
+    {
+        while (
+            (await link.SendAsync("GET", $"/{bucket}/?versions")).ExpectOk().All("Version", "DeleteMarker").ToArray()
+                is { Length: > 0 } page
+        )
+        {
+            await Task.WhenAll(page.Select(RemoveAsync));
+        }
+
+        (await link.SendAsync("DELETE", $"/{bucket}/")).ExpectOk();
+
+        async Task RemoveAsync(XElement entry)
+        {
+            string path = $"/{bucket}/{S3Answer.TextOf(entry, "Key")}";
+            string version = "versionId=" + S3Answer.TextOf(entry, "VersionId");
+            if (!(await link.SendAsync("DELETE", $"{path}?{version}")).Expect(403).IsOk)
+            {
+                byte[] off = "<LegalHold><Status>OFF</Status></LegalHold>"u8.ToArray();
+                (await link.SendAsync("PUT", $"{path}?legal-hold&{version}", off)).ExpectOk();
+            }
+        }
+    }
+
+    // Rounds, weeks apart: what one leaves for later is due at the next.
+    private async Task CollectAsync()
+    {
+        S3Options options = BucketNode.Options with { MostShardEntries = int.MaxValue };
+        for (int round = 0; round < 4; round++)
+        {
+            _ahead += TimeSpan.FromDays(14);
+            await new S3Gateway(
+                _client,
+                options,
+                new LaterClock(_time, _ahead),
+                NullLogger.Instance
+            ).CollectGarbageOnceAsync(default);
+        }
+    }
+
+    private GatewayLink NewLink() =>
+        new(new S3Gateway(_client, BucketNode.Options, _time, NullLogger.Instance), model.Credentials!, _time, () =>
+            Timeout.InfiniteTimeSpan
+        );
+
+    private sealed class LaterClock(TimeProvider inner, TimeSpan ahead) : TimeProvider
+    {
+        public override long TimestampFrequency => inner.TimestampFrequency;
+
+        public override long GetTimestamp() => inner.GetTimestamp();
+
+        public override DateTimeOffset GetUtcNow() => inner.GetUtcNow() + ahead;
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
+            inner.CreateTimer(callback, state, dueTime, period);
+    }
+}

@@ -1,0 +1,87 @@
+using Storage.S3;
+using Storage.Simulation.Processes;
+using Storage.Simulation.Tracing;
+using Storage.Simulation.Workloads;
+
+namespace Storage.Simulation.Buckets;
+
+/// <summary>Clients of one S3 gateway, who use the same keys as those of the others, and now and then hang up in the
+/// middle of a request. Beside them the gateway collects garbage and gives indexes more shards.</summary>
+internal sealed class BucketWorkload : Workload
+{
+    private static readonly TimeSpan s_thinking = TimeSpan.FromMilliseconds(200);
+
+    private readonly S3Gateway _gateway;
+    private readonly BucketModel _model;
+    private readonly BucketClient _client;
+    private readonly Coverage _coverage;
+
+    public BucketWorkload(S3Gateway gateway, BucketModel model, Coverage coverage, NodeLoop loop, Random random)
+        : base(loop, random)
+    {
+        (_gateway, _model, _coverage) = (gateway, model, coverage);
+        _client = new BucketClient(
+            new GatewayLink(gateway, model.Credentials!, loop.TimeProvider, Patience),
+            model,
+            coverage
+        );
+    }
+
+    protected override int Lanes => 3;
+
+    protected override async Task LaneAsync()
+    {
+        while (!IsStopped)
+        {
+            await PauseAsync(s_thinking);
+            KeyModel[] keys = _model.KeysOf(BucketModel.Buckets[Draws.Next(BucketModel.Buckets.Count)]);
+
+            // Races need the same key at the same time.
+            KeyModel key = keys[
+                Draws.Next(2) == 0 ? (int)Loop.TrueNow.TotalSeconds % keys.Length : Draws.Next(keys.Length)
+            ];
+            await Task.WhenAll(Enumerable.Range(0, Draws.Next(4) == 0 ? 3 : 1).Select(_ => StepAsync(key)));
+        }
+    }
+
+    private async Task StepAsync(KeyModel key)
+    {
+        await PauseAsync(TimeSpan.FromMilliseconds(3));
+        KeyWrite[] versions = [.. key.Writes.Where(write => write.Version is not null).TakeLast(4)];
+        bool isVersioned = key.Bucket == BucketModel.Versioned;
+        await (
+            Draws.Next(100) switch
+            {
+                < 22 => _client.PutAsync(key, NewContent(), isHeld: isVersioned && Draws.Next(8) == 0),
+                < 30 => _client.UploadAsync(key, NewContent(), aborts: Draws.Next(4) == 0),
+                < 40 => _client.DeleteAsync(key),
+                < 55 when key.Bucket == BucketModel.Brief => _client.DeleteAsync(key),
+                < 75 when key.Bucket == BucketModel.Brief => _client.RenewBucketAsync(),
+                < 62 when versions.Length > 0 => _client.RemoveVersionAsync(key, Draws.GetItems(versions, 1)[0]),
+                < 70 when versions.Length > 0 => _client.GetVersionAsync(key, Draws.GetItems(versions, 1)[0]),
+                < 78 when isVersioned => _client.ListVersionsAsync(),
+                < 92 => _client.GetAsync(key),
+                < 98 => _client.ListAsync(key.Bucket),
+                _ => CollectAsync(),
+            }
+        );
+    }
+
+    private async Task CollectAsync() =>
+        _coverage.Count("s3.collected", await _gateway.CollectGarbageOnceAsync(default));
+
+    // In the index, in one chunk, or in two.
+    private byte[] NewContent()
+    {
+        var content = new byte[
+            Draws.Next(16, 2 * BucketNode.Options.SmallObjectBytes)
+                + (Draws.Next(16) == 0 ? BucketNode.Options.ChunkBytes : 0)
+        ];
+        Draws.NextBytes(content.AsSpan(0, 16));
+        Draws.NextBytes(content.AsSpan(^16));
+        return content;
+    }
+
+    private TimeSpan Patience() =>
+        Draws.Next(12) == 0 ? TimeSpan.FromMilliseconds(Draws.Next(1, 30)) : Timeout.InfiniteTimeSpan;
+}
