@@ -16,15 +16,16 @@ WARM_UP = 4  # seconds
 class Cluster:
     """A local cluster, ours to stop if we started it."""
 
-    def __init__(self, args, data=None, osds=3):
-        self.binary = os.path.join(ROOT, "cluster", "storage")
+    def __init__(self, args, data=None, osds=3, root=ROOT):
+        self.scripts = os.path.join(root, "cluster")
+        self.binary = os.path.join(self.scripts, "storage")
         self.own = data is None
         self.data = data or os.path.join(tempfile.mkdtemp(prefix="storage-bench-"), "cluster")
         self.timings = {}
         self.snapshots = 0
         if self.own:
             words = [
-                os.path.join(ROOT, "cluster", "up"),
+                os.path.join(self.scripts, "up"),
                 "--data",
                 self.data,
                 "--port-base",
@@ -35,7 +36,7 @@ class Cluster:
                 args.osd_size,
             ]
             words += ["--single-process"] if args.single_process else []
-            subprocess.run([os.path.join(ROOT, "cluster", "build")], check=True)
+            subprocess.run([os.path.join(self.scripts, "build")], check=True)
             start = time.time()
             try:
                 subprocess.run(words, check=True, stdout=subprocess.DEVNULL)
@@ -95,6 +96,6 @@ class Cluster:
     def stop(self):
         if self.own:
             subprocess.run(
-                [os.path.join(ROOT, "cluster", "down"), "--data", self.data], check=False, stdout=subprocess.DEVNULL
+                [os.path.join(self.scripts, "down"), "--data", self.data], check=False, stdout=subprocess.DEVNULL
             )
             shutil.rmtree(os.path.dirname(self.data), ignore_errors=True)
