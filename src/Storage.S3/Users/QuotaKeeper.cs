@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Globalization;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
@@ -17,14 +16,18 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
 
     private static readonly TimeSpan s_life = TimeSpan.FromSeconds(30);
     private readonly UsageCounter _counter = new(pool);
-    private readonly ConcurrentDictionary<string, Counted> _counted = new(StringComparer.Ordinal);
+    private readonly Dictionary<string, Tally> _tallies = new(StringComparer.Ordinal);
 
-    private sealed class Counted(long objects, long bytes, long since)
+    // The newest count, which may be under way, and the one before.
+    private readonly record struct Tally(Task<Counted> Newest, Counted? Before);
+
+    private sealed class Counted(long objects, long bytes, long since, TimeSpan took)
     {
         private long _objects = objects;
         private long _bytes = bytes;
 
-        internal long Since => since;
+        // Counting reads whole indexes: a tenth of the time at most goes into it.
+        internal bool IsOld(TimeProvider time) => time.GetElapsedTime(since) > s_life + (took * 10);
 
         // Takes what is about to be written, if it fits.
         internal bool TryAdd(long bytes, S3Quota quota)
@@ -54,8 +57,12 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
         if (bucket.Settings.Documents.TryGetValue(Setting, out string? text))
         {
             string[] limits = text.Split(' ');
-            await ExpectRoomAsync("bucket " + bucket.Id, new S3Quota(Number(limits[0]), Number(limits[1])), bytes, () =>
-                _counter.CountAsync(bucket, cancellation)
+            await ExpectRoomAsync(
+                "bucket " + bucket.Id,
+                new S3Quota(Number(limits[0]), Number(limits[1])),
+                bytes,
+                () => _counter.CountAsync(bucket, CancellationToken.None),
+                cancellation
             );
         }
 
@@ -64,7 +71,13 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
             && (quota.MaxBytes is not null || quota.MaxObjects is not null)
         )
         {
-            await ExpectRoomAsync("user " + bucket.Owner, quota, bytes, () => CountAsync(bucket.Owner, cancellation));
+            await ExpectRoomAsync(
+                "user " + bucket.Owner,
+                quota,
+                bytes,
+                () => CountAsync(bucket.Owner, CancellationToken.None),
+                cancellation
+            );
         }
     }
 
@@ -96,19 +109,41 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
         return new S3Usage("", objects, bytes);
     }
 
-    private async ValueTask ExpectRoomAsync(string name, S3Quota quota, long bytes, Func<ValueTask<S3Usage>> count)
+    private async ValueTask ExpectRoomAsync(
+        string name,
+        S3Quota quota,
+        long bytes,
+        Func<ValueTask<S3Usage>> count,
+        CancellationToken cancellation
+    )
     {
-        if (!_counted.TryGetValue(name, out Counted? counted) || time.GetElapsedTime(counted.Since) > s_life)
+        // One request counts; others go on by the last count, or wait for the first.
+        Tally tally;
+        lock (_tallies)
         {
-            long now = time.GetTimestamp();
-            S3Usage usage = await count();
-            _counted[name] = counted = new Counted(usage.Objects, usage.Bytes, now);
+            bool isKnown = _tallies.TryGetValue(name, out tally);
+            Counted? last = isKnown && tally.Newest.IsCompletedSuccessfully ? tally.Newest.Result : null;
+            if (!isKnown || (tally.Newest.IsCompleted && last?.IsOld(time) != false))
+            {
+                tally = new Tally(RecountAsync(count), null);
+                _tallies[name] = tally with { Before = last };
+            }
         }
 
+        Counted counted = tally is { Newest.IsCompleted: false, Before: { } before }
+            ? before
+            : await tally.Newest.WaitAsync(cancellation);
         if (!counted.TryAdd(Math.Max(0, bytes), quota))
         {
             throw new S3Exception(S3Error.QuotaExceeded);
         }
+    }
+
+    private async Task<Counted> RecountAsync(Func<ValueTask<S3Usage>> count)
+    {
+        long began = time.GetTimestamp();
+        S3Usage usage = await count();
+        return new Counted(usage.Objects, usage.Bytes, began, time.GetElapsedTime(began));
     }
 
     private static string Text(long? value) => value?.ToString(CultureInfo.InvariantCulture) ?? "-";
