@@ -81,7 +81,7 @@ public sealed partial class S3Gateway
         _signatures = new SignatureV4(options.Region, time, _callers.FindSecretAsync);
         _oldSignatures = new SignatureV2(options, time, _callers.FindSecretAsync);
         var issuers = new AllowedAddresses(options.IdentityProviders);
-        var providers = new IdentityProviders(indexPool, issuers, time);
+        var providers = new IdentityProviders(indexPool, time);
         _iam = new IamRequests(
             providers,
             new IdentityActions(_users, identities, _callers),
@@ -424,6 +424,11 @@ public sealed partial class S3Gateway
         else if (answer.Error.Status > 501)
         {
             LogNotServed(_logger, requestId, context.Request.Method, context.Request.Path, answer.Message);
+        }
+
+        if (answer.Error == S3Error.InsufficientStorage)
+        {
+            _garbage.Hurry();
         }
 
         if (LongAnswer.IsWaiting(context))

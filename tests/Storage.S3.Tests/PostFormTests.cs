@@ -65,9 +65,15 @@ public sealed class PostFormTests(GatewayFixture gateway) : IClassFixture<Gatewa
         Assert.Equal(status == 204 ? 200 : 404, await WireClient.StatusAsync(gateway, "HEAD", $"/{bucket}/k"));
     }
 
-    [Fact]
-    public async Task AFormDoesNotWriteIntoAnEncryptedBucket()
+    [Theory]
+    [InlineData(7)]
+    [InlineData(64 << 10)]
+    [InlineData((1 << 20) - 1)]
+    [InlineData(1 << 20)]
+    [InlineData(1_200_000)]
+    public async Task AFormWritesIntoAnEncryptedBucket(int length)
     {
+        string content = new Random(length).GetHexString(length);
         string bucket = await gateway.NewBucketAsync();
         await gateway.Client.PutBucketEncryptionAsync(
             new PutBucketEncryptionRequest
@@ -89,9 +95,10 @@ public sealed class PostFormTests(GatewayFixture gateway) : IClassFixture<Gatewa
             }
         );
         string conditions = $$"""[{"bucket":"{{bucket}}"},{"key":"k"}]""";
-        HttpResponseMessage answer = await PostAsync(bucket, [("key", "k")], conditions);
-        Assert.Equal(HttpStatusCode.NotImplemented, answer.StatusCode);
-        Assert.Equal(404, await WireClient.StatusAsync(gateway, "HEAD", $"/{bucket}/k"));
+        HttpResponseMessage answer = await PostAsync(bucket, [("key", "k")], conditions, content: content);
+        Assert.Equal(HttpStatusCode.NoContent, answer.StatusCode);
+        Assert.Equal(content, await gateway.GetAsync(bucket, "k"));
+        Assert.Equal("AES256", (await gateway.Client.GetObjectMetadataAsync(bucket, "k")).ServerSideEncryptionMethod);
     }
 
     [Fact]
@@ -132,7 +139,8 @@ public sealed class PostFormTests(GatewayFixture gateway) : IClassFixture<Gatewa
         (string Name, string Value)[] fields,
         string? conditions,
         bool isNew = false,
-        TimeSpan age = default
+        TimeSpan age = default,
+        string content = "content"
     )
     {
         using var form = new MultipartFormDataContent();
@@ -141,7 +149,7 @@ public sealed class PostFormTests(GatewayFixture gateway) : IClassFixture<Gatewa
             form.Add(new StringContent(value), name);
         }
 
-        form.Add(new StringContent("content"), "file", "photo.txt");
+        form.Add(new StringContent(content), "file", "photo.txt");
         form.Add(new StringContent("counts for nothing"), "key");
         return await s_http.PostAsync(new Uri(gateway.Endpoint, bucket), form);
     }

@@ -107,12 +107,27 @@ public sealed class WebIdentityTests : IAsyncLifetime
     [Fact]
     public async Task OnlyAddressesThatTheOperatorAllowsAreAsked()
     {
-        Assert.Equal(
-            HttpStatusCode.BadRequest,
-            (await _iam.SendAsync("CreateOpenIDConnectProvider", $"Url={Issuer}2")).Status
-        );
         _keysPath = "/elsewhere";
         Assert.Equal("IDPCommunicationError", (await AssumeAsync(Token()))["Code"]);
+    }
+
+    [Fact]
+    public async Task ClientIdsComeAndGoButSomethingHasToNarrowTokensDown()
+    {
+        string provider = "OpenIDConnectProviderArn=" + _providerArn;
+        await _iam.DoAsync("", "AddClientIDToOpenIDConnectProvider", provider, "ClientID=other");
+        await _iam.DoAsync("", "RemoveClientIDFromOpenIDConnectProvider", provider, "ClientID=app");
+        Assert.Equal("other", (await AssumeAsync(Token(aud: "other")))["Audience"]);
+        Assert.Equal("InvalidIdentityToken", (await AssumeAsync(Token()))["Code"]);
+
+        await _iam.DoAsync("", "DeleteOpenIDConnectProvider", provider);
+        await _iam.DoAsync("", "CreateOpenIDConnectProvider", "Url=" + Issuer);
+        Assert.Equal("app", (await AssumeAsync(Token()))["Audience"]);
+        string anybody = $$"""
+            {"Statement":{"Effect":"Allow","Action":"sts:*","Principal":{"Federated":"{{_providerArn}}"} } }
+            """;
+        await _iam.DoAsync("", "UpdateAssumeRolePolicy", "RoleName=reader", "PolicyDocument=" + anybody);
+        Assert.Equal("AccessDenied", (await AssumeAsync(Token()))["Code"]);
     }
 
     private static string Part(object content) =>

@@ -106,9 +106,17 @@ internal sealed class ObjectEncryption(ClusterSecret cluster, KeyService keys)
     /// <exception cref="S3Exception">The customer's key is missing, or another one.</exception>
     internal async ValueTask<byte[]?> OpenAsync(S3Call call, EncryptionRecord? kind, bool isCopySource = false)
     {
-        if (call.Action is S3Action.GetObject or S3Action.HeadObject && call.Header(Header).Length > 0)
+        if (
+            call.Action is S3Action.GetObject or S3Action.HeadObject
+            && call.Header(Header).Length + call.Header(KeyIdHeader).Length > 0
+        )
         {
             throw new S3Exception(S3Error.InvalidArgument, $"{Header} header is not supported for this operation.");
+        }
+
+        if (call.Action == S3Action.UploadPart)
+        {
+            ExpectRepeated(call, kind);
         }
 
         Protection? customer = CustomerOf(call, isCopySource ? CopySource : Customer);
@@ -141,6 +149,7 @@ internal sealed class ObjectEncryption(ClusterSecret cluster, KeyService keys)
     /// <exception cref="S3Exception">It is another one.</exception>
     internal async ValueTask CheckAsync(S3Call call, EncryptionRecord? kind)
     {
+        ExpectRepeated(call, kind);
         if (CustomerOf(call, Customer) is not null)
         {
             await OpenAsync(call, kind);
@@ -159,6 +168,18 @@ internal sealed class ObjectEncryption(ClusterSecret cluster, KeyService keys)
         foreach ((string name, string? value) in HeadersOf(kind))
         {
             call.Response.Headers[name] = value;
+        }
+    }
+
+    // Some clients say with each request of an upload what they said at its beginning.
+    private static void ExpectRepeated(S3Call call, EncryptionRecord? kind)
+    {
+        foreach (string name in (string[])[Header, KeyIdHeader])
+        {
+            if (call.Header(name) is { Length: > 0 } said && !HeadersOf(kind).Contains((name, said)))
+            {
+                throw new S3Exception(S3Error.InvalidArgument, $"{name} is not what the upload was begun with.");
+            }
         }
     }
 

@@ -8,7 +8,7 @@ namespace Storage.S3.Iam;
 
 /// <summary>An OpenID Connect provider whose tokens an account accepts.</summary>
 /// <param name="Url">What its tokens name as their issuer.</param>
-/// <param name="Clients">The audiences that are accepted.</param>
+/// <param name="Clients">The audiences that are accepted; without any, trust policies decide alone.</param>
 /// <param name="Thumbprints">Kept for clients that ask; the system's authorities judge its certificate.</param>
 /// <param name="Creator">The user who entered it.</param>
 /// <param name="CreatedUnixMilliseconds">When.</param>
@@ -30,7 +30,7 @@ internal sealed record IdentityProvider(
 
 /// <summary>IAM's actions on OpenID Connect providers. They stand beside an account's identities, as
 /// <c>oidc:NAME</c>.</summary>
-internal sealed class IdentityProviders(Pool pool, AllowedAddresses allowed, TimeProvider time) : IIamActions
+internal sealed class IdentityProviders(Pool pool, TimeProvider time) : IIamActions
 {
     private const string Keys = "oidc:";
     private const int LongestText = 255;
@@ -45,6 +45,21 @@ internal sealed class IdentityProviders(Pool pool, AllowedAddresses allowed, Tim
             "GetOpenIDConnectProvider" => Describe(await ExpectAsync(call, account)),
             "DeleteOpenIDConnectProvider" => await DeleteAsync(call, account),
             "ListOpenIDConnectProviders" => await ListAsync(call, account),
+            "AddClientIDToOpenIDConnectProvider" => await ChangeAsync(call, account, one =>
+                one with
+                {
+                    Clients = Checked([.. one.Clients.Union([call.Need("ClientID")])], "ClientIDList"),
+                }
+            ),
+            "RemoveClientIDFromOpenIDConnectProvider" => await ChangeAsync(call, account, one =>
+                Without(one, call.Need("ClientID"))
+            ),
+            "UpdateOpenIDConnectProviderThumbprint" => await ChangeAsync(call, account, one =>
+                one with
+                {
+                    Thumbprints = Members(call, "ThumbprintList"),
+                }
+            ),
             _ => null,
         };
     }
@@ -65,11 +80,14 @@ internal sealed class IdentityProviders(Pool pool, AllowedAddresses allowed, Tim
         string url = call.Need("Url");
         string name = IdentityProvider.NameOf(url);
         call.Expect(IdentityProvider.ArnOf(account, name));
-        if (url.Length > LongestText || allowed.Find(url) is null)
+        if (
+            url.Length > LongestText
+            || !Uri.TryCreate(url, UriKind.Absolute, out Uri? address)
+            || address.Scheme is not ("http" or "https")
+            || url.Any(char.IsControl)
+        )
         {
-            throw IamException.Invalid(
-                "Url is not among those that the operator allows: storage s3 run --identity-providers"
-            );
+            throw IamException.Invalid($"Url is an http or https address of up to {LongestText} characters.");
         }
 
         await pool.ExpectLevelAsync(FormatLevel.S3Settings, call.Cancellation);
@@ -80,21 +98,51 @@ internal sealed class IdentityProviders(Pool pool, AllowedAddresses allowed, Tim
             call.Caller.Account,
             time.GetUtcNow().ToUnixTimeMilliseconds()
         );
-        ObjectOperation add = new ObjectOperation()
-            .Add(OperationCode.CompareOmap, key: KeyOf(name))
-            .Add(
-                OperationCode.SetOmap,
-                key: KeyOf(name),
-                value: Json.Write(provider, RecordContext.Default.IdentityProvider)
-            );
-        PoolResult result = await pool.ExecuteAsync(IdentityStore.Prefix + account, add, call.Cancellation);
-        if (result.Code == ResultCode.GuardFailed)
+        return await TryReplaceAsync(account, null, provider, call.Cancellation)
+            ? [new XElement("OpenIDConnectProviderArn", IdentityProvider.ArnOf(account, name))]
+            : throw IamException.Exists($"provider {name}");
+    }
+
+    private async ValueTask<object[]> ChangeAsync(
+        IamCall call,
+        string account,
+        Func<IdentityProvider, IdentityProvider> change
+    )
+    {
+        IdentityProvider before = await ExpectAsync(call, account);
+        return await TryReplaceAsync(account, before, change(before), call.Cancellation)
+            ? []
+            : throw new IamException("ConcurrentModification", 409, "The provider was changed meanwhile. Try again.");
+    }
+
+    // Without the last one, more tokens would count and not fewer.
+    private static IdentityProvider Without(IdentityProvider provider, string client) =>
+        provider.Clients.SequenceEqual([client])
+            ? throw IamException.Invalid("That is the provider's last client id: delete the provider instead.")
+            : provider with
+            {
+                Clients = [.. provider.Clients.Except([client])],
+            };
+
+    private async ValueTask<bool> TryReplaceAsync(
+        string account,
+        IdentityProvider? before,
+        IdentityProvider after,
+        CancellationToken cancellation
+    )
+    {
+        byte[] key = KeyOf(IdentityProvider.NameOf(after.Url));
+        byte[] expected = before is null ? [] : Json.Write(before, RecordContext.Default.IdentityProvider);
+        ObjectOperation replace = new ObjectOperation()
+            .Add(OperationCode.CompareOmap, key: key, value: expected)
+            .Add(OperationCode.SetOmap, key: key, value: Json.Write(after, RecordContext.Default.IdentityProvider));
+        PoolResult result = await pool.ExecuteAsync(IdentityStore.Prefix + account, replace, cancellation);
+        if (result.Code != ResultCode.GuardFailed)
         {
-            throw IamException.Exists($"provider {name}");
+            result.ThrowUnlessOk($"provider {after.Url}");
         }
 
-        result.ThrowUnlessOk($"provider {name}");
-        return [new XElement("OpenIDConnectProviderArn", IdentityProvider.ArnOf(account, name))];
+        return result.IsOk;
     }
 
     private async ValueTask<object[]> DeleteAsync(IamCall call, string account)
@@ -140,7 +188,7 @@ internal sealed class IdentityProviders(Pool pool, AllowedAddresses allowed, Tim
 
     private static object[] Describe(IdentityProvider provider) =>
         [
-            new XElement("Url", IdentityProvider.NameOf(provider.Url)),
+            new XElement("Url", provider.Url),
             new XElement("ClientIDList", provider.Clients.Select(client => new XElement("member", client))),
             new XElement("ThumbprintList", provider.Thumbprints.Select(print => new XElement("member", print))),
             new XElement("CreateDate", IamCall.Time(provider.CreatedUnixMilliseconds)),
@@ -155,12 +203,13 @@ internal sealed class IdentityProviders(Pool pool, AllowedAddresses allowed, Tim
                 .Select(number => call.Value($"{list}.member.{number}"))
                 .TakeWhile(text => text.Length > 0),
         ];
-        return
-            members.Length <= MostMembers
-            && members.All(text => text.Length <= LongestText && !text.Any(char.IsControl))
+        return [.. Checked(members, list).Distinct()];
+    }
+
+    private static string[] Checked(string[] members, string list) =>
+        members.Length <= MostMembers && members.All(text => text.Length <= LongestText && !text.Any(char.IsControl))
             ? members
             : throw IamException.Invalid($"{list} has up to {MostMembers} members of {LongestText} characters.");
-    }
 
     private static byte[] KeyOf(string name) => Encoding.UTF8.GetBytes(Keys + name);
 }

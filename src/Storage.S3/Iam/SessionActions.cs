@@ -58,7 +58,7 @@ internal sealed class SessionActions(
                     throw IamException.Denied("sts:AssumeRole");
                 }
 
-                return await AssumeAsync(call, claims: null);
+                return await AssumeAsync(call, who: null);
             case "AssumeRoleWithWebIdentity":
                 return await AssumeByTokenAsync(call);
             default:
@@ -80,20 +80,14 @@ internal sealed class SessionActions(
         string provider = IdentityProvider.ArnOf(account, IdentityProvider.NameOf(who.Provider.Url));
         return
         [
-            .. await AssumeAsync(
-                call with
-                {
-                    Caller = new Caller(who.Provider.Creator) { Provider = provider },
-                },
-                who.Claims
-            ),
+            .. await AssumeAsync(call with { Caller = new Caller(who.Provider.Creator) { Provider = provider } }, who),
             new XElement("SubjectFromWebIdentityToken", S3Xml.Printable(who.Subject)),
             new XElement("Audience", who.Audience),
             new XElement("Provider", provider),
         ];
     }
 
-    private async ValueTask<object[]> AssumeAsync(IamCall call, ILookup<string, string>? claims)
+    private async ValueTask<object[]> AssumeAsync(IamCall call, WebIdentity? who)
     {
         // Ignored, they would leave the session with more rights than was asked for.
         if (call.Form.ContainsKey("PolicyArns.member.1.arn"))
@@ -109,7 +103,7 @@ internal sealed class SessionActions(
             call.Caller,
             "sts:" + call.Action,
             arn,
-            new RequestFacts(call.Caller, call.Request) { Claims = claims }
+            new RequestFacts(call.Caller, call.Request) { Claims = who?.Claims }
         );
         if (
             role is null
@@ -120,6 +114,21 @@ internal sealed class SessionActions(
         )
         {
             throw IamException.Denied($"sts:{call.Action} on {arn}");
+        }
+
+        // Else a token that the provider made for any other service would do.
+        if (
+            who is { Provider.Clients: [] }
+            && PolicyDocument
+                .Parse(role.Trust!, PolicyKind.Trust)
+                .Judge(question with { Facts = new RequestFacts(call.Caller, call.Request) }) == PolicyAnswer.Allow
+        )
+        {
+            throw new IamException(
+                "AccessDenied",
+                403,
+                "Give the provider a client id, or ask for a claim in the role's trust policy."
+            );
         }
 
         string? policy = call.Value("Policy") is { Length: > 0 } text ? text : null;

@@ -52,13 +52,14 @@ internal sealed class WebTokens(IdentityProviders providers, AllowedAddresses al
         IdentityProvider provider = await providers.FindAsync(account, name, cancellation)
             ?? throw Invalid("its issuer is no OpenID Connect provider of the role's account");
         IList<SecurityKey> keys = await KeysOf(provider.Url, token.Kid).WaitAsync(cancellation);
+        string[] audiences = provider.Clients.Length > 0 ? provider.Clients : [.. token.Audiences];
         DateTime now = time.GetUtcNow().UtcDateTime;
         TokenValidationResult result = await new JsonWebTokenHandler().ValidateTokenAsync(
             token,
             new TokenValidationParameters
             {
                 ValidIssuer = provider.Url,
-                ValidAudiences = provider.Clients,
+                ValidAudiences = audiences,
                 IgnoreTrailingSlashWhenValidatingAudience = false,
                 ValidAlgorithms = s_algorithms,
                 IssuerSigningKeys = keys,
@@ -80,7 +81,7 @@ internal sealed class WebTokens(IdentityProviders providers, AllowedAddresses al
         }
 
         // Policies that were written for Ceph call the audience app_id.
-        string audience = token.Audiences.First(provider.Clients.Contains);
+        string audience = token.Audiences.First(audiences.Contains);
         ILookup<string, string> claims = token
             .Claims.Select(claim => (claim.Type, claim.Value))
             .Append((Type: "app_id", Value: audience))

@@ -27,14 +27,38 @@ internal sealed partial class GarbageCollector(
     ILogger logger
 )
 {
+    // What slow readers have of deleted data while there is no room.
+    private static readonly TimeSpan s_shortDelay = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_shortInterval = TimeSpan.FromSeconds(10);
+
+    private long _hurriesUntil = long.MinValue;
+
+    private bool Hurries => time.GetTimestamp() < Volatile.Read(ref _hurriesUntil);
+
+    // Data that is due before this goes.
+    private DateTimeOffset Horizon =>
+        time.GetUtcNow()
+        + (Hurries && options.GarbageDelay > s_shortDelay ? options.GarbageDelay - s_shortDelay : default);
+
+    /// <summary>A request has found no room. For some minutes, who deletes objects to make some gets it soon.</summary>
+    internal void Hurry() =>
+        Volatile.Write(ref _hurriesUntil, time.GetTimestamp() + (5 * 60 * time.TimestampFrequency));
+
     internal async Task RunAsync(TimeSpan interval, CancellationToken cancellation)
     {
-        using var timer = new PeriodicTimer(interval, time);
-        while (await timer.WaitForNextTickAsync(cancellation))
+        long last = time.GetTimestamp();
+        while (true)
         {
+            await Task.Delay(interval < s_shortInterval ? interval : s_shortInterval, time, cancellation);
+            if (!Hurries && time.GetElapsedTime(last) < interval)
+            {
+                continue;
+            }
+
             try
             {
-                long removed = await CollectAsync(cancellation, interval * 0.9);
+                last = time.GetTimestamp();
+                long removed = await CollectAsync(cancellation, Hurries ? null : interval * 0.9);
                 if (removed > 0)
                 {
                     LogCollected(logger, removed);
@@ -100,7 +124,7 @@ internal sealed partial class GarbageCollector(
             {
                 try
                 {
-                    if (await resharder.CheckAsync(name, cancellation))
+                    if (!Hurries && await resharder.CheckAsync(name, cancellation))
                     {
                         LogResharded(logger, name);
                     }
@@ -237,7 +261,7 @@ internal sealed partial class GarbageCollector(
         if (
             parts.Length != 3
             || !long.TryParse(parts[1], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long due)
-            || due > time.GetUtcNow().ToUnixTimeMilliseconds()
+            || due > Horizon.ToUnixTimeMilliseconds()
         )
         {
             return null;

@@ -303,7 +303,11 @@ internal sealed class MultipartRequests(
     {
         XElement document = S3Xml.Parse(await call.Body.ReadAllAsync(4 << 20, call.Cancellation));
         (UploadRecord? upload, _) = await uploads.FindAsync(bucket, key, uploadId, call.Cancellation);
-        await encryption.CheckAsync(call, upload?.Encryption);
+        if (upload is not null) // else it may have been completed, and its client has not heard so
+        {
+            await encryption.CheckAsync(call, upload.Encryption);
+        }
+
         var completion = new Completion(call.Request, document, async (segment, algorithm, cancellation) =>
             await copies.ChecksumAsync(
                 bucket,

@@ -154,12 +154,6 @@ internal sealed class ObjectRequests(
         string? tags = ObjectTags.Of(call);
         (Retention? retention, string? hold) = ObjectLock.Of(call, bucket, time.GetUtcNow());
         Protection? protection = await encryption.OfNewAsync(call, bucket);
-        if (protection is not null && call.Body.Allowed is not null)
-        {
-            // An encrypted chunk's tags lie behind its data, and a form does not say how long its file is.
-            throw new S3Exception(S3Error.NotImplemented, "What a form uploads cannot be encrypted.");
-        }
-
         Ownership ownership = await Ownership.OfAsync(call, bucket);
         StorageClass storage = await classes.OfAsync(call);
         await JudgeAsync(call, bucket, key);

@@ -93,7 +93,10 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
                     rest.AsSpan(0, kept).CopyTo(buffer.Span);
                     filled = await FillAsync(buffer.Memory[kept..count], body, stop.Token);
                     int there = kept + filled;
-                    kept = cipher is null || body.BytesRead == body.DeclaredLength ? 0 : there % rest.Length;
+                    kept =
+                        cipher is null || filled == 0 || body.BytesRead == body.DeclaredLength
+                            ? 0
+                            : there % rest.Length;
                     whole = there - kept;
                     buffer.Span.Slice(whole, kept).CopyTo(rest);
                 }
@@ -105,18 +108,17 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
                     }
                 }
 
+                if (whole > 0)
+                {
+                    DataPlace place = data.PlaceOf(bucketId, segment, body.DeclaredLength, offset, whole, cipher);
+                    inFlight.Enqueue(WritePieceAsync(place, buffer, count, cancellation));
+                }
+
                 if (filled == 0)
                 {
-                    break; // shorter than announced, which the body's end reports
+                    break; // a form's file; of other bodies the end reports that they are shorter than announced
                 }
 
-                if (whole == 0)
-                {
-                    continue;
-                }
-
-                DataPlace place = data.PlaceOf(bucketId, segment, body.DeclaredLength, offset, whole, cipher);
-                inFlight.Enqueue(WritePieceAsync(place, buffer, count, cancellation));
                 if (inFlight.Count >= data.Options.ChunksInFlight)
                 {
                     await inFlight.Dequeue();
@@ -140,10 +142,27 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
             }
         }
 
+        if (cipher is not null && body.BytesRead < body.DeclaredLength)
+        {
+            await MoveTagsAsync(segment, body, cancellation);
+        }
+
         return segment with
         {
             Size = body.BytesRead,
         };
+    }
+
+    // A chunk's tags belong behind its data, and a form says only how long its file is at most.
+    private async ValueTask MoveTagsAsync(Segment segment, PayloadReader body, CancellationToken cancellation)
+    {
+        DataPlace end = data.PlaceOf(bucketId, segment, body.DeclaredLength, body.BytesRead, 0, null);
+        if (end.Start > 0)
+        {
+            DataPlace written = end with { Start = end.ChunkLength, Count = SegmentCipher.TagsOf((int)end.Start) };
+            using DataPiece tags = await data.ReadAsync(written, cancellation);
+            await ObjectData.WriteAsync(end, [tags.Bytes], cancellation);
+        }
     }
 
     private async ValueTask ArriveAsync(PayloadReader body, CancellationToken cancellation)

@@ -41,9 +41,7 @@ internal static class OperationTable
     private const string Meta = "x-amz-meta-*";
     private const string Write = "If-Match If-None-Match";
     private const string Read =
-        "If-Match If-None-Match If-Modified-Since If-Unmodified-Since If-Range x-amz-checksum-mode "
-        + "x-amz-server-side-encryption "
-        + CustomerKey;
+        "If-Match If-None-Match If-Modified-Since If-Unmodified-Since If-Range x-amz-checksum-mode " + Encrypted;
     private const string Page = "prefix delimiter encoding-type";
 
     // Ceph's clients do without an order where it costs something.
@@ -64,10 +62,9 @@ internal static class OperationTable
     private const string FormResult = "bucket key etag";
 
     private const string Bypass = "x-amz-bypass-governance-retention";
-    private const string Traits =
-        "x-amz-tagging x-amz-object-lock-* x-amz-storage-class x-amz-server-side-encryption "
-        + "x-amz-server-side-encryption-aws-kms-key-id "
-        + CustomerKey;
+    private const string Traits = "x-amz-tagging x-amz-object-lock-* x-amz-storage-class " + Encrypted;
+    private const string Encrypted =
+        "x-amz-server-side-encryption x-amz-server-side-encryption-aws-kms-key-id " + CustomerKey;
     private const string CustomerKey =
         "x-amz-server-side-encryption-customer-algorithm x-amz-server-side-encryption-customer-key "
         + "x-amz-server-side-encryption-customer-key-MD5";
@@ -196,7 +193,7 @@ internal static class OperationTable
             "partNumber",
             $"x-amz-copy-source-range {CopySource} {CustomerKey}"
         ),
-        Row(UploadPart, "PUT", Key, "uploadId", "partNumber", $"{s_body} {CustomerKey}"),
+        Row(UploadPart, "PUT", Key, "uploadId", "partNumber", $"{s_body} {Encrypted}"),
         Row(
             CopyObject,
             "PUT",
@@ -225,7 +222,7 @@ internal static class OperationTable
             "POST",
             Key,
             "uploadId",
-            headers: $"x-amz-checksum-type x-amz-mp-object-size {s_body} {Write} {CustomerKey}"
+            headers: $"x-amz-checksum-type x-amz-mp-object-size {s_body} {Write} {Encrypted}"
         ),
     ];
 

@@ -43,6 +43,9 @@ internal sealed class S3World
 
     /// <summary>A client of a new gateway, which remembers nothing.</summary>
     internal AmazonS3Client Gateway(IObjectClient? client = null, S3User? user = null) =>
+        ClientOf(new S3Gateway(client ?? Cluster, Options, Clock(), NullLogger.Instance), user);
+
+    internal AmazonS3Client ClientOf(S3Gateway gateway, S3User? user = null) =>
         new(
             new BasicAWSCredentials((user ?? User).Keys[0].AccessKey, (user ?? User).Keys[0].SecretKey),
             new AmazonS3Config
@@ -51,9 +54,7 @@ internal sealed class S3World
                 ForcePathStyle = true,
                 AuthenticationRegion = "us-east-1",
                 MaxErrorRetry = 0,
-                HttpClientFactory = new InProcessHandler.Factory(
-                    new S3Gateway(client ?? Cluster, Options, Clock(), NullLogger.Instance)
-                ),
+                HttpClientFactory = new InProcessHandler.Factory(gateway),
             }
         );
 
