@@ -144,6 +144,59 @@ public sealed class S3Tests(ClusterFixture cluster)
         (await Tool.RunAsync(cluster.AwsEnvironment, "python3", "-c", Script, cluster.S3)).Expect();
     }
 
+    [TheoryWith("aws", "s3cmd", "restic", "s3fs")]
+    [Trait("Length", "long")]
+    [InlineData(
+        "s3cmd",
+        """
+            s3() { s3cmd -q -c /dev/null --no-ssl --host "${S3#*//}" --host-bucket "${S3#*//}" --region us-east-1 "$@"; }
+            s3 sync --limit-rate 8m in/ s3://s3cmd/; s3 sync s3://s3cmd/ out/
+            """
+    )]
+    [InlineData(
+        "restic",
+        """
+            export RESTIC_PASSWORD=secret RESTIC_REPOSITORY=s3:$S3/restic RESTIC_CACHE_DIR=$PWD/cache
+            restic init; (cd in; restic backup --limit-upload 8000 .); restic check --read-data
+            restic restore latest --target out
+            """
+    )]
+    [InlineData(
+        "s3fs",
+        """
+            mkdir mounted; s3fs s3fs mounted -o "url=$S3,use_path_request_style,retries=20"; trap 'umount mounted' EXIT
+            for file in in/*; do cp "$file" mounted; sleep 0.5; done; cp mounted/* out
+            """
+    )]
+    public async Task AToolStoresATreeWhileItsGatewayAndAnOsdAreKilled(string bucket, string script)
+    {
+        await cluster.WholeAsync();
+        string folder = cluster.TempFile(bucket);
+        Directory.CreateDirectory(Path.Combine(folder, "in"));
+        for (int i = 0; i < 16; i++)
+        {
+            await Files.RandomAsync(Path.Combine(folder, "in", $"file {i:d2}"), 1000 << i, i);
+        }
+
+        (await AwsAsync("s3", "mb", "s3://" + bucket)).Expect();
+        Task<Tool.Result> tool = Tool.RunAsync(
+            new Dictionary<string, string>(cluster.AwsEnvironment) { ["S3"] = cluster.S3 },
+            "bash",
+            "-ec",
+            $"cd '{folder}'; mkdir out\n{script}\ndiff -r in out"
+        );
+        await cluster.WaitAsync("the first object", async () =>
+            tool.IsCompleted || (await AwsAsync("s3", "ls", "s3://" + bucket)).Output.Length > 0
+        );
+        await cluster.KillAsync("osd.1");
+        await cluster.KillAsync("s3.0");
+        bool wasRunning = !tool.IsCompleted;
+        await cluster.StartAsync("s3.0");
+        await cluster.StartAsync("osd.1");
+        (await tool).Expect();
+        Assert.True(wasRunning, "the tool had ended before the kills");
+    }
+
     private Task<Tool.Result> AwsAsync(params string[] arguments) => AwsAsync(cluster.AwsEnvironment, arguments);
 
     // Version 2, whatever else is installed.
