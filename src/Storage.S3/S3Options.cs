@@ -63,7 +63,7 @@ public sealed record S3Options
     /// it that work goes on. Default 10 seconds.</summary>
     public TimeSpan SignOfLife { get; init; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>Connections that are served at once; further ones are closed. Default 1000. Each may hold another 200
+    /// <summary>Connections that are served at once; further ones are closed. Default 1000. Each may hold another 400
     /// KiB for the server's own buffers.</summary>
     public int MostConnections { get; init; } = 1000;
 
