@@ -79,6 +79,17 @@ public sealed class IamTests(GatewayFixture gateway) : IClassFixture<GatewayFixt
         Assert.Equal("content", await S3World.ReadAsync(guest, bucket, "k"));
         await DeniedAsync(() => guest.DeleteObjectAsync(bucket, "k"));
 
+        foreach (string service in (string[])["sts", "iam"])
+        {
+            string denial = $$"""
+                {"Statement":{"Effect":"Deny","Action":"s3:GetObject","Resource":"*",
+                "Principal":{"AWS":"arn:aws:{{service}}::{{gateway.User.Id}}:assumed-role/guest/visit"} } }
+                """;
+            await gateway.Client.PutBucketPolicyAsync(bucket, denial);
+            await DeniedAsync(() => guest.GetObjectAsync(bucket, "k"));
+            await gateway.Client.DeleteBucketPolicyAsync(bucket);
+        }
+
         // The token belongs to its key.
         using var other = new AmazonS3Client(
             new SessionAWSCredentials(friend.Keys[0].AccessKey, friend.Keys[0].SecretKey, TokenOf(taken)),

@@ -65,7 +65,14 @@ internal sealed class PolicyPrincipals
                 || what.StartsWith("role/", StringComparison.Ordinal)
                 || what.StartsWith("assumed-role/", StringComparison.Ordinal)
             );
-        return isArn || (parts.Length == 1 && name.Length > 0)
+        if (isArn)
+        {
+            // Ceph names sessions under iam. Taken as written, a denial would be accepted and never match.
+            parts[2] = parts[5].StartsWith("assumed-role/", StringComparison.Ordinal) ? "sts" : "iam";
+            return string.Join(':', parts);
+        }
+
+        return parts.Length == 1 && name.Length > 0
             ? name
             : throw PolicyDocument.Malformed($"'{name}' is no principal");
     }
