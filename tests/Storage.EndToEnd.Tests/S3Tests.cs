@@ -149,7 +149,7 @@ public sealed class S3Tests(ClusterFixture cluster)
     [InlineData(
         "s3cmd",
         """
-            s3() { s3cmd -q -c /dev/null --no-ssl --host "${S3#*//}" --host-bucket "${S3#*//}" --region us-east-1 "$@"; }
+            s3() { s3cmd -qc /dev/null --no-ssl --region us-east-1 --host "${S3#*//}" --host-bucket "${S3#*//}" "$@"; }
             s3 sync --limit-rate 8m in/ s3://s3cmd/; s3 sync s3://s3cmd/ out/
             """
     )]
