@@ -130,6 +130,17 @@ public sealed class WebIdentityTests : IAsyncLifetime
         Assert.Equal("AccessDenied", (await AssumeAsync(Token()))["Code"]);
     }
 
+    [Fact]
+    public async Task ADenialOfEverybodyMeansWebIdentitiesToo()
+    {
+        string closed = $$"""
+            {"Statement":[{"Effect":"Allow","Action":"sts:*","Principal":{"Federated":"{{_providerArn}}"} },
+            {"Effect":"Deny","Action":"sts:*","Principal":"*"}]}
+            """;
+        await _iam.DoAsync("", "UpdateAssumeRolePolicy", "RoleName=reader", "PolicyDocument=" + closed);
+        Assert.Equal("AccessDenied", (await AssumeAsync(Token()))["Code"]);
+    }
+
     private static string Part(object content) =>
         Base64Url.EncodeToString(JsonSerializer.SerializeToUtf8Bytes(content));
 

@@ -48,9 +48,10 @@ internal sealed class PolicyPrincipals
             : throw PolicyDocument.Malformed("a Principal is empty");
     }
 
-    internal bool Include(PolicyQuestion question) =>
+    // A star gives nothing to services, or to whoever has an account with some provider; it does deny the latter.
+    internal bool Include(PolicyQuestion question, bool isDenial) =>
         (
-            (_names.Contains("*") && question.Caller is { Service: null, Provider: null })
+            (_names.Contains("*") && question.Caller.Service is null && (isDenial || question.Caller.Provider is null))
             || (question.OwnNamesOnly ? question.Caller.OwnNames : question.Caller.Names).Any(_names.Contains)
         ) != IsException;
 

@@ -72,7 +72,7 @@ internal sealed class PolicyStatement
             || _resources.Any(resource => Wildcard.Matches(question.Facts.Fill(Plain(resource)), question.Resource))
                 != _exceptResources
         )
-        && _principals?.Include(question) != false
+        && _principals?.Include(question, IsDenial) != false
         && Array.TrueForAll(_conditions, condition => condition.Holds(question.Facts));
 
     internal bool IsAbout(string bucket) =>
