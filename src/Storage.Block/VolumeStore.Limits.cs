@@ -70,8 +70,17 @@ public sealed partial class VolumeStore
     /// <exception cref="VolumeException">No such volume.</exception>
     internal async ValueTask ForgetUnflushedAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        if ((await GetAsync(name, cancellation)).UnflushedBy != 0)
+        if (await GetAsync(name, cancellation) is { UnflushedBy: not 0 } info)
         {
+            IReadOnlyList<VolumeOpener> alive = await AskAsync(name, GatewayRequest.Look, cancellation);
+            if (alive.FirstOrDefault(opener => opener.Session == info.UnflushedBy) is { } holder)
+            {
+                throw new VolumeException(
+                    VolumeProblem.InUse,
+                    $"gateway {holder.Gateway} is alive and has writes to {name} in its cache; it stores them by itself"
+                );
+            }
+
             await BreakLockAsync(name, cancellation); // a gateway that only seems dead must not bring them later
             await PutNumberAsync(name, UnflushedMark.Attribute, 0, cancellation);
         }

@@ -103,6 +103,16 @@ public sealed class VolumeCacheTests
         });
 
     [Fact]
+    public void TheCacheOfAGatewayThatLivesIsNotGivenUp() =>
+        RunCached(async guest =>
+        {
+            await WriteAsync(guest, 0, 7);
+            await Assert.ThrowsAsync<VolumeException>(async () => await _world.Store.ForgetUnflushedAsync(s_disk));
+            Assert.Equal(ResultCode.Ok, await WriteAsync(guest, 0, 8));
+            Assert.Equal(ResultCode.Ok, await guest.FlushAsync());
+        });
+
+    [Fact]
     public void ADeathWhileTheGuestRestsCostsNothing() =>
         RunCached(async guest =>
         {
