@@ -39,6 +39,7 @@ public sealed class ClusterMap
             UpmapItems = from.UpmapItems;
             Blocklist = from.Blocklist;
             Configuration = from.Configuration;
+            Security = from.Security;
             LastPoolId = from.LastPoolId;
         }
     }
@@ -85,6 +86,9 @@ public sealed class ClusterMap
     /// <summary>Settings that operators changed.</summary>
     public ImmutableSortedDictionary<string, string> Configuration { get; private init; } =
         ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
+
+    /// <summary>Who may do what.</summary>
+    public ClusterSecurity Security { get; private init; } = ClusterSecurity.None;
 
     /// <summary>The highest pool id ever given out.</summary>
     public long LastPoolId { get; private init; }
@@ -362,6 +366,7 @@ public sealed class ClusterMap
                         .Select(entry => KeyValuePair.Create(entry.Key, entry.Value!))
                 )
                 .RemoveRange(increment.Configuration.Where(entry => entry.Value is null).Select(entry => entry.Key)),
+            Security = Security.Apply(increment.Security),
             LastPoolId = increment.Pools.Select(pool => pool.Id).Append(LastPoolId).Max(),
         };
         return next.Inherit(this, increment);
@@ -425,6 +430,11 @@ public sealed class ClusterMap
             writer.WriteString(value);
         }
 
+        if (form >= FormatLevel.Identities)
+        {
+            writer.WriteBytes(Security.ChangesSince(ClusterSecurity.None));
+        }
+
         return writer.ToArray();
     }
 
@@ -478,6 +488,7 @@ public sealed class ClusterMap
             configuration[name] = reader.ReadString();
         }
 
+        ClusterSecurity security = ClusterSecurity.None.Apply(form >= FormatLevel.Identities ? reader.ReadBytes() : []);
         MapCodec.ExpectEnd(in reader, form);
 
         return new ClusterMap(null, osds, pools, crush)
@@ -489,6 +500,7 @@ public sealed class ClusterMap
             ModifiedUnixMilliseconds = modified,
             Flags = flags,
             LastPoolId = lastPool,
+            Security = security,
             Monitors = monitors,
             PgTemp = temp.ToImmutableDictionary(),
             UpmapItems = upmap.ToImmutableDictionary(),

@@ -57,6 +57,9 @@ public sealed class ClusterMapIncrement
     /// <summary>Settings changed; null removes one.</summary>
     public SortedDictionary<string, string?> Configuration { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>What changes in who may do what (<see cref="ClusterSecurity.ChangesSince"/>).</summary>
+    public byte[] Security { get; set; } = [];
+
     /// <summary>Writes the increment.</summary>
     /// <param name="writer">Where to.</param>
     public void Encode(WireWriter writer)
@@ -116,6 +119,11 @@ public sealed class ClusterMapIncrement
                 writer.WriteInt64(pool);
                 change.Encode(writer);
             }
+        }
+
+        if (Level >= FormatLevel.Identities)
+        {
+            writer.WriteBytes(Security);
         }
     }
 
@@ -209,6 +217,11 @@ public sealed class ClusterMapIncrement
             {
                 increment.Snapshots[reader.ReadInt64()] = SnapshotChange.Decode(ref reader);
             }
+        }
+
+        if (form >= FormatLevel.Identities)
+        {
+            increment.Security = reader.ReadBytes().ToArray();
         }
 
         MapCodec.ExpectEnd(in reader, form);

@@ -23,6 +23,9 @@ public static class FormatLevel
     /// <summary>Volumes may have an object map, past which gateways of the first release would write.</summary>
     public const byte VolumeMaps = GrowingMap;
 
+    /// <summary>The map may hold entities and their rights, which older daemons would not check.</summary>
+    public const byte Identities = 3;
+
     /// <summary>The newest level that this build reads and writes.</summary>
-    public const byte Newest = GrowingMap;
+    public const byte Newest = Identities;
 }

@@ -5,7 +5,8 @@ namespace Storage.Cluster;
 /// <summary>What the map says of one OSD. Immutable; changes make a copy with <c>with</c>.</summary>
 public sealed record OsdInfo
 {
-    private const byte FormatVersion = 1;
+    private const byte FirstVersion = 1;
+    private const byte FormatVersion = 2;
 
     /// <summary>Reweight of an OSD that is fully in.</summary>
     public const uint FullWeight = 0x10000;
@@ -44,12 +45,16 @@ public sealed record OsdInfo
     /// <summary>The monitor marked it out by itself, and will mark it in when it boots.</summary>
     public bool AutoOut { get; init; }
 
+    /// <summary>It is down because it said goodbye, as when its machine restarts.</summary>
+    public bool HasStopped { get; init; }
+
     /// <summary>Whether it takes data.</summary>
     public bool IsIn => Weight > 0;
 
     internal void Encode(WireWriter writer, byte form)
     {
-        int start = MapCodec.BeginRecord(writer, form, FormatVersion, FormatVersion);
+        byte version = form >= FormatLevel.Identities ? FormatVersion : FirstVersion;
+        int start = MapCodec.BeginRecord(writer, form, version, FirstVersion);
         writer.WriteInt32(Id.Value);
         Uuid.TryWriteBytes(writer.Reserve(16));
         writer.WriteBoolean(IsUp);
@@ -62,6 +67,11 @@ public sealed record OsdInfo
         writer.WriteUInt32(DownAt.Value);
         writer.WriteUInt32(LostAt.Value);
         writer.WriteBoolean(AutoOut);
+        if (version > FirstVersion)
+        {
+            writer.WriteBoolean(HasStopped);
+        }
+
         MapCodec.EndRecord(writer, start);
     }
 
@@ -83,6 +93,7 @@ public sealed record OsdInfo
             DownAt = new Epoch(reader.ReadUInt32()),
             LostAt = new Epoch(reader.ReadUInt32()),
             AutoOut = reader.ReadBoolean(),
+            HasStopped = version > FirstVersion && reader.ReadBoolean(),
         };
         if (osd.Id.Value is < 0 or > ClusterMap.LargestOsd)
         {

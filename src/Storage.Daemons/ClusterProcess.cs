@@ -10,12 +10,7 @@ namespace Storage.Daemons;
 /// each other their messages in memory; each OSD still has its own disk, and a write is acknowledged when all of them
 /// have it. Monitors and the S3 gateway keep loops of their own.
 /// </summary>
-internal sealed class ClusterProcess(
-    DaemonContext context,
-    ClusterFile cluster,
-    DaemonLogging logging,
-    bool insecureNetwork
-) : IDaemon
+internal sealed class ClusterProcess(DaemonContext context, ClusterFile cluster, DaemonLogging logging) : IDaemon
 {
     private readonly Stack<IDaemon> _daemons = new();
     private SharedLoop? _shared;
@@ -48,13 +43,13 @@ internal sealed class ClusterProcess(
     private IDaemon Create(DaemonEntry entry)
     {
         string folder = Path.Combine(cluster.Folder, entry.Name);
-        var own = new DaemonContext(entry.Name, context.Logging) { IsPart = true };
+        var own = new DaemonContext(entry.Name, context.Logging, context.Home) { IsPart = true };
         switch (entry.Role)
         {
             case "mon":
                 MonitorOptions options = MonitorStore.Read(folder);
-                AddressRules.Check(options.Self.Address, insecureNetwork);
-                AddressRules.Check(options.Self.AdminAddress, insecureNetwork);
+                AddressRules.Check(options.Self.Address, context.Home.MayLeaveLoopback);
+                AddressRules.Check(options.Self.AdminAddress, context.Home.MayLeaveLoopback);
                 return new MonitorProcess(own, folder, options, logging, null);
             case "osd":
                 return new OsdProcess(
@@ -85,7 +80,7 @@ internal sealed class ClusterProcess(
 
     private DaemonFile Checked(DaemonFile file)
     {
-        AddressRules.ParseListen(file.Listen, insecureNetwork);
+        AddressRules.ParseListen(file.Listen, context.Home.MayLeaveLoopback);
         return file;
     }
 }

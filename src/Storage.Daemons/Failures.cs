@@ -16,7 +16,7 @@ internal static class Failures
             OperatorException => e.Message,
             RpcException { StatusCode: StatusCode.Unavailable } rpc =>
                 $"no monitor serves requests: {rpc.Status.Detail}. Is the cluster running (storage daemons), and a "
-                    + "majority of its monitors?",
+                    + "majority of its monitors? A secure cluster hangs up on whoever has no identity.",
             RpcException { StatusCode: StatusCode.DeadlineExceeded } rpc =>
                 $"the monitors did not answer in time: {rpc.Status.Detail}. If this was a change, look with "
                     + "'storage log last' whether it was made before you repeat it; see also 'storage mon status'.",
@@ -33,6 +33,7 @@ internal static class Failures
             or InvalidOperationException
             or FormatException
             or MalformedDataException
+            or System.Security.Cryptography.CryptographicException
             or TimeoutException
             or NotSupportedException
             or S3Exception => e.Message,

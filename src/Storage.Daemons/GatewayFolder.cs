@@ -14,7 +14,7 @@ internal static class GatewayFolder
         string? domain = null
     )
     {
-        string address = AddressRules.ParseListen(listen, insecureNetwork).ToString();
+        string address = AddressRules.ParseListen(listen, insecureNetwork || cluster.HasIdentity).ToString();
         if (DaemonFile.Exists(folder))
         {
             throw new OperatorException($"{folder} holds a daemon already.");

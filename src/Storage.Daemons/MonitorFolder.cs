@@ -13,13 +13,13 @@ internal static class MonitorFolder
         Guid fsid,
         ulong id,
         IReadOnlyList<MonitorInfo> monitors,
-        bool insecureNetwork = false
+        bool mayLeaveLoopback = false
     )
     {
         foreach (MonitorInfo monitor in monitors)
         {
-            AddressRules.Check(monitor.Address, insecureNetwork);
-            AddressRules.Check(monitor.AdminAddress, insecureNetwork);
+            AddressRules.Check(monitor.Address, mayLeaveLoopback);
+            AddressRules.Check(monitor.AdminAddress, mayLeaveLoopback);
         }
 
         MonitorStore.Format(

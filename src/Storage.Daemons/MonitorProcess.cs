@@ -1,6 +1,7 @@
 using System.Net;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging;
+using Storage.Client;
 using Storage.Consensus;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
@@ -9,6 +10,7 @@ using Storage.Messaging.Tcp;
 using Storage.Monitor;
 using Storage.Monitor.Admin;
 using Storage.Reactor;
+using Storage.Security;
 
 namespace Storage.Daemons;
 
@@ -22,6 +24,7 @@ internal sealed class MonitorProcess(
 ) : IDaemon
 {
     private FaultSocket? _faults;
+    private IdentityKeeper? _keeper;
     private LoopThread? _thread;
     private IRaftStorage? _storage;
     private MonitorDaemon? _daemon;
@@ -36,19 +39,16 @@ internal sealed class MonitorProcess(
         _daemon = await _thread
             .InvokeAsync(() =>
             {
-                var transport = new TcpTransport(
-                    _thread.Loop,
-                    new PeerIdentity(EntityKind.Monitor, options.Id, ClientSession.RandomId()),
-                    options.Fsid,
-                    new TcpTransportOptions { Filter = points?.Filter }
-                );
-                transport.Warning += context.WarnOfConnection;
-                transport.Foreign += joining.OnForeign;
+                var self = new PeerIdentity(EntityKind.Monitor, options.Id, ClientSession.RandomId());
+                TcpTransport transport = context.NewTransport(_thread.Loop, self, joining, points);
                 var daemon = new MonitorDaemon(
                     _thread.Loop,
                     transport,
                     _storage,
-                    options,
+                    options with
+                    {
+                        Label = context.Label,
+                    },
                     ClientSession.NewRandom(),
                     TimeProvider.System,
                     context.Log
@@ -56,10 +56,15 @@ internal sealed class MonitorProcess(
                 {
                     Failed = joining.Fail,
                 };
+                transport.Map = () => daemon.Map;
                 daemon.Start();
                 return Task.FromResult(daemon);
             })
             .ConfigureAwait(false);
+        DaemonHome home = context.Home;
+        _keeper = context.NewKeeper(() => _daemon.Map);
+        _keeper.Chore = ending => home.HoldAuthorityAsync(_keeper, ending);
+        _keeper.Start();
         _admin = await MonitorAdminServer
             .StartAsync(
                 _daemon,
@@ -71,6 +76,7 @@ internal sealed class MonitorProcess(
                     : options.Self.AdminAddress,
                 TimeProvider.System,
                 logging.Apply,
+                new AdminTls(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null),
                 cancellation
             )
             .ConfigureAwait(false);
@@ -86,6 +92,11 @@ internal sealed class MonitorProcess(
 
     public async ValueTask DisposeAsync()
     {
+        if (_keeper is not null)
+        {
+            await _keeper.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (_faults is not null)
         {
             await _faults.DisposeAsync().ConfigureAwait(false);

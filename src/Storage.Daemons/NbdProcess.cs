@@ -5,6 +5,7 @@ using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging;
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
@@ -28,15 +29,27 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
     private NbdServer? _server;
     private ClusterVolumeProvider? _volumes;
     private MapAdmin? _admin;
+    private NbdGuard? _guard;
 
     public async Task StartAsync(CancellationToken cancellation)
     {
-        _session = await ClientSession.OpenAsync(context, file, faultFolder is not null).ConfigureAwait(false);
-        Cluster.NodeAddress address = AddressRules.Parse(file.Listen);
+        DaemonHome home = context.Home;
+        NodeAddress address = AddressRules.Parse(file.Listen);
+        bool isPlain = home.ServesPlain(address);
+        _session = await ClientSession
+            .OpenAsync(context, file, faultFolder is not null, isPlain && !AddressRules.IsLoopback(address))
+            .ConfigureAwait(false);
+        _session.Keeper!.Chore = ending => Task.Run(() => home.FollowMonitors(_session.Inner.Map), ending);
+        _guard = new NbdGuard(home.Identity, () => _session.Inner.Map)
+        {
+            AllowsPlain = isPlain,
+            SharedKeys = new SharedKeyFile(home.OperatorsFile(SharedKeyFile.Name), context.WarnOfConnection).Find,
+        };
+        Principal? client = home.Identity.Current?.Own.Principal is { Role: EntityRole.Client } own ? own : null;
         await _session
             .Thread.InvokeAsync(() =>
             {
-                _admin = new MapAdmin(_session.Inner);
+                _admin = new MapAdmin(_session.Inner, home.Identity);
                 var authority = new AdminVolumeAuthority(() => _admin.Client);
                 var store = new VolumeStore(
                     _session.Inner,
@@ -46,16 +59,24 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
                 )
                 {
                     CallGateway = (other, volume, _) =>
-                        NbdCall.AskAsync(_session.Thread.Loop, other, volume.ToString()),
+                        NbdCall.AskAsync(
+                            _session.Thread.Loop,
+                            other,
+                            volume.ToString(),
+                            home.Identity.AllowsPlain ? null : _guard.Context
+                        ),
                 };
                 var endPoint = new IPEndPoint(IPAddress.Parse(address.Host), address.Port);
                 VolumeGateway gateway = store.CreateGateway(
-                    $"{context.Name} at {Environment.MachineName}, {address}",
-                    GatewayAddress.Find(endPoint, file.MonitorAddresses())
+                    $"{context.Name} at {context.Label.Host}, {address}",
+                    home.Node is { } node && node.Bind == address.Host
+                        ? (address with { Host = node.Address }).ToString()
+                        : GatewayAddress.Find(endPoint, file.MonitorAddresses())
                 );
                 gateway.Warning += context.Warn;
                 _volumes = new ClusterVolumeProvider(_session.Inner, store, gateway)
                 {
+                    MayRead = pool => client is null || client.RightsIn(_session.Inner.Map!)?.In(pool) != Access.None,
                     Keys =
                         settings.KeyFolder is null && settings.KeyCommand is null
                             ? null
@@ -64,7 +85,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
                 _server = Serve(endPoint);
 
                 _ = ResumeAsync(_volumes);
-                _ = TidyAsync(store, _session.Thread.Loop.TimeProvider);
+                _ = client is null ? TidyAsync(store, _session.Thread.Loop.TimeProvider) : null;
                 _server.ConnectionFailed += (remote, problem) =>
                     context.WarnOfConnection($"connection from {remote}: {problem}");
             })
@@ -100,6 +121,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
 
             await _session.DisposeAsync().ConfigureAwait(false);
             _admin?.Dispose();
+            _guard?.Dispose();
         }
     }
 
@@ -155,7 +177,8 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
     // With the sockets of the program before, if there was one.
     private NbdServer Serve(IPEndPoint endPoint)
     {
-        NbdOptions? options = settings.RequestMemory is { } memory ? new NbdOptions { MaxBytes = memory } : null;
+        var options = new NbdOptions { Guard = _guard };
+        options = options with { MaxBytes = settings.RequestMemory ?? options.MaxBytes };
         if (
             context.Shared is null
             && NextProgram.Take() is { } message
@@ -167,7 +190,8 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
         }
 
         var server = new NbdServer(_session!.Thread.Loop, endPoint, _volumes!, options);
-        if (settings.Socket is { } path)
+        bool isNodes = context.Home is { Node: not null, Own: not null };
+        if ((settings.Socket ?? (isNodes ? Path.Combine(context.Home.Folder, "nbd.sock") : null)) is { } path)
         {
             SocketFile.Clear(path);
             server.Listen(new UnixDomainSocketEndPoint(path));

@@ -1,7 +1,9 @@
 using Microsoft.Extensions.Logging;
+using Storage.Client;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
+using Storage.Daemons.Nodes;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.ObjectStore.Device;
@@ -21,6 +23,7 @@ internal sealed class OsdProcess(
 ) : IDaemon
 {
     private FaultSocket? _faults;
+    private IdentityKeeper? _keeper;
     private LoopThread? _thread;
     private DiskObjectStore? _store;
     private OsdDaemon? _daemon;
@@ -46,13 +49,14 @@ internal sealed class OsdProcess(
 
     public async Task StartAsync(CancellationToken cancellation)
     {
+        OsdDisk.Relink(folder);
         ulong instance = ClientSession.RandomId();
         var options = new OsdOptions
         {
             Instance = instance,
             ListenAddress = AddressRules.Parse(file.Listen),
             BindHost = bind,
-            MonitorAddresses = file.MonitorAddresses(),
+            MonitorAddresses = context.Home.MonitorsOf(file),
         };
         _thread = context.Shared?.Thread ?? new LoopThread(context.Name, context.Fail, context.Warn);
         var joining = new Joining(context, file.Fsid);
@@ -73,14 +77,9 @@ internal sealed class OsdProcess(
                     );
                 }
 
-                var transport = new TcpTransport(
-                    _thread.Loop,
-                    new PeerIdentity(EntityKind.Osd, (ulong)file.Id, instance),
-                    file.Fsid,
-                    new TcpTransportOptions { Filter = points?.Filter }
-                );
-                transport.Warning += context.WarnOfConnection;
-                transport.Foreign += joining.OnForeign;
+                var self = new PeerIdentity(EntityKind.Osd, (ulong)file.Id, instance);
+                TcpTransport transport = context.NewTransport(_thread.Loop, self, joining, points);
+                transport.Map = () => _daemon?.Map;
                 _daemon = new OsdDaemon(
                     _thread.Loop,
                     context.Shared?.Join(transport) ?? transport,
@@ -103,6 +102,8 @@ internal sealed class OsdProcess(
                 _daemon.Start();
             })
             .ConfigureAwait(false);
+        _keeper = context.NewKeeper(() => _daemon!.Map);
+        _keeper.Start();
         if (points is not null)
         {
             points.Store = _store;
@@ -118,6 +119,11 @@ internal sealed class OsdProcess(
         if (_thread is null)
         {
             return;
+        }
+
+        if (_keeper is not null)
+        {
+            await _keeper.DisposeAsync().ConfigureAwait(false);
         }
 
         if (_faults is not null)

@@ -1,9 +1,11 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging;
+using Storage.Cluster;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
 using Storage.S3;
+using Storage.Security;
 
 namespace Storage.Daemons;
 
@@ -34,7 +36,15 @@ internal sealed class S3Process(
     public async Task StartAsync(CancellationToken cancellation)
     {
         S3Options options = settings ?? OptionsOf(file);
-        _session = await ClientSession.OpenAsync(context, file, faultFolder is not null).ConfigureAwait(false);
+        if (options.Certificate is null && !context.Home.ServesPlain(options.Listen))
+        {
+            options = options with { Certificate = context.Home.Certificate ?? ClustersCertificate(options.Listen) };
+        }
+
+        bool isExposed = options.Certificate is null && !AddressRules.IsLoopback(options.Listen);
+        _session = await ClientSession
+            .OpenAsync(context, file, faultFolder is not null, isExposed)
+            .ConfigureAwait(false);
         var gateway = new S3Gateway(_session.Client, options, TimeProvider.System, context.Log);
         _server = S3Server.Build(gateway, options, logging.Apply);
         await _server.StartAsync(cancellation).ConfigureAwait(false);
@@ -67,6 +77,13 @@ internal sealed class S3Process(
 
         _ending.Dispose();
     }
+
+    // A client's certificate is good for no server.
+    private string? ClustersCertificate(NodeAddress listen) =>
+        context.Home.Identity.Current?.Own.Principal.Role > EntityRole.Client
+            ? Path.Combine(context.Home.Folder, IdentityFolder.IdentityName)
+        : AddressRules.IsLoopback(listen) ? null
+        : throw new OperatorException("a gateway that is on no node needs --certificate to serve other machines.");
 
     private async Task RunAsync(Func<CancellationToken, Task> work)
     {

@@ -20,6 +20,7 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
     private const int SignalKill = 9;
     private static readonly TimeSpan s_stopPatience = TimeSpan.FromSeconds(15);
     private readonly FaultState _state = new(cluster);
+    private readonly HostCuts _hosts = new(cluster);
 
     public IReadOnlyList<ActiveFault> Active => _state.Read();
 
@@ -33,7 +34,8 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
     /// <exception cref="OperatorException">It cannot be done; the message says what to do.</exception>
     public async Task<ActiveFault?> InjectAsync(FaultRequest request, TimeSpan grace, CancellationToken cancellation)
     {
-        DaemonProcess[] targets = [.. request.Targets.Select(Process)];
+        bool cutsHosts = CutsHosts(request.Kind, request.Targets);
+        DaemonProcess[] targets = cutsHosts ? [] : [.. request.Targets.Select(Process)];
         string id = "f" + Guid.NewGuid().ToString("n")[..8];
         List<string> involved = [.. request.Targets];
         var command = new FaultCommand
@@ -52,6 +54,10 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
                 }
 
                 return null;
+            case FaultKind.BitFlip when targets.Any(target => target.Daemon.Host is not null):
+                throw new OperatorException(
+                    "a host's disks are not seen from here: run this on it (cluster/hosts exec)."
+                );
             case FaultKind.BitFlip:
                 foreach (DaemonProcess target in targets)
                 {
@@ -92,6 +98,9 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
                     break;
                 case FaultKind.Pause:
                     Array.ForEach(targets, target => target.Pause());
+                    break;
+                case FaultKind.Cut when cutsHosts:
+                    _hosts.Cut(id, request);
                     break;
                 case FaultKind.Cut:
                     await CutAsync(request, command, involved, cancellation).ConfigureAwait(false);
@@ -140,6 +149,10 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
             {
                 Process(name).Resume();
             }
+        }
+        else if (CutsHosts(fault.Kind, fault.Targets))
+        {
+            _hosts.Heal(fault.Id);
         }
         else if (fault.Kind != FaultKind.Kill)
         {
@@ -222,6 +235,9 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
 
         return all;
     }
+
+    private bool CutsHosts(FaultKind kind, IReadOnlyList<string> targets) =>
+        kind == FaultKind.Cut && _hosts.Find(targets[0]).Length > 0;
 
     private static bool TakesFaults(DaemonProcess process) =>
         process.Pid is not null && !process.IsPaused && File.Exists(Path.Combine(process.Folder, FaultSocket.FileName));

@@ -72,6 +72,8 @@ internal sealed class FaultTargets(ClusterFile cluster, AdminClient admin, Rando
             case "mon.follower":
                 string? leader = await LeaderAsync(cancellation).ConfigureAwait(false);
                 return Draw([.. OfRole("mon").Where(name => name != leader)], count, except, selector);
+            case var place when count == 1 && new HostCuts(cluster).Find(place) is { Length: > 0 } hosts:
+                return hosts;
             default:
                 if (count != 1)
                 {

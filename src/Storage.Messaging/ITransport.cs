@@ -39,8 +39,11 @@ public interface IConnection
     /// <summary>Who is at the other end; known from <see cref="IConnectionHandler.OnOpened"/> on.</summary>
     PeerIdentity Peer { get; }
 
-    /// <summary>On whose behalf the peer speaks, and what he may do; known when <see cref="Peer"/> is.</summary>
+    /// <summary>Who the peer has proved to be; known when <see cref="Peer"/> is.</summary>
     Principal Principal { get; }
+
+    /// <summary>What a daemon says of itself; null of other peers, and of older releases.</summary>
+    DaemonLabel? Label => null;
 
     /// <summary>The peer's address: where we dialled, or where it dialled from.</summary>
     NodeAddress RemoteAddress { get; }

@@ -98,7 +98,10 @@ public sealed partial class MonitorDaemon
     {
         new AdminQueries(_state, _leader, Quorum, () => _loop.Now).AddTo(_verbs);
         new AdminChanges(_leader, () => _loop.Now, Quorum).AddTo(_verbs);
+        new IdentityVerbs(_leader).AddTo(_verbs);
+        new JoinVerbs(_leader).AddTo(_verbs);
         AddOrders(_verbs);
+        _verbs.Query<SessionsRequest>("Sessions", _ => ListSessions());
         _verbs.Query<MonStatusRequest>("MonStatus", _ => MonStatus());
         _verbs.Query<PgQueryRequest>("PgQuery", QueryGroup);
         _verbs.Query<StatusRequest>(NewestEpochMethod, _ => new ChangeReply { Epoch = _state.Epoch.Value });
@@ -121,6 +124,12 @@ public sealed partial class MonitorDaemon
                     : new Refusal(RefusalReason.Unavailable, $"mon.{Name} is not in touch with a leader"),
                 default
             );
+            return;
+        }
+
+        if (call.Method == "Sessions")
+        {
+            Execute(default, call.Principal, call.Method, call.Body, call.Complete);
             return;
         }
 
@@ -180,7 +189,7 @@ public sealed partial class MonitorDaemon
     private void GiveUp(AdminCall call)
     {
         _adminCalls.Remove(call.Id);
-        if (call.Method == "MonStatus")
+        if (call.Method == "MonStatus" && (Map is null || call.Principal.RightsIn(Map) is not null))
         {
             // Who is there is worth knowing above all without a quorum.
             call.Complete(Refusal.None, MonStatus().ToByteArray());
@@ -362,16 +371,9 @@ public sealed partial class MonitorDaemon
             {
                 reply(new Refusal(RefusalReason.NotSupported, $"there is no method '{method}'"), null);
             }
-            else if (!verb.IsAllowed(principal))
+            else if (AdminRights.Judge(principal, _state.Map, method, verb.Kind, request.Span) is { } forbidden)
             {
-                string kind = verb.Kind == AdminVerbKind.Query ? "read" : "change";
-                reply(
-                    new Refusal(
-                        RefusalReason.NotPermitted,
-                        $"{principal.Name} may not {kind} the cluster's state ({method})"
-                    ),
-                    null
-                );
+                reply(new Refusal(RefusalReason.NotPermitted, forbidden), null);
             }
             else if (verb.Kind != AdminVerbKind.Change)
             {

@@ -267,10 +267,10 @@ public sealed partial class MonitorDaemon
 
     private void HandleWellFormed(MonitorForward message)
     {
-        if ((message.Principal.In(null) & Access.Write) == 0)
+        if (Map is { } map && !(message.Principal.RightsIn(map)?.Role >= EntityRole.Node))
         {
             _log.LogWarning(
-                "mon.{Name}: refusing {Type} of {Origin}: {Principal} may not change the cluster's state",
+                "mon.{Name}: refusing {Type} of {Origin}: {Principal} may not run OSDs",
                 Name,
                 message.Type,
                 message.Origin,
@@ -302,6 +302,9 @@ public sealed partial class MonitorDaemon
             case MessageType.OsdStatistics
                 when OsdStatistics.Decode(body) is var statistics && statistics.Osd == sender:
                 _leader.HandleStatistics(statistics, _loop.Now);
+                break;
+            case MessageType.DaemonExposed:
+                _exposed.Note(System.Text.Encoding.UTF8.GetString(body), _loop.Now);
                 break;
             case MessageType.OsdStopping:
                 var reader = new WireReader(body);
@@ -354,7 +357,7 @@ public sealed partial class MonitorDaemon
             return;
         }
 
-        Begin(new AdminCall(new AdminRequest(NewestEpochMethod, default), Principal.Anybody, (status, reply) =>
+        Begin(new AdminCall(new AdminRequest(NewestEpochMethod, default), Itself, (status, reply) =>
             {
                 if (status.Reason == RefusalReason.None)
                 {
@@ -468,7 +471,7 @@ public sealed partial class MonitorDaemon
                 daemon.Submit(
                     new MonitorForward(
                         new PeerIdentity(EntityKind.Monitor, daemon.Id, 0),
-                        Principal.Anybody,
+                        daemon.Itself,
                         MessageType.OsdFailure,
                         writer.ToArray()
                     ),

@@ -247,6 +247,7 @@ public sealed partial class MonitorDaemon : IDisposable
         _leader.Tick(_loop.Now, UnixMilliseconds);
         FollowMembers();
         AskClocks();
+        TellExposed();
         DropHeld();
         SchedulePump();
     }
@@ -292,7 +293,10 @@ public sealed partial class MonitorDaemon : IDisposable
     private void Propose()
     {
         FollowRole();
-        if (!_leader.IsLeading || _leader.MakeProposal(UnixMilliseconds, Found) is not { } data)
+        if (
+            !_leader.IsLeading
+            || _leader.MakeProposal(UnixMilliseconds, Found, _options.Founding?.Change) is not { } data
+        )
         {
             return;
         }
@@ -557,7 +561,8 @@ public sealed partial class MonitorDaemon : IDisposable
     }
 
     private ClusterMap Found() =>
-        ClusterMap.Create(
+        _options.Founding?.Map
+        ?? ClusterMap.Create(
             _options.Fsid,
             UnixMilliseconds,
             _options.Monitors,
@@ -607,6 +612,9 @@ public sealed partial class MonitorDaemon : IDisposable
             leads ? _loop.Now - _leader.LeadingSince : TimeSpan.Zero
         )
         {
+            UnixMilliseconds = UnixMilliseconds,
+            ClockMilliseconds = _leader.ClockMilliseconds,
+            Exposed = _exposed.At(_loop.Now),
             Skews = _clockSkew
                 .Where(entry => Monitors.Any(monitor => monitor.Id == entry.Key))
                 .ToDictionary(entry => NameOf(entry.Key), entry => entry.Value),

@@ -24,6 +24,12 @@ public sealed record MonitorOptions
     /// than <see cref="FormatLevel.Newest"/> only to stand in for an older build.</summary>
     public byte Level { get; init; } = FormatLevel.Newest;
 
+    /// <summary>What this monitor alone founds the cluster with; null for an empty map.</summary>
+    public Founding? Founding { get; init; }
+
+    /// <summary>Its program and machine, for operators to read.</summary>
+    public Messaging.DaemonLabel? Label { get; init; }
+
     /// <summary>Rules of map changes: when an OSD is marked down, out, full.</summary>
     public MonitorPolicy Policy { get; init; } = new();
 

@@ -5,6 +5,8 @@ using System.Text.Json.Nodes;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Consensus;
+using Storage.Monitor.Core;
+using Storage.Reactor.Files;
 
 namespace Storage.Monitor;
 
@@ -17,6 +19,7 @@ public static class MonitorStore
 {
     private const int FormatVersion = 1;
     private const string FileName = "monitor.json";
+    private const string FoundingName = "founding";
 
     /// <summary>The folder of the Raft log within a data folder.</summary>
     /// <param name="folder">The data folder.</param>
@@ -52,6 +55,11 @@ public static class MonitorStore
             }
         }
 
+        if (options.Founding is { } founding)
+        {
+            WholeFile.Replace(Path.Combine(folder, FoundingName), founding.Encode());
+        }
+
         // Last, and by a rename: a folder with this file is complete.
         var json = new JsonObject
         {
@@ -72,17 +80,10 @@ public static class MonitorStore
                 ),
             ]),
         };
-        string temporary = file + ".new";
-        using (var stream = new FileStream(temporary, FileMode.Create, FileAccess.Write))
-        {
-            stream.Write(
-                Encoding.UTF8.GetBytes(json.ToJsonString(new JsonSerializerOptions { WriteIndented = true }) + "\n")
-            );
-            stream.Flush(flushToDisk: true);
-        }
-
-        File.Move(temporary, file);
-        new RaftFiles().SyncDirectory(folder);
+        WholeFile.Replace(
+            file,
+            Encoding.UTF8.GetBytes(json.ToJsonString(new JsonSerializerOptions { WriteIndented = true }) + "\n")
+        );
     }
 
     /// <summary>Reads who a folder's monitor is.</summary>
@@ -108,8 +109,10 @@ public static class MonitorStore
                 throw new IOException($"{file} has version {version}; this program knows version {FormatVersion}");
             }
 
+            string founding = Path.Combine(folder, FoundingName);
             var options = new MonitorOptions
             {
+                Founding = File.Exists(founding) ? Founding.Decode(File.ReadAllBytes(founding)) : null,
                 Fsid = Guid.Parse(root.GetProperty("fsid").GetString()!, CultureInfo.InvariantCulture),
                 Id = root.GetProperty("id").GetUInt64(),
                 Monitors =
@@ -154,7 +157,7 @@ public static class MonitorStore
     public static void BootstrapRaft(IRaftStorage storage, MonitorOptions options) =>
         storage.Bootstrap(
             RaftSnapshot.Bootstrap(
-                options.Id >= MonitorInfo.FirstAddedId
+                options.Id >= MonitorInfo.FirstAddedId && options.Founding is null
                     ? RaftConfiguration.Empty
                     : new RaftConfiguration(options.Monitors.Select(monitor => new NodeId(monitor.Id)))
             )

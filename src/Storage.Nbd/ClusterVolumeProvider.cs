@@ -56,6 +56,9 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
     /// <summary>Where passphrases of encrypted volumes are; null to serve none.</summary>
     internal IVolumeKeys? Keys { get; init; }
 
+    /// <summary>Whether the gateway's own identity may read a pool.</summary>
+    internal Func<PoolInfo, bool> MayRead { get; init; } = static _ => true;
+
     /// <summary>Volumes that are open, those included that are kept for clients that were cut off.</summary>
     public int OpenVolumes => _open.Count;
 
@@ -76,7 +79,7 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
         if (_gateway is not null)
         {
             ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
-            await Task.WhenAll(map.Pools.Select(pool => ResumeAsync(pool, cancellation)));
+            await Task.WhenAll(map.Pools.Where(MayRead).Select(pool => ResumeAsync(pool, cancellation)));
         }
     }
 
@@ -205,7 +208,7 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
         var names = new List<string>();
         foreach (PoolInfo pool in map.Pools)
         {
-            if (VolumeName.MayHoldVolumes(pool))
+            if (VolumeName.MayHoldVolumes(pool) && MayRead(pool))
             {
                 foreach (VolumeName name in await _store.ListAsync(pool.Name, cancellation))
                 {

@@ -3,6 +3,7 @@ using System.Net;
 using System.Text;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
+using Storage.Security.Tls;
 using static Storage.Nbd.NbdProtocol;
 
 namespace Storage.Nbd;
@@ -14,27 +15,35 @@ namespace Storage.Nbd;
 public sealed class NbdCall : IStreamHandler
 {
     private const int GreetingLength = 18;
+    private const int ReplyLength = 20;
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(1);
 
     private readonly TaskCompletionSource<bool> _answered = new();
     private readonly byte[] _export;
+    private readonly TlsLayer? _tls;
 
-    private NbdCall(string export) => _export = Encoding.UTF8.GetBytes(export);
+    private NbdCall(string export, TlsLayer? tls) => (_export, _tls) = (Encoding.UTF8.GetBytes(export), tls);
 
     /// <summary>Asks; on the loop.</summary>
     /// <param name="loop">The loop.</param>
     /// <param name="address">HOST:PORT, the host as an IP address.</param>
     /// <param name="export">The export's name.</param>
+    /// <param name="identity">Whom this gateway proves to be; null for plain text.</param>
     /// <returns>False if the machine there says that nobody listens; true if somebody does, or if that cannot be
     /// told.</returns>
-    public static async ValueTask<bool> AskAsync(ReactorLoop loop, string address, string export)
+    public static async ValueTask<bool> AskAsync(
+        ReactorLoop loop,
+        string address,
+        string export,
+        TlsContext? identity = null
+    )
     {
         if (!IPEndPoint.TryParse(address, out IPEndPoint? endPoint))
         {
             return true;
         }
 
-        var call = new NbdCall(export);
+        var call = new NbdCall(export, identity is null ? null : new TlsLayer(loop, identity, StreamOptions.Default));
         using StreamSocket socket = StreamSocket.Connect(loop, endPoint, call);
         ILoopTimer deadline = loop.Schedule(
             s_patience,
@@ -50,23 +59,37 @@ public sealed class NbdCall : IStreamHandler
     public void OnConnected(IByteStream stream)
     {
         // The server's greeting changes nothing of what is said: it all goes out at once.
-        var message = new byte[4 + OptionHeaderLength + 4 + _export.Length + 2];
-        BinaryPrimitives.WriteUInt32BigEndian(message, (uint)(HandshakeFlags.FixedNewstyle | HandshakeFlags.NoZeroes));
-        Span<byte> option = message.AsSpan(4);
+        if (stream is StreamSocket)
+        {
+            stream.Send([0, 0, 0, (byte)(HandshakeFlags.FixedNewstyle | HandshakeFlags.NoZeroes)]);
+        }
+
+        bool startsTls = _tls is not null && stream is StreamSocket;
+        Span<byte> option = new byte[OptionHeaderLength + (startsTls ? 0 : 4 + _export.Length + 2)];
         BinaryPrimitives.WriteUInt64BigEndian(option, OptionMagic);
-        BinaryPrimitives.WriteUInt32BigEndian(option[8..], (uint)NbdOption.Info);
-        BinaryPrimitives.WriteUInt32BigEndian(option[12..], (uint)(message.Length - 4 - OptionHeaderLength));
-        BinaryPrimitives.WriteUInt32BigEndian(option[OptionHeaderLength..], (uint)_export.Length);
-        _export.CopyTo(option[(OptionHeaderLength + 4)..]);
-        stream.Send(message);
+        BinaryPrimitives.WriteUInt32BigEndian(option[8..], (uint)(startsTls ? NbdOption.StartTls : NbdOption.Info));
+        BinaryPrimitives.WriteUInt32BigEndian(option[12..], (uint)(option.Length - OptionHeaderLength));
+        if (!startsTls)
+        {
+            BinaryPrimitives.WriteUInt32BigEndian(option[OptionHeaderLength..], (uint)_export.Length);
+            _export.CopyTo(option[(OptionHeaderLength + 4)..]);
+        }
+
+        stream.Send(option);
     }
 
     /// <inheritdoc/>
     public int OnReceived(IByteStream stream, BufferSegment data)
     {
-        if (data.Length <= GreetingLength)
+        if (stream is StreamSocket && data.Length < GreetingLength + ReplyLength)
         {
             return 0;
+        }
+
+        if (_tls is not null && stream is StreamSocket socket)
+        {
+            socket.HandTo((IStreamHandler)_tls.Connect(_ => socket, this));
+            return data.Length;
         }
 
         _answered.TrySetResult(true); // whatever it says: it has looked

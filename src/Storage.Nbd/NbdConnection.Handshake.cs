@@ -31,7 +31,7 @@ internal sealed partial class NbdConnection
         | TransmissionFlags.CanMultiConn
         | (_structured ? TransmissionFlags.SendDf : 0)
         | (
-            share.Volume.IsReadOnly
+            share.Volume.IsReadOnly || _onlyReads
                 ? TransmissionFlags.ReadOnly
                 : TransmissionFlags.SendTrim
                     | TransmissionFlags.SendWriteZeroes
@@ -110,6 +110,12 @@ internal sealed partial class NbdConnection
         ReadOnlySpan<byte> content = data[OptionHeaderLength..total];
         switch (option)
         {
+            case NbdOption.ExportName when NeedsTls:
+                Fail("it asks for an export without TLS");
+                break;
+            case not (NbdOption.StartTls or NbdOption.Abort) when NeedsTls:
+                Refuse(option, NbdOptionReply.TlsRequired, "this server needs TLS and an identity (nbds://)");
+                break;
             case NbdOption.ExportName when !_extended:
                 Await(ServeExportNameAsync(Encoding.UTF8.GetString(content)));
                 break;
@@ -145,7 +151,7 @@ internal sealed partial class NbdConnection
                 Refuse(option, NbdOptionReply.Invalid, $"this option has no data, {length} bytes came");
                 break;
             case NbdOption.StartTls:
-                Refuse(option, NbdOptionReply.Policy, "this server speaks plain text only");
+                StartTls(length);
                 break;
             default:
                 Refuse(option, NbdOptionReply.Unsupported, $"option {(uint)option} is not supported");
@@ -207,7 +213,7 @@ internal sealed partial class NbdConnection
     private async Task ServeExportNameAsync(string name)
     {
         // This old option has no way to say no but to hang up.
-        VolumeShare share = await _server.Volumes.OpenAsync(name, _remote, _gone.Token);
+        VolumeShare share = await FindAsync(name, opens: true);
         if (_closed)
         {
             share.Dispose();
@@ -235,7 +241,7 @@ internal sealed partial class NbdConnection
             return;
         }
 
-        foreach (string name in names)
+        foreach (string name in names.Where(MayList))
         {
             byte[] text = Encoding.UTF8.GetBytes(name);
             var entry = new byte[4 + text.Length];
@@ -281,10 +287,7 @@ internal sealed partial class NbdConnection
         VolumeShare share;
         try
         {
-            share =
-                option == NbdOption.Go
-                    ? await _server.Volumes.OpenAsync(name, _remote, _gone.Token)
-                    : await _server.Volumes.LookAsync(name, _gone.Token);
+            share = await FindAsync(name, opens: option == NbdOption.Go);
         }
         catch (VolumeException exception)
         {
@@ -381,7 +384,7 @@ internal sealed partial class NbdConnection
         VolumeInfo volume;
         try
         {
-            using VolumeShare share = await _server.Volumes.LookAsync(name, _gone.Token);
+            using VolumeShare share = await FindAsync(name, opens: false);
             volume = share.Volume.Info;
         }
         catch (VolumeException exception)

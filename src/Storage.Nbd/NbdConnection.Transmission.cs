@@ -218,7 +218,7 @@ internal sealed partial class NbdConnection
         }
 
         if (
-            _share!.Volume.IsReadOnly
+            (_share!.Volume.IsReadOnly || _onlyReads)
             && request.Command is NbdCommand.Write or NbdCommand.Trim or NbdCommand.WriteZeroes
         )
         {

@@ -2,6 +2,7 @@ using System.Net;
 using Storage.Block;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
+using Storage.Security.Tls;
 
 namespace Storage.Nbd;
 
@@ -51,6 +52,12 @@ internal sealed partial class NbdConnection : IStreamHandler
     public void OnConnected(IByteStream stream)
     {
         _socket = stream;
+        if (stream is TlsStream tls)
+        {
+            OnTlsStarted(tls);
+            return;
+        }
+
         _remote = stream.RemoteEndPoint ?? new LocalClient((stream as StreamSocket)?.PeerProcess ?? 0);
         if (_phase == Phase.Transmission)
         {
@@ -70,7 +77,7 @@ internal sealed partial class NbdConnection : IStreamHandler
         {
             Phase.ClientFlags => ReceiveClientFlags(data.Span),
             Phase.Options => ReceiveOption(data.Span),
-            Phase.Transmission => ReceiveRequest(data.Span),
+            Phase.Transmission when !HasLostRights() => ReceiveRequest(data.Span),
             _ => data.Length,
         };
 
@@ -95,7 +102,7 @@ internal sealed partial class NbdConnection : IStreamHandler
         _memory.Close();
         ReleaseShareIfIdle();
         _handingOver?.TrySetResult(null);
-        _server.Remove(this, _remote, _problem);
+        _server.Remove(this, _remote, _problem ?? (stream as TlsStream)?.Failure);
     }
 
     /// <summary>The client broke the protocol, or is not to be served: only its own connection ends.</summary>

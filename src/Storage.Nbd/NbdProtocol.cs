@@ -63,6 +63,7 @@ internal enum NbdOptionReply : uint
     Unsupported = 0x80000001, // NBD_REP_ERR_UNSUP
     Policy = 0x80000002, // NBD_REP_ERR_POLICY
     Invalid = 0x80000003, // NBD_REP_ERR_INVALID
+    TlsRequired = 0x80000005, // NBD_REP_ERR_TLS_REQD
     Unknown = 0x80000006, // NBD_REP_ERR_UNKNOWN
     TooBig = 0x80000009, // NBD_REP_ERR_TOO_BIG
     ExtendedHeadersRequired = 0x8000000A, // NBD_REP_ERR_EXT_HEADER_REQD

@@ -28,6 +28,9 @@ public sealed record NbdOptions
     /// <summary>Connections at once; more are closed when they come. Default 1024.</summary>
     public int MaxConnections { get; init; } = 1024;
 
+    /// <summary>Says who may have what; null, the default, gives everybody everything in plain text.</summary>
+    public NbdGuard? Guard { get; init; }
+
     /// <summary>How long a client may take for the handshake. Default 30 s.</summary>
     public TimeSpan HandshakeTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
@@ -50,7 +53,7 @@ public sealed class NbdServer : IDisposable
     public const long LeastMemory = 64 << 20;
 
     private readonly List<StreamListener> _listeners = [];
-    private static readonly StreamOptions s_streams = new() { HighWatermark = 8 << 20 };
+    internal static readonly StreamOptions Streams = new() { HighWatermark = 8 << 20 };
     private readonly HashSet<NbdConnection> _connections = [];
     private ILoopTimer? _stallTimer;
     private readonly BusyWatch _busy;
@@ -105,8 +108,7 @@ public sealed class NbdServer : IDisposable
     /// <summary>Listens at one more address.</summary>
     /// <param name="endPoint">As for the first; for a Unix socket's path, nothing must be there.</param>
     /// <exception cref="IoException">The address cannot be had.</exception>
-    public void Listen(EndPoint endPoint) =>
-        _listeners.Add(new StreamListener(Loop, endPoint, _ => Accept(), s_streams));
+    public void Listen(EndPoint endPoint) => _listeners.Add(new StreamListener(Loop, endPoint, _ => Accept(), Streams));
 
     /// <summary>Goes on with the sockets that an earlier program has given away.</summary>
     /// <param name="loop">The loop that it and the volumes' client live on.</param>
@@ -133,7 +135,7 @@ public sealed class NbdServer : IDisposable
                         ? new IPEndPoint(IPAddress.Any, 0) // the socket knows better
                         : new UnixDomainSocketEndPoint(listener.Path),
                     _ => server.Accept(),
-                    s_streams
+                    Streams
                 )
             );
         }
@@ -243,7 +245,7 @@ public sealed class NbdServer : IDisposable
         {
             VolumeShare share = await Volumes.OpenAsync(client.Export, StreamSocket.PeerOf(client.Descriptor), default);
             connection.Continue(client, share);
-            StreamSocket.Take(Loop, client.Descriptor, client.Received, connection, s_streams);
+            StreamSocket.Take(Loop, client.Descriptor, client.Received, connection, Streams);
         }
         catch (Exception e)
             when (e is IOException or MalformedDataException or ObjectDisposedException or OperationCanceledException)

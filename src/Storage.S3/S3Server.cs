@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Security;
 using System.Text;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
@@ -8,6 +9,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Storage.S3.Protocol;
+using Storage.Security;
 
 namespace Storage.S3;
 
@@ -60,7 +62,16 @@ public static class S3Server
                 if (certificate is not null)
                 {
                     listen.UseHttps(
-                        new TlsHandshakeCallbackOptions { OnConnection = _ => new(certificate.Settings()) }
+                        new TlsHandshakeCallbackOptions
+                        {
+                            OnConnection = _ =>
+                                new(
+                                    new SslServerAuthenticationOptions
+                                    {
+                                        ServerCertificateContext = certificate.Current(),
+                                    }
+                                ),
+                        }
                     );
                 }
 

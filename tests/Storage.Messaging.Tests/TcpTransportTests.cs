@@ -15,32 +15,7 @@ using Xunit;
 namespace Storage.Messaging.Tests;
 
 /// <summary>Messages over TCP.</summary>
-public sealed class TcpTransportTests() : TransportTests(Carrier.Tcp)
-{
-    [Fact]
-    public void APeerIsRecognizedBeforeItIsAccepted()
-    {
-        using var fixture = new LoopFixture();
-        Principal? accepted = null;
-        fixture.Post(() =>
-        {
-            var options = new TcpTransportOptions
-            {
-                Recognize = peer => new Principal($"owner of {peer}", Access.Read, Access.None),
-            };
-            var server = new TcpTransport(fixture.Loop, Osd, Guid.Empty, options);
-            IListener listener = server.Listen(AnyPort, connection =>
-            {
-                accepted = connection.Principal;
-                fixture.Finished.Set();
-                return new ScriptHandler();
-            });
-            Transport(fixture, Client).Connect(listener.Address, new ScriptHandler());
-        });
-        fixture.Await();
-        Assert.Equal(new Principal($"owner of {Client}", Access.Read, Access.None), accepted);
-    }
-}
+public sealed class TcpTransportTests() : TransportTests(Carrier.Tcp);
 
 /// <summary>Messages between processes of one machine, over Unix sockets.</summary>
 public sealed class LocalTransportTests() : TransportTests(Carrier.UnixSockets)

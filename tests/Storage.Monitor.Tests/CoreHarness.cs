@@ -75,6 +75,8 @@ internal sealed class CoreHarness
             () => Now,
             () => new QuorumView(["a"], ["a"], "a", 1, Now) { Levels = MonitorLevels }
         ).AddTo(_verbs);
+        new IdentityVerbs(Leader).AddTo(_verbs);
+        new JoinVerbs(Leader).AddTo(_verbs);
         Leader.Start(Now, "mon.a leads");
         Settle();
         return Leader;

@@ -24,6 +24,9 @@ public sealed class HealthTests
     public static TheoryData<string, string> Checks =>
         new()
         {
+            { "CERTIFICATE_EXPIRING", "the certificate of node.a is valid until" },
+            { "CERTIFICATE_EXPIRED", "the certificate of node.a is valid until" },
+            { "NETWORK_INSECURE", "nbd on a serves plain text" },
             { "MON_DOWN", "mon.b is not in quorum" },
             { "MON_CLOCK_SKEW", "mon.b's clock is 1.500 s ahead of mon.a's" },
             { "OSD_DOWN", "osd.2 is down since epoch" },
@@ -185,6 +188,26 @@ public sealed class HealthTests
     {
         switch (code)
         {
+            case "CERTIFICATE_EXPIRING" or "CERTIFICATE_EXPIRED":
+                _core.Admin("NetworkSet", new NetworkSetRequest { Mode = "mixed", Authority = new string('a', 64) });
+                _core.Admin(
+                    "AuthCreate",
+                    new AuthCreateRequest
+                    {
+                        Name = "node.a",
+                        Allow = { "node" },
+                        PublicKey = IdentityTests.NewKey(),
+                        Addresses = { "192.0.2.1" },
+                    }
+                );
+                _quorum = _quorum with
+                {
+                    UnixMilliseconds = _core.Unix + ((code == "CERTIFICATE_EXPIRING" ? 6 : 8) * 86_400_000L),
+                };
+                break;
+            case "NETWORK_INSECURE":
+                _quorum = _quorum with { Exposed = ["nbd on a"] };
+                break;
             case "MON_DOWN":
                 _quorum = _quorum with { Monitors = ["a", "b"] };
                 break;

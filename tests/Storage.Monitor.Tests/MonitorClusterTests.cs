@@ -367,14 +367,14 @@ public sealed partial class MonitorClusterTests : IDisposable
     [Fact]
     public void WhoMayOnlyReadChangesNothingThroughAnyMonitor()
     {
-        var auditor = new Principal("auditor", Access.Read, Access.Read);
+        Principal auditor = NewAuditor();
         foreach (Node node in _nodes)
         {
             RefusedException refused = Assert.Throws<RefusedException>(() =>
                 AskRaw(node, "PoolCreate", new PoolCreateRequest { Name = "vms" }.ToByteArray(), auditor)
             );
             Assert.Equal(RefusalReason.NotPermitted, refused.Reason);
-            Assert.Contains("auditor may not change", refused.Message, StringComparison.Ordinal);
+            Assert.Contains("auditor may not call PoolCreate", refused.Message, StringComparison.Ordinal);
             Assert.NotEmpty(AskRaw(node, "Status", default, auditor).ToArray());
         }
 
@@ -390,10 +390,11 @@ public sealed partial class MonitorClusterTests : IDisposable
             new OsdCreateRequest { Uuid = CoreHarness.Uuid(0).ToString() },
             OsdCreateReply.Parser
         );
+        Principal auditor = NewAuditor();
         foreach (Node node in _nodes)
         {
             var osd = new FakeOsd(_network, 0, 55);
-            osd.Transport.Principal = new Principal("auditor", Access.Read, Access.Read);
+            osd.Transport.Principal = auditor;
             osd.Connect(node.Options.Self.Address);
             _loop.RunFor(TimeSpan.FromSeconds(1));
             Assert.False(osd.Map!.IsUp(new OsdId(0)));

@@ -12,23 +12,6 @@ namespace Storage.Osd.Tests;
 /// <summary>Whose operations an OSD takes.</summary>
 public sealed class FencingTests
 {
-    [Fact]
-    public void AClientThatMayOnlyReadIsRefusedItsWrites()
-    {
-        var cluster = new OsdCluster(3);
-        cluster.WaitClean();
-        Assert.Equal(ResultCode.Ok, cluster.Write("a", [1]));
-        using ObjectClient reader = cluster.NewClient(8, new Principal("auditor", Access.Read, Access.Read));
-
-        for (int i = 0; i < 2; i++)
-        {
-            Assert.Equal(ResultCode.NotPermitted, Run(() => OsdCluster.WriteAsync(reader, "a", [2])));
-            Assert.Equal([1], Run(() => OsdCluster.ReadAsync(reader, "a")));
-        }
-
-        T Run<T>(Func<Task<T>> action) => cluster.Loop.Run(action, TimeSpan.FromSeconds(5));
-    }
-
     // A rollback waits under the clone's id, not under the object's: nobody who comes later stands in line behind it.
     [Fact]
     public void AWriteThatWaitsForACloneIsJudgedAgainBeforeItRuns()

@@ -1,6 +1,8 @@
 using System.CommandLine;
+using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Monitor.Core;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -9,7 +11,16 @@ namespace Storage.Cli.Admin;
 internal static class ConfigCommands
 {
     public static Command Build() =>
-        StorageCommand.Group("config", "Settings kept in the cluster map.", Get(), Set(), Remove(), List());
+        StorageCommand.Group(
+            "config",
+            "Settings kept in the cluster map.",
+            Get(),
+            Set(),
+            Remove("reset"),
+            Remove("rm"),
+            List(),
+            Explain()
+        );
 
     private static Argument<string> Section() => new("WHO") { Description = "global, mon, osd, or one OSD as osd.3." };
 
@@ -35,7 +46,8 @@ internal static class ConfigCommands
                 if (reply.Entries.Count == 0)
                 {
                     throw new OperatorException(
-                        $"{run.Get(key)} is not set for {run.Get(section)}; its default is in effect."
+                        $"{run.Get(key)} is not set for {run.Get(section)}; its default is in effect (storage "
+                            + "config explain)."
                     );
                 }
 
@@ -73,11 +85,15 @@ internal static class ConfigCommands
         );
     }
 
-    private static Verb Remove()
+    private static Verb Remove(string name)
     {
         Argument<string> section = Section();
         Argument<string> key = Key();
-        return new Verb("rm", "Goes back to a setting's default.", "storage config rm global mon_osd_down_out_interval")
+        return new Verb(
+            name,
+            "Goes back to a setting's default.",
+            $"storage config {name} global mon_osd_down_out_interval"
+        )
         {
             section,
             key,
@@ -96,7 +112,11 @@ internal static class ConfigCommands
     }
 
     private static Verb List() =>
-        new Verb("ls", "All settings that differ from their defaults.", "storage config ls").Does(
+        new Verb(
+            "ls",
+            "All settings that differ from their defaults; 'explain' has the rest.",
+            "storage config ls"
+        ).Does(
             async (run, cancellation) =>
             {
                 ConfigGetReply reply = await run
@@ -114,4 +134,64 @@ internal static class ConfigCommands
                 });
             }
         );
+
+    private static Verb Explain()
+    {
+        var key = new Argument<string>("KEY")
+        {
+            Description = "A setting's name; default all.",
+            DefaultValueFactory = _ => "",
+        };
+        return new Verb(
+            "explain",
+            "Meaning, unit, default and range of settings. Each takes effect at once.",
+            "storage config explain",
+            "storage config explain osd_max_backfills"
+        )
+        {
+            key,
+        }.Does(
+            (run, _) =>
+            {
+                string name = run.Get(key);
+                IReadOnlyList<Setting> settings =
+                    name.Length == 0
+                        ? KnownSettings.All
+                        :
+                        [
+                            KnownSettings.Find(name)
+                                ?? throw new OperatorException(
+                                    KnownSettings.Judge("global", name) ?? $"{name} is a note of an operator's."
+                                ),
+                        ];
+                Table table = Terminal.Table("KEY", "WHO", "DEFAULT", "UNIT", "RANGE", "MEANING");
+                var json = new JsonArray();
+                foreach (Setting setting in settings)
+                {
+                    table.Row(
+                        setting.Name,
+                        setting.Reader,
+                        setting.Default,
+                        setting.Unit,
+                        setting.Range,
+                        setting.Meaning
+                    );
+                    json.Add(
+                        new JsonObject
+                        {
+                            ["key"] = setting.Name,
+                            ["who"] = setting.Reader,
+                            ["default"] = setting.Default,
+                            ["unit"] = setting.Unit,
+                            ["range"] = setting.Range,
+                            ["meaning"] = setting.Meaning,
+                        }
+                    );
+                }
+
+                run.Print(json, table);
+                return Task.CompletedTask;
+            }
+        );
+    }
 }

@@ -18,6 +18,7 @@ internal static class MonitorCommands
             Dump(),
             Add(),
             Remove(),
+            Nodes.RecoveryCommands.Rebuild(),
             MonitorDaemonVerbs.Mkfs(),
             MonitorDaemonVerbs.Run()
         );
@@ -116,7 +117,7 @@ internal static class MonitorCommands
                         at,
                         adminAt,
                         run.Get(folder),
-                        DaemonOptions.InsecureNetwork(run),
+                        DaemonOptions.InsecureNetwork(run) || run.Cluster.HasIdentity,
                         cancellation
                     )
                     .ConfigureAwait(false);

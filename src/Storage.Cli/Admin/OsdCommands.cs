@@ -4,6 +4,7 @@ using Grpc.Core;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
+using Storage.Cli.Nodes;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -19,6 +20,10 @@ internal static class OsdCommands
             Dump(),
             Usage(),
             OsdPerf.Build(),
+            DiskCommands.Add(),
+            DiskCommands.Replace(),
+            DiskCommands.Remove(),
+            DiskCommands.Activate(),
             Change(
                 "out",
                 "Takes OSDs out of data placement; their data moves elsewhere.",

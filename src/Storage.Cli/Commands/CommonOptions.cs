@@ -10,7 +10,7 @@ internal static class CommonOptions
         {
             Description =
                 "The cluster's data folder, or a daemon's own for 'mkfs' and 'run'. Default: $STORAGE_CLUSTER, else "
-                + "cluster/data.",
+                + "cluster/data, /var/lib/storage or /etc/storage.",
             HelpName = "DIR",
             Recursive = true,
         };

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Spectre.Console;
 using Storage.Rpc.Admin;
@@ -22,7 +23,7 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
     public ClusterFile Cluster => _cluster ??= ClusterFile.Find(Data);
 
     /// <summary>The monitors' admin API.</summary>
-    public AdminClient Admin => _admin ??= new AdminClient(Cluster.Monitors.Select(monitor => monitor.AdminAddress));
+    public AdminClient Admin => _admin ??= Cluster.ConnectAdmin();
 
     /// <summary>Standard output.</summary>
     public IAnsiConsole Out => _console ??= Terminal.Create(Console.Out, Console.IsOutputRedirected);
@@ -48,6 +49,23 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
 
     /// <summary>Prints a line, or with --json the object.</summary>
     public void Print(IMessage reply, string line) => Print(reply, console => console.WriteLine(line));
+
+    /// <summary>Prints some lines, or with --json the value.</summary>
+    public void Print(JsonNode json, string text) =>
+        Console.Out.WriteLine(Json ? MessageJson.Write(writer => json.WriteTo(writer)) : text);
+
+    /// <summary>Prints a table, or with --json the value.</summary>
+    public void Print(JsonNode json, Table table)
+    {
+        if (Json)
+        {
+            Print(json, "");
+        }
+        else
+        {
+            Out.Write(table);
+        }
+    }
 
     public void Dispose() => _admin?.Dispose();
 }

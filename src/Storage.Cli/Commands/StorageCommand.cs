@@ -6,6 +6,7 @@ using Storage.Cli.Daemons;
 using Storage.Cli.Data;
 using Storage.Cli.Faults;
 using Storage.Cli.Local;
+using Storage.Cli.Nodes;
 using Storage.Cli.Offline;
 
 namespace Storage.Cli.Commands;
@@ -66,6 +67,13 @@ internal static class StorageCommand
             LocalCommands.Daemons(),
             LocalCommands.Daemon(),
             LocalCommands.Cluster(),
+            NodeCommands.Join(),
+            NodeCommands.Node(),
+            TokenCommands.Build(),
+            AuthCommands.Build(),
+            DiskCommands.Build(),
+            UpgradeCommands.Build(),
+            ManualPage.Build(),
             FaultCommands.Build(),
         };
         foreach (Option option in root.Options)

@@ -18,12 +18,11 @@ internal static class ClusterRunVerb
                 (run, _) =>
                 {
                     ClusterFile cluster = run.Cluster;
-                    DaemonSettings settings = DaemonOptions.Settings(run);
+                    DaemonSettings settings = DaemonOptions.Settings(run, cluster.Fsid);
                     return DaemonHost.RunAsync("cluster", settings, context => new ClusterProcess(
                         context,
                         cluster,
-                        settings.Logging,
-                        DaemonOptions.InsecureNetwork(run)
+                        settings.Logging
                     ));
                 }
             );

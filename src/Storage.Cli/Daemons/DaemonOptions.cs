@@ -64,20 +64,21 @@ internal static class DaemonOptions
 
     /// <summary>The host to listen on in place of an address that others are told; null for none.</summary>
     /// <exception cref="OperatorException">It is no IP address, or not allowed.</exception>
-    public static string? Bind(Invocation run, NodeAddress told)
+    public static string? Bind(Invocation run, NodeAddress told, DaemonHome home)
     {
         if (run.Get(BindOption) is { } host)
         {
-            AddressRules.Check(told with { Host = host }, InsecureNetwork(run));
+            AddressRules.Check(told with { Host = host }, home.MayLeaveLoopback);
         }
 
-        return run.Get(BindOption);
+        return run.Get(BindOption) ?? home.Node?.Bind;
     }
 
-    public static DaemonSettings Settings(Invocation run) =>
+    public static DaemonSettings Settings(Invocation run, Guid fsid) =>
         new(
             new DaemonLogging(run.Get(LogLevelOption), run.Get(LogFormatOption) == "json"),
-            StopLimit(run.Get(StopTimeoutOption))
+            StopLimit(run.Get(StopTimeoutOption)),
+            new DaemonHome(run.Data is { Length: > 0 } ? Folder(run) : run.Cluster.Folder, fsid, InsecureNetwork(run))
         );
 
     private static TimeSpan StopLimit(string? text)

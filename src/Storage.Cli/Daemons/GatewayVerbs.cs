@@ -58,14 +58,20 @@ internal static class GatewayVerbs
     }
 
     /// <summary>A gateway's configuration from its folder, or from a cluster's folder and --listen.</summary>
-    public static DaemonFile Read(Invocation run, string role, string? listen)
+    public static (DaemonFile File, DaemonSettings Settings) Read(Invocation run, string role, string? listen)
+    {
+        DaemonFile file = FileOf(run, role, listen);
+        DaemonSettings settings = DaemonOptions.Settings(run, file.Fsid);
+        AddressRules.ParseListen(file.Listen, settings.Home.MayLeaveLoopback);
+        return (file, settings);
+    }
+
+    private static DaemonFile FileOf(Invocation run, string role, string? listen)
     {
         if (run.Data is { Length: > 0 } data && DaemonFile.Exists(data))
         {
             DaemonFile file = DaemonFile.Read(data, role);
-            file = listen is null ? file : file with { Listen = listen };
-            AddressRules.ParseListen(file.Listen, DaemonOptions.InsecureNetwork(run));
-            return file;
+            return listen is null ? file : file with { Listen = listen };
         }
 
         if (listen is null)
@@ -81,7 +87,7 @@ internal static class GatewayVerbs
         {
             Role = role,
             Fsid = cluster.Fsid,
-            Listen = AddressRules.ParseListen(listen, DaemonOptions.InsecureNetwork(run)).ToString(),
+            Listen = AddressRules.Parse(listen).ToString(),
             Monitors = [.. cluster.Monitors.Select(monitor => monitor.Address)],
             Region = cluster.S3Region,
         };

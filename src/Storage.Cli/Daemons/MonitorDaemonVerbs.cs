@@ -74,10 +74,10 @@ internal static class MonitorDaemonVerbs
                 {
                     string folder = DaemonOptions.Folder(run);
                     MonitorOptions options = MonitorStore.Read(folder);
-                    AddressRules.Check(options.Self.Address, DaemonOptions.InsecureNetwork(run));
-                    AddressRules.Check(options.Self.AdminAddress, DaemonOptions.InsecureNetwork(run));
-                    options = options with { BindHost = DaemonOptions.Bind(run, options.Self.Address) };
-                    DaemonSettings settings = DaemonOptions.Settings(run);
+                    DaemonSettings settings = DaemonOptions.Settings(run, options.Fsid);
+                    AddressRules.Check(options.Self.Address, settings.Home.MayLeaveLoopback);
+                    AddressRules.Check(options.Self.AdminAddress, settings.Home.MayLeaveLoopback);
+                    options = options with { BindHost = DaemonOptions.Bind(run, options.Self.Address, settings.Home) };
                     return DaemonHost.RunAsync($"mon.{options.Self.Name}", settings, context => new MonitorProcess(
                         context,
                         folder,

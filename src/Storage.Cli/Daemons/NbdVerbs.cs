@@ -63,7 +63,7 @@ internal static class NbdVerbs
             .Does(
                 (run, _) =>
                 {
-                    DaemonFile file = GatewayVerbs.Read(run, "nbd", run.Get(listen));
+                    (DaemonFile file, DaemonSettings settings) = GatewayVerbs.Read(run, "nbd", run.Get(listen));
                     long? requestMemory = run.Get(memory) is { } text ? Amount.ParseBytes(text) : null;
                     if (requestMemory < NbdServer.LeastMemory)
                     {
@@ -73,7 +73,7 @@ internal static class NbdVerbs
                         );
                     }
 
-                    return DaemonHost.RunAsync("nbd", DaemonOptions.Settings(run), context => new NbdProcess(
+                    return DaemonHost.RunAsync("nbd", settings, context => new NbdProcess(
                         context,
                         file,
                         DaemonOptions.FaultFolder(run),

@@ -71,7 +71,10 @@ internal static class OsdMkfs
             {
                 string folder = DaemonOptions.Folder(run);
                 ClusterFile file = ClusterFile.Find(run.Get(cluster));
-                NodeAddress address = AddressRules.ParseListen(run.Get(listen)!, DaemonOptions.InsecureNetwork(run));
+                NodeAddress address = AddressRules.ParseListen(
+                    run.Get(listen)!,
+                    DaemonOptions.InsecureNetwork(run) || file.HasIdentity
+                );
                 if (DaemonFile.Exists(folder))
                 {
                     throw new OperatorException(
@@ -96,7 +99,7 @@ internal static class OsdMkfs
                     request.Osd = wanted;
                 }
 
-                using var admin = new AdminClient(file.Monitors.Select(monitor => monitor.AdminAddress));
+                using var admin = file.ConnectAdmin();
                 // Nothing is made where no monitor answers.
                 await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation).ConfigureAwait(false);
                 Format(folder, bytes, uuid, run.Get(overwrite));

@@ -29,11 +29,12 @@ internal static class OsdRunVerb
                     string folder = DaemonOptions.Folder(run);
                     DaemonFile file = DaemonFile.Read(folder, "osd");
                     CompileAsBefore(folder, cancellation);
-                    NodeAddress told = AddressRules.ParseListen(file.Listen, DaemonOptions.InsecureNetwork(run));
-                    string? bind = DaemonOptions.Bind(run, told);
+                    DaemonSettings settings = DaemonOptions.Settings(run, file.Fsid);
+                    NodeAddress told = AddressRules.ParseListen(file.Listen, settings.Home.MayLeaveLoopback);
+                    string? bind = DaemonOptions.Bind(run, told, settings.Home);
                     return DaemonHost.RunAsync(
                         string.Create(CultureInfo.InvariantCulture, $"osd.{file.Id}"),
-                        DaemonOptions.Settings(run),
+                        settings,
                         context => new OsdProcess(context, folder, file, DaemonOptions.FaultFolder(run), bind)
                     );
                 }

@@ -43,7 +43,7 @@ internal static class S3DaemonVerbs
         };
         var certificate = new Option<string?>("--certificate")
         {
-            Description = "Certificate to serve HTTPS with, PEM; default plain HTTP.",
+            Description = "Certificate to serve HTTPS with, PEM; default the node's, else plain HTTP.",
             HelpName = "FILE",
         };
         var certificateKey = new Option<string?>("--certificate-key")
@@ -73,8 +73,7 @@ internal static class S3DaemonVerbs
             .Does(
                 (run, _) =>
                 {
-                    DaemonFile file = GatewayVerbs.Read(run, "s3", run.Get(listen));
-                    DaemonSettings settings = DaemonOptions.Settings(run);
+                    (DaemonFile file, DaemonSettings settings) = GatewayVerbs.Read(run, "s3", run.Get(listen));
                     S3Options options = S3Process.OptionsOf(file, run.Get(domain));
                     options = options with
                     {

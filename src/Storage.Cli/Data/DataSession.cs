@@ -75,12 +75,13 @@ internal static class DataSession
     /// <summary>Opens a client that has a map.</summary>
     public static async Task<ClientSession> OpenAsync(Invocation run, CancellationToken cancellation)
     {
+        var refused = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
         ClientSession session = await ClientSession
-            .OpenAsync(run.Cluster.Fsid, run.Cluster.MonitorAddresses, Ended)
+            .OpenAsync(run.Cluster, Ended, why => refused.TrySetResult(why))
             .ConfigureAwait(false);
         try
         {
-            await WaitForMapAsync(session.Client, cancellation).ConfigureAwait(false);
+            await WaitForMapAsync(session.Client, refused.Task, cancellation).ConfigureAwait(false);
             return session;
         }
         catch
@@ -90,18 +91,31 @@ internal static class DataSession
         }
     }
 
-    private static async Task WaitForMapAsync(LoopObjectClient client, CancellationToken cancellation)
+    private static async Task WaitForMapAsync(
+        LoopObjectClient client,
+        Task<string> refused,
+        CancellationToken cancellation
+    )
     {
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         patience.CancelAfter(s_patience);
         try
         {
-            await client.WaitForMapAsync(Epoch.None, patience.Token).ConfigureAwait(false);
+            Task map = client.WaitForMapAsync(Epoch.None, patience.Token).AsTask();
+            if (await Task.WhenAny(map, refused).ConfigureAwait(false) == refused)
+            {
+                patience.CancelAfter(TimeSpan.FromSeconds(2)); // another monitor may see it otherwise
+            }
+
+            await map.ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
             throw new OperatorException(
-                "no monitor sent a cluster map within 30 s. Is the cluster running (storage daemons)?"
+                refused.IsCompleted
+                    ? refused.Result
+                    : "no monitor sent a cluster map within 30 s. Is the cluster running (storage daemons)? A "
+                        + "secure one answers nobody without an identity."
             );
         }
     }

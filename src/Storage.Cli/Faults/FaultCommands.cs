@@ -270,7 +270,10 @@ internal static class FaultCommands
 
     private static Verb Cut()
     {
-        var from = new Argument<string>("A") { Description = $"One side: {FaultTargets.Syntax}." };
+        var from = new Argument<string>("A")
+        {
+            Description = $"One side: {FaultTargets.Syntax}; in a rehearsal also a host or a rack.",
+        };
         var to = new Argument<string>("B") { Description = "The other side.", DefaultValueFactory = _ => "" };
         var everyone = new Option<bool>("--from-all") { Description = "Cut A from everyone, daemons and clients." };
         var oneWay = new Option<bool>("--one-way") { Description = "Only what A sends is lost; A still hears." };
@@ -282,7 +285,9 @@ internal static class FaultCommands
                 + "answered.",
             "storage fault cut osd.0 osd.1 --for 10s",
             "storage fault cut mon.leader --from-all",
-            "storage fault cut osd.2 mons --one-way"
+            "storage fault cut osd.2 mons --one-way",
+            "storage fault cut host2 --from-all",
+            "storage fault cut rack1 host4 --one-way"
         )
         {
             from,

@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text.Json;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Daemons.Local;
 using Storage.Faults;
 using Storage.Faults.Running;
 using Storage.Faults.Scenarios;
@@ -56,6 +57,13 @@ internal static class FaultRunCommand
                     $"scenario {scenario.Name}, seed {drawn.ToString(CultureInfo.InvariantCulture)}: "
                         + $"{scenario.Description}"
                 );
+                if (RehearsalHost.Of(run.Cluster.Folder).Length > 0 || NodeFile.TryRead(run.Cluster.Folder) is not null)
+                {
+                    throw new OperatorException(
+                        "the clients of 'fault run' speak no TLS: use a cluster on loopback, or single faults."
+                    );
+                }
+
                 RunReport report = await new FaultRun(run.Cluster, run.Admin, scenario, drawn, progress)
                     .RunAsync(cancellation)
                     .ConfigureAwait(false);

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
+using Storage.Cli.Nodes;
 using Storage.Daemons.Local;
 using Storage.Rpc.Admin;
 
@@ -11,34 +12,21 @@ namespace Storage.Cli.Local;
 /// <c>endpoints</c>.</summary>
 internal static class LocalCommands
 {
-    private static readonly TimeSpan s_stopPatience = DaemonSettings.DefaultStopLimit + TimeSpan.FromSeconds(5);
-
     private const string RestartHelp =
         "Stops daemons in order and starts them again. An NBD gateway's clients keep their connections meanwhile.";
 
     public static Command Cluster() =>
         StorageCommand.Group(
             "cluster",
-            "A whole cluster on this machine.",
+            "A whole cluster: on this machine, or on several.",
+            NodeCommands.Create(),
+            NodeCommands.Secure(),
+            RecoveryCommands.Export(),
+            RecoveryCommands.Import(),
             Up(),
             Down(),
             ClusterRunVerb.Build(),
-            FinishUpgrade()
-        );
-
-    private static Verb FinishUpgrade() =>
-        new Verb(
-            "finish-upgrade",
-            "Lets daemons write the formats of the new release, once all run it. Older ones cannot come back then.",
-            "storage cluster finish-upgrade"
-        ).Does(
-            async (run, cancellation) =>
-            {
-                ChangeReply reply = await run
-                    .Admin.FinishUpgradeAsync(new FinishUpgradeRequest(), cancellationToken: cancellation)
-                    .ConfigureAwait(false);
-                run.Print(reply, $"{reply.Message} (epoch {reply.Epoch})");
-            }
+            UpgradeCommands.Finish("cluster", "finish-upgrade")
         );
 
     public static Verb Endpoints() =>
@@ -52,14 +40,20 @@ internal static class LocalCommands
             {
                 ClusterFile cluster = run.Cluster;
                 S3Credentials? keys = S3Credentials.TryRead(cluster.Folder);
+                string tls =
+                    NodeFile.TryRead(cluster.Folder) is not null || RehearsalHost.Of(cluster.Folder).Length > 0
+                        ? "s"
+                        : "";
+                string admin = cluster.HasIdentity ? "https" : "http";
                 (string Name, string? Value)[] entries =
                 [
-                    ("nbd", AddressOf(cluster, "nbd") is { } nbd ? $"nbd://{nbd}" : null),
-                    ("s3", AddressOf(cluster, "s3") is { } s3 ? $"http://{s3}" : null),
+                    ("nbd", AddressOf(cluster, "nbd") is { } nbd ? $"nbd{tls}://{nbd}" : null),
+                    ("s3", AddressOf(cluster, "s3") is { } s3 ? $"http{tls}://{s3}" : null),
                     ("s3_access_key", keys?.AccessKey),
                     ("s3_secret_key", keys?.SecretKey),
                     ("s3_region", cluster.S3Region),
-                    ("admin", cluster.Monitors.Count > 0 ? $"http://{cluster.Monitors[0].AdminAddress}" : null),
+                    ("admin", cluster.Monitors.Count > 0 ? $"{admin}://{cluster.Monitors[0].AdminAddress}" : null),
+                    .. cluster.HasIdentity ? [("certificates", cluster.Folder)] : Array.Empty<(string, string?)>(),
                 ];
                 if (run.Json)
                 {
@@ -157,56 +151,30 @@ internal static class LocalCommands
         StorageCommand.Group(
             "daemon",
             "Starts and stops single daemons of a local cluster.",
-            Control("start", "Starts daemons that do not run, and waits until they are ready.", StartAsync),
-            Control("stop", "Stops daemons in order (SIGTERM).", (process, cancellation) =>
-                process.StopAsync(s_stopPatience, cancellation)
+            Control(
+                "start",
+                "Starts daemons that do not run, and waits until they are ready.",
+                (process, cancellation) => AwaitAsync(process, process.StartAsync(cancellation))
             ),
-            Control("restart", RestartHelp, async (process, cancellation) =>
-            {
-                if (await process.RenewAsync(cancellation).ConfigureAwait(false))
-                {
-                    return;
-                }
-
-                await process.StopAsync(s_stopPatience, cancellation).ConfigureAwait(false);
-                await StartAsync(process, cancellation).ConfigureAwait(false);
-            }),
+            Control("stop", "Stops daemons in order (SIGTERM).", (process, cancellation) =>
+                process.StopAsync(cancellation)
+            ),
+            Control("restart", RestartHelp, (process, cancellation) =>
+                AwaitAsync(process, process.RestartAsync(cancellation))
+            ),
             Control("kill", "Ends daemons as a crash would (SIGKILL).", (process, cancellation) =>
                 process.KillAsync(cancellation)
             )
         );
 
-    private static async Task StartAsync(DaemonProcess process, CancellationToken cancellation)
+    private static async Task AwaitAsync(DaemonProcess process, Task<bool> start)
     {
-        if (!await process.StartAsync(cancellation).ConfigureAwait(false))
+        if (!await start.ConfigureAwait(false))
         {
             await Console
                 .Error.WriteLineAsync($"{process.Name} is still starting; {process.LogFile} tells how far it is")
                 .ConfigureAwait(false);
         }
-    }
-
-    // What is wrong with one of them must not hide what is wrong with another.
-    private static async Task ForEachAsync(
-        DaemonProcess[] processes,
-        Func<DaemonProcess, CancellationToken, Task> act,
-        CancellationToken cancellation
-    )
-    {
-        Task[] all = [.. processes.Select(process => act(process, cancellation))];
-        await Task.WhenAll(all).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        string[] failures =
-        [
-            .. all.Select(one => one.Exception?.InnerException)
-                .OfType<OperatorException>()
-                .Select(failure => failure.Message),
-        ];
-        if (failures.Length > 0)
-        {
-            throw new OperatorException(string.Join('\n', failures));
-        }
-
-        await Task.WhenAll(all).ConfigureAwait(false);
     }
 
     private static Verb Control(string name, string description, Func<DaemonProcess, CancellationToken, Task> act)
@@ -232,7 +200,7 @@ internal static class LocalCommands
                     );
                 }
 
-                return ForEachAsync(processes, act, cancellation);
+                return DaemonProcess.ForEachAsync(processes, act, cancellation);
             }
         );
     }
@@ -296,7 +264,7 @@ internal static class LocalCommands
             {
                 using IDisposable alone = await LocalLock
                     .OfClusterAsync(
-                        run.Cluster.Folder,
+                        ClusterFile.Find(ClusterFile.FindFolder(run.Data)).Folder, // never this machine's node unasked
                         () => run.Out.WriteLine("another up or down is at work on this cluster; waiting for it"),
                         cancellation
                     )
@@ -305,7 +273,7 @@ internal static class LocalCommands
                 if (cluster.SingleProcess)
                 {
                     StopOutcome outcome = await new DaemonProcess(cluster, cluster.Daemons[0])
-                        .StopAsync(s_stopPatience, cancellation)
+                        .StopAsync(cancellation)
                         .ConfigureAwait(false);
                     run.Out.WriteLine($"cluster: {Describe(outcome)}");
                     return;
@@ -328,7 +296,7 @@ internal static class LocalCommands
                             .Select(daemon => new DaemonProcess(cluster, daemon)),
                     ];
                     StopOutcome[] outcomes = await Task.WhenAll(
-                            processes.Select(process => process.StopAsync(s_stopPatience, cancellation))
+                            processes.Select(process => process.StopAsync(cancellation))
                         )
                         .ConfigureAwait(false);
                     foreach ((DaemonProcess process, StopOutcome outcome) in processes.Zip(outcomes))

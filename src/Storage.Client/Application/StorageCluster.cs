@@ -5,6 +5,7 @@ using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
 using Storage.Rpc.Admin;
+using Storage.Security;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
 namespace Storage.Client;
@@ -31,12 +32,17 @@ public sealed class StorageCluster : IAsyncDisposable
     private readonly Lock _lock = new();
     private bool _disposed;
 
-    internal StorageCluster(StorageClusterOptions options, LoopThread thread, IObjectClient inner)
+    internal StorageCluster(
+        StorageClusterOptions options,
+        LoopThread thread,
+        IObjectClient inner,
+        IdentityFolder? identity = null
+    )
     {
         _options = options;
         _thread = thread;
         _inner = inner;
-        _admin = new MapAdmin(inner);
+        _admin = new MapAdmin(inner, identity);
         Objects = new LoopObjectClient(thread.Calls, inner);
     }
 
@@ -80,7 +86,10 @@ public sealed class StorageCluster : IAsyncDisposable
     )
     {
         ArgumentNullException.ThrowIfNull(options);
-        var foreign = new TaskCompletionSource<Guid>(TaskCreationOptions.RunContinuationsAsynchronously);
+        IdentityFolder? identity = options.Identity is { } folder ? new IdentityFolder(folder) : null;
+        IdentityKeeper? keeper = identity is null ? null : new(identity, () => options.AdminAddresses, options.Warning);
+        await (keeper?.LookAsync(cancellation) ?? Task.CompletedTask).ConfigureAwait(false);
+        var refused = new TaskCompletionSource<string>(TaskCreationOptions.RunContinuationsAsynchronously);
         var thread = new LoopThread(
             "storage client",
             error => options.Warning?.Invoke($"the client has failed and must be made anew: {error}"),
@@ -91,10 +100,16 @@ public sealed class StorageCluster : IAsyncDisposable
         try
         {
             ObjectClient inner = await thread
-                .InvokeAsync(() => Task.FromResult(CreateClient(thread.Loop, options, foreign)))
+                .InvokeAsync(() => Task.FromResult(CreateClient(thread.Loop, options, identity, refused)))
                 .ConfigureAwait(false);
-            cluster = new StorageCluster(options, thread, inner);
-            await cluster.WaitForMonitorAsync(foreign.Task, cancellation).ConfigureAwait(false);
+            cluster = new StorageCluster(options, thread, inner, identity);
+            if (keeper is not null)
+            {
+                keeper.Map = () => inner.Map;
+                cluster.Part(_ => keeper).Start();
+            }
+
+            await cluster.WaitForMonitorAsync(refused.Task, cancellation).ConfigureAwait(false);
             return cluster;
         }
         catch
@@ -238,30 +253,43 @@ public sealed class StorageCluster : IAsyncDisposable
     private static ObjectClient CreateClient(
         ReactorLoop loop,
         StorageClusterOptions options,
-        TaskCompletionSource<Guid> foreign
+        IdentityFolder? identity,
+        TaskCompletionSource<string> refused
     )
     {
         ulong id = RandomNumber();
-        var transport = new TcpTransport(loop, new PeerIdentity(EntityKind.Client, id, RandomNumber()), options.Fsid);
+        var transport = new TcpTransport(
+            loop,
+            new PeerIdentity(EntityKind.Client, id, RandomNumber()),
+            options.Fsid,
+            new TcpTransportOptions { Identity = identity }
+        );
         transport.Warning += text => options.Warning?.Invoke(text);
-        transport.Foreign += (_, fsid) => foreign.TrySetResult(fsid);
-        return new ObjectClient(
+        transport.Foreign += (_, fsid) =>
+            refused.TrySetResult(
+                $"what answers at {string.Join(", ", options.Monitors)} belongs to cluster {fsid}, not to "
+                    + $"{options.Fsid}"
+            );
+        transport.Refused += why => refused.TrySetResult(why);
+        var client = new ObjectClient(
             loop,
             transport,
             new ClientOptions { MonitorAddresses = options.Monitors, ClientId = id },
             new Random((int)RandomNumber())
         );
+        transport.Map = () => client.Map;
+        return client;
     }
 
     /// <summary>A number that no other process draws; not 0.</summary>
     private static ulong RandomNumber() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)) | 1;
 
-    private async Task WaitForMonitorAsync(Task<Guid> foreign, CancellationToken cancellation)
+    private async Task WaitForMonitorAsync(Task<string> refused, CancellationToken cancellation)
     {
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         patience.CancelAfter(_options.ConnectTimeout);
         Task<ClusterMap> map = Objects.WaitForMapAsync(Epoch.None, patience.Token).AsTask();
-        if (await Task.WhenAny(map, foreign).ConfigureAwait(false) == foreign)
+        if (await Task.WhenAny(map, refused).ConfigureAwait(false) == refused)
         {
             patience.CancelAfter(s_graceForOthers);
         }
@@ -275,11 +303,11 @@ public sealed class StorageCluster : IAsyncDisposable
             cancellation.ThrowIfCancellationRequested();
             string monitors = string.Join(", ", _options.Monitors);
             throw new ClusterUnreachableException(
-                foreign.IsCompleted
-                    ? $"what answers at {monitors} belongs to cluster {await foreign.ConfigureAwait(false)}, not to "
-                        + $"{_options.Fsid}"
+                refused.IsCompleted
+                    ? await refused.ConfigureAwait(false)
                     : $"no monitor answered at {monitors} within {_options.ConnectTimeout.TotalSeconds:0.#} s. Is the "
-                        + "cluster up, and are these the monitors' ports for messages, as in its cluster.json?"
+                        + "cluster up, and are these the monitors' ports for messages, as in its cluster.json? "
+                        + "A secure cluster answers nobody without an identity."
             );
         }
     }

@@ -20,6 +20,13 @@ public sealed record StorageClusterOptions
     /// names. Default: one that is made up for each connection.</summary>
     public string? Name { get; init; }
 
+    /// <summary>The folder of an identity, as <c>storage auth create</c> makes it; its certificate is renewed there.
+    /// Default: none, or the folder that <see cref="Find"/> was given.</summary>
+    public string? Identity { get; init; }
+
+    /// <summary>Where a certificate that has ended is renewed: without a valid one there is no map to say so.</summary>
+    internal IReadOnlyList<string> AdminAddresses { get; init; } = [];
+
     /// <summary>How long to look for a monitor at the start. Default 15 s.</summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(15);
 
@@ -69,6 +76,17 @@ public sealed record StorageClusterOptions
             using JsonDocument file = JsonDocument.Parse(File.ReadAllBytes(path));
             return new StorageClusterOptions
             {
+                Identity = Path.GetDirectoryName(Path.GetFullPath(path)),
+                AdminAddresses =
+                [
+                    .. file
+                        .RootElement.GetProperty("monitors")
+                        .EnumerateArray()
+                        .Select(monitor =>
+                            monitor.TryGetProperty("admin_address", out JsonElement admin) ? admin.GetString() : null
+                        )
+                        .OfType<string>(),
+                ],
                 Fsid = file.RootElement.GetProperty("fsid").GetGuid(),
                 Monitors =
                 [

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using Storage.Coding;
+using Storage.Reactor.Files;
 
 namespace Storage.Daemons.Configuration;
 
@@ -36,24 +37,8 @@ internal static class JsonFile
     }
 
     /// <summary>Writes a file so that either the old or the new content is there after a crash.</summary>
-    public static void Write<T>(string path, T value, JsonTypeInfo<T> type, bool ownerOnly = false)
-    {
-        string temporary = path + ".new";
-        var options = new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write };
-        if (ownerOnly)
-        {
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        }
-
-        using (var stream = new FileStream(temporary, options))
-        {
-            JsonSerializer.Serialize(stream, value, type);
-            stream.WriteByte((byte)'\n');
-            stream.Flush(flushToDisk: true);
-        }
-
-        File.Move(temporary, path, overwrite: true);
-    }
+    public static void Write<T>(string path, T value, JsonTypeInfo<T> type, bool ownerOnly = false) =>
+        WholeFile.Replace(path, [.. JsonSerializer.SerializeToUtf8Bytes(value, type), (byte)'\n'], ownerOnly);
 }
 
 /// <summary>JSON of the configuration files, generated at build time so that the command starts quickly.</summary>
@@ -64,5 +49,6 @@ internal static class JsonFile
 )]
 [JsonSerializable(typeof(ClusterFile))]
 [JsonSerializable(typeof(DaemonFile))]
+[JsonSerializable(typeof(NodeFile))]
 [JsonSerializable(typeof(S3Credentials))]
 internal sealed partial class ConfigurationJson : JsonSerializerContext;

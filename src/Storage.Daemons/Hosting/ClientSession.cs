@@ -6,6 +6,7 @@ using Storage.Daemons.Faults;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
+using Storage.Security;
 
 namespace Storage.Daemons.Hosting;
 
@@ -33,88 +34,92 @@ internal sealed class ClientSession : IAsyncDisposable
     /// <summary>The client for any thread.</summary>
     public LoopObjectClient Client { get; }
 
-    /// <summary>Starts the loop and the client, which looks for a monitor in the background.</summary>
-    /// <param name="fsid">The cluster.</param>
-    /// <param name="monitors">Addresses of monitors.</param>
-    /// <param name="failed">Told of a failure that ended the loop.</param>
-    /// <param name="warning">Told what is worth a line in the log; may be null.</param>
-    /// <param name="withFaults">Let it be cut off from its peers.</param>
-    /// <param name="shared">The loop to live on; null for one of its own.</param>
-    public static Task<ClientSession> OpenAsync(
-        Guid fsid,
-        IReadOnlyList<NodeAddress> monitors,
-        Action<Exception> failed,
-        Action<string>? warning = null,
-        bool withFaults = false,
-        SharedLoop? shared = null
-    ) => OpenAsync(fsid, monitors, failed, warning, warning, null, withFaults, shared);
+    /// <summary>Keeps its identity valid; null for a command that has none.</summary>
+    public IdentityKeeper? Keeper { get; private init; }
 
-    /// <summary>Starts the client of a daemon, and waits until it has a map, for a few seconds at most.</summary>
-    /// <exception cref="OperatorException">The monitors belong to another cluster.</exception>
-    public static async Task<ClientSession> OpenAsync(DaemonContext context, DaemonFile file, bool withFaults)
+    /// <summary>Starts the loop and the client of a command, which looks for a monitor in the background.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="failed">Told of a failure that ended the loop.</param>
+    /// <param name="refused">Told why a daemon does not take its identity, or the other way round; may be null.</param>
+    public static async Task<ClientSession> OpenAsync(
+        ClusterFile cluster,
+        Action<Exception> failed,
+        Action<string>? refused = null
+    )
     {
-        var joining = new Joining(context, file.Fsid);
-        ClientSession session = await OpenAsync(
-                file.Fsid,
-                file.MonitorAddresses(),
-                context.Fail,
-                context.Warn,
-                context.WarnOfConnection,
-                joining,
-                withFaults,
-                context.Shared
-            )
+        IdentityFolder? identity = cluster.OpenIdentity();
+        var thread = new LoopThread("client", failed);
+        ObjectClient inner = await StartAsync(thread, cluster.MonitorAddresses, null, self =>
+            {
+                var transport = new TcpTransport(
+                    thread.Loop,
+                    self,
+                    cluster.Fsid,
+                    new TcpTransportOptions { Identity = identity }
+                );
+                transport.Refused += refused;
+                return transport;
+            })
             .ConfigureAwait(false);
-        await joining.AwaitAsync(session.Thread, () => session.Inner.Map is not null).ConfigureAwait(false);
+        var session = new ClientSession(thread, inner, ownsThread: true)
+        {
+            Keeper = identity is null ? null : cluster.KeeperOf(identity),
+        };
+        session.Keeper?.Map = () => inner.Map;
+        session.Keeper?.Start();
         return session;
     }
 
-    private static async Task<ClientSession> OpenAsync(
-        Guid fsid,
-        IReadOnlyList<NodeAddress> monitors,
-        Action<Exception> failed,
-        Action<string>? warning,
-        Action<string>? connectionWarning,
-        Joining? joining,
+    /// <summary>Starts the client of a daemon, and waits until it has a map, for a few seconds at most.</summary>
+    /// <exception cref="OperatorException">The monitors belong to another cluster.</exception>
+    public static async Task<ClientSession> OpenAsync(
+        DaemonContext context,
+        DaemonFile file,
         bool withFaults,
-        SharedLoop? shared
+        bool isExposed
     )
     {
-        LoopThread thread = shared?.Thread ?? new LoopThread("client", failed, warning);
+        var joining = new Joining(context, file.Fsid);
+        LoopThread thread = context.Shared?.Thread ?? new LoopThread("client", context.Fail, context.Warn);
+        FaultPoints? faults = withFaults ? new FaultPoints(thread.Loop) : null;
+        ObjectClient inner = await StartAsync(thread, context.Home.MonitorsOf(file), context.Shared, self =>
+                context.NewTransport(thread.Loop, self, joining, faults, isExposed)
+            )
+            .ConfigureAwait(false);
+        var session = new ClientSession(thread, inner, context.Shared is null)
+        {
+            Faults = faults,
+            Keeper = context.NewKeeper(() => inner.Map),
+        };
+        session.Keeper.Start();
+        await joining.AwaitAsync(thread, () => inner.Map is not null).ConfigureAwait(false);
+        return session;
+    }
+
+    private static async Task<ObjectClient> StartAsync(
+        LoopThread thread,
+        IReadOnlyList<NodeAddress> monitors,
+        SharedLoop? shared,
+        Func<PeerIdentity, TcpTransport> connect
+    )
+    {
         try
         {
-            ulong id = RandomId();
-            FaultPoints? faults = withFaults ? new FaultPoints(thread.Loop) : null;
-            ObjectClient inner = await thread
+            return await thread
                 .InvokeAsync(() =>
                 {
-                    var transport = new TcpTransport(
+                    TcpTransport transport = connect(new PeerIdentity(EntityKind.Client, RandomId(), RandomId()));
+                    var options = new ClientOptions { MonitorAddresses = monitors, ClientId = transport.Self.Id };
+                    var client = new ObjectClient(
                         thread.Loop,
-                        new PeerIdentity(EntityKind.Client, id, RandomId()),
-                        fsid,
-                        new TcpTransportOptions { Filter = faults?.Filter }
+                        shared?.Join(transport) ?? transport,
+                        options,
+                        NewRandom()
                     );
-                    if (connectionWarning is not null)
-                    {
-                        transport.Warning += connectionWarning;
-                    }
-
-                    if (joining is not null)
-                    {
-                        transport.Foreign += joining.OnForeign;
-                    }
-
-                    return Task.FromResult(
-                        new ObjectClient(
-                            thread.Loop,
-                            shared?.Join(transport) ?? transport,
-                            new ClientOptions { MonitorAddresses = monitors, ClientId = id },
-                            NewRandom()
-                        )
-                    );
+                    transport.Map = () => client.Map;
+                    return Task.FromResult(client);
                 })
                 .ConfigureAwait(false);
-            return new ClientSession(thread, inner, shared is null) { Faults = faults };
         }
         catch when (shared is null)
         {
@@ -131,6 +136,11 @@ internal sealed class ClientSession : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
+        if (Keeper is not null)
+        {
+            await Keeper.DisposeAsync().ConfigureAwait(false);
+        }
+
         await Thread.InvokeAsync(Inner.Dispose).ConfigureAwait(false);
         if (_ownsThread)
         {

@@ -1,11 +1,18 @@
 using Microsoft.Extensions.Logging;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Daemons.Faults;
+using Storage.Messaging;
+using Storage.Messaging.Tcp;
+using Storage.Reactor;
 
 namespace Storage.Daemons.Hosting;
 
 /// <summary>What a daemon gets from the process that runs it.</summary>
 /// <param name="Name">As in <c>osd.0</c>.</param>
 /// <param name="Logging">Makes loggers.</param>
-internal sealed record DaemonContext(string Name, ILoggerFactory Logging)
+/// <param name="Home">Where its identity is.</param>
+internal sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHome Home)
 {
     /// <summary>The loop that it shares with others of its process; null if it has one of its own.</summary>
     public SharedLoop? Shared { get; init; }
@@ -20,6 +27,34 @@ internal sealed record DaemonContext(string Name, ILoggerFactory Logging)
     public ILogger Log { get; } = Logging.CreateLogger(Name);
 
     private LogLimit? _connections;
+
+    /// <summary>What it says of itself to its peers.</summary>
+    public DaemonLabel Label => new(Name, Home.Node?.Name ?? Environment.MachineName, ProgramBuild.Own);
+
+    /// <summary>Makes its way to others; on its loop.</summary>
+    public TcpTransport NewTransport(
+        ReactorLoop loop,
+        PeerIdentity self,
+        Joining joining,
+        FaultPoints? faults,
+        bool isExposed = false
+    )
+    {
+        var options = new TcpTransportOptions
+        {
+            Filter = faults?.Filter,
+            Identity = Home.Identity,
+            Label = Label with { IsExposed = isExposed },
+        };
+        var transport = new TcpTransport(loop, self, joining.Fsid, options);
+        transport.Warning += WarnOfConnection;
+        transport.Foreign += joining.OnForeign;
+        return transport;
+    }
+
+    /// <summary>Makes what keeps its identity valid, to be started and disposed of.</summary>
+    public IdentityKeeper NewKeeper(Func<ClusterMap?> map) =>
+        new(Home.Identity, () => Home.Monitors.Select(monitor => monitor.AdminAddress), Warn) { Map = map };
 
     /// <summary>Logs what is worth a warning.</summary>
     public void Warn(string text) => Log.LogWarning("{Warning}", text);

@@ -25,7 +25,7 @@ internal static class DaemonHost
     public static async Task<int> RunAsync(string name, DaemonSettings settings, Func<DaemonContext, IDaemon> create)
     {
         using ILoggerFactory logging = LoggerFactory.Create(settings.Logging.Apply);
-        var context = new DaemonContext(name, logging);
+        var context = new DaemonContext(name, logging, settings.Home);
         AppDomain.CurrentDomain.UnhandledException += (_, e) =>
             context.Log.LogCritical(e.ExceptionObject as Exception, "{Daemon}: an exception nobody caught", name);
         using var signals = new StopSignals(settings.StopLimit, reason =>
@@ -54,6 +54,7 @@ internal static class DaemonHost
         }
 
         context.Log.LogInformation("{Daemon} started, process {Process}", name, Environment.ProcessId);
+        NoteBuild(context);
         Notify(systemd, ServiceState.Ready);
         if (daemon is IHandsOver giver)
         {
@@ -97,6 +98,21 @@ internal static class DaemonHost
             byte[] message = await daemon.HandOverAsync().ConfigureAwait(false);
             logging.Dispose(); // writes out what is queued
             NextProgram.Start(message);
+        }
+    }
+
+    private static void NoteBuild(DaemonContext context)
+    {
+        try
+        {
+            if (context.Home.Own is { } folder)
+            {
+                ProgramBuild.Note(folder);
+            }
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            context.Warn($"'upgrade next' will take this daemon for one of an older build: {e.Message}");
         }
     }
 

@@ -35,8 +35,15 @@ internal sealed record DaemonLogging(LogLevel Level, bool Json)
             )
         )
         {
-            // Each line begins with its level, which the journal takes off and keeps, as it does with the time.
-            logging.AddSystemdConsole();
+            if (File.Exists(JournalLogger.SocketPath))
+            {
+                logging.Services.AddSingleton<ILoggerProvider>(_ => new JournalLogger());
+            }
+            else
+            {
+                // Each line begins with its level, which the journal takes off and keeps, as it does with the time.
+                logging.AddSystemdConsole();
+            }
         }
         else
         {

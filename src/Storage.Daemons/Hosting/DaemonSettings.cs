@@ -3,7 +3,8 @@ namespace Storage.Daemons.Hosting;
 /// <summary>What the command lines of all daemons have in common.</summary>
 /// <param name="Logging">How it logs.</param>
 /// <param name="StopLimit">How long a stop in order may take.</param>
-internal sealed record DaemonSettings(DaemonLogging Logging, TimeSpan StopLimit)
+/// <param name="Home">Where its identity is.</param>
+internal sealed record DaemonSettings(DaemonLogging Logging, TimeSpan StopLimit, DaemonHome Home)
 {
     /// <summary>Where nothing else is asked for; systemd waits for 90 s.</summary>
     public static readonly TimeSpan DefaultStopLimit = TimeSpan.FromSeconds(60);

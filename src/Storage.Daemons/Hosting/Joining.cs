@@ -15,6 +15,8 @@ internal sealed class Joining(DaemonContext context, Guid fsid)
     private readonly TaskCompletionSource _over = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private string? _foreign;
 
+    public Guid Fsid => fsid;
+
     /// <summary>The daemon has ended itself: it could not start, or if it had started the process ends.</summary>
     public void Fail(Exception failure)
     {

@@ -21,8 +21,14 @@ internal static partial class NextProgram
     private const int SignalHangUp = 1;
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(10);
 
-    // Known before the file is replaced.
-    private static readonly string? s_path = Environment.ProcessPath;
+    /// <summary>Where the program is that is installed, known before it is replaced. The package keeps each build in
+    /// <c>builds/</c> while daemons run it, and the link <c>current</c> beside that.</summary>
+    public static string? Path { get; } =
+        Environment.ProcessPath?.Split('/') is [.. var root, "builds", _, var name]
+        && string.Join('/', [.. root, "current", name]) is var current
+        && File.Exists(current)
+            ? current
+            : Environment.ProcessPath;
 
     /// <summary>Makes the process hear SIGHUP also where it was started with that signal ignored, as by nohup: .NET
     /// sets up no handler for an ignored signal. To be called before a handler is registered.</summary>
@@ -34,7 +40,7 @@ internal static partial class NextProgram
     {
         string[] arguments = Arguments();
         bool isHosted = arguments.Length > 1 && arguments[1].EndsWith(".dll", StringComparison.Ordinal);
-        var start = new ProcessStartInfo(s_path!, isHosted ? [arguments[1], "--version"] : ["--version"])
+        var start = new ProcessStartInfo(Path!, isHosted ? [arguments[1], "--version"] : ["--version"])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
@@ -87,7 +93,7 @@ internal static partial class NextProgram
         ];
         byte** arguments = Marshal(Arguments()),
             variables = Marshal(environment);
-        fixed (byte* path = Encoding.UTF8.GetBytes(s_path + '\0'))
+        fixed (byte* path = Encoding.UTF8.GetBytes(Path + '\0'))
         {
             _ = Execute(path, arguments, variables);
         }

@@ -5,6 +5,7 @@ using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Hosting;
+using Storage.Daemons.Nodes;
 
 namespace Storage.Daemons.Local;
 
@@ -23,27 +24,41 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
     private static readonly TimeSpan s_readyPatience = TimeSpan.FromSeconds(15);
     private long _logBefore;
 
+    /// <summary>What runs it on a node with systemd; null elsewhere.</summary>
+    public SystemdUnit? Unit { get; } = SystemdUnit.Of(cluster, daemon);
+
     public DaemonEntry Daemon { get; } = daemon;
 
     public string Name => Daemon.Name;
 
-    public string Folder => Path.Combine(cluster.Folder, Name);
+    public string Folder => Path.Combine(Home, Daemon.OwnName);
 
-    public string LogFile => Path.Combine(cluster.Folder, "log", ProcessName + ".log");
+    public string LogFile =>
+        Unit is null ? Path.Combine(Home, "log", ProcessName + ".log") : $"journalctl -u {Unit.Name}";
 
-    private string ProcessName => cluster.SingleProcess ? "cluster" : Name;
+    private string Home => Daemon.Host?.State ?? cluster.Folder;
+
+    private string ProcessName => cluster.SingleProcess ? "cluster" : Daemon.OwnName;
 
     private string ProcessRole => cluster.SingleProcess ? "cluster" : Daemon.Role;
 
-    private string ProcessFolder => cluster.SingleProcess ? cluster.Folder : Folder;
+    private string ProcessFolder =>
+        cluster.SingleProcess ? cluster.Folder
+        : Daemon.Host is null ? Folder
+        : Path.Combine(NodeFile.DefaultFolder, Daemon.OwnName);
 
-    private string PidFile => Path.Combine(cluster.Folder, "run", ProcessName + ".pid");
+    private string PidFile => Path.Combine(Home, "run", ProcessName + ".pid");
 
     /// <summary>The process's id while it runs; null if it does not.</summary>
     public int? Pid
     {
         get
         {
+            if (Unit is not null)
+            {
+                return Unit.Pid;
+            }
+
             string text;
             try
             {
@@ -108,9 +123,16 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
         }
     }
 
-    /// <returns>False if another process has started it just now.</returns>
+    /// <returns>False if another process has started it, just now or on this one's behalf.</returns>
     private bool Start(string? readySocket)
     {
+        if (Unit is not null || Daemon.Host is not null)
+        {
+            Unit?.Start();
+            Daemon.Host?.Run("storage", "daemon", "start", Daemon.OwnName);
+            return false;
+        }
+
         Directory.CreateDirectory(Path.GetDirectoryName(LogFile)!);
         Directory.CreateDirectory(Path.GetDirectoryName(PidFile)!);
         using IDisposable alone = LocalLock.OfDaemon(PidFile);
@@ -131,9 +153,9 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
         // The background job is no group leader, so setsid replaces it by the daemon under the same pid. It writes the
         // pid file itself: should this process be killed just now, the next one knows the daemon all the same.
         start.ArgumentList.Add("-c");
-        const string Daemon =
+        const string Detach =
             """echo $$ >"$0"; echo $$ >&3; exec 3>&-; log=$1; shift; exec setsid -- "$@" </dev/null >>"$log" 2>&1""";
-        start.ArgumentList.Add($"""exec 3>&1; exec sh -c '{Daemon}' "$@" &""");
+        start.ArgumentList.Add($"""exec 3>&1; exec sh -c '{Detach}' "$@" &""");
         start.ArgumentList.Add("sh");
         start.ArgumentList.Add(PidFile);
         start.ArgumentList.Add(LogFile);
@@ -295,10 +317,33 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
         }
     }
 
+    /// <summary>Stops it in order and starts it again; an NBD gateway keeps its clients if it can.</summary>
+    /// <returns>As <see cref="StartAsync"/>.</returns>
+    public async Task<bool> RestartAsync(CancellationToken cancellation)
+    {
+        if (await RenewAsync(cancellation).ConfigureAwait(false))
+        {
+            return true;
+        }
+
+        await StopAsync(cancellation).ConfigureAwait(false);
+        return await StartAsync(cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>Stops it, with all the time that a daemon gives itself for that.</summary>
+    public Task<StopOutcome> StopAsync(CancellationToken cancellation) =>
+        StopAsync(DaemonSettings.DefaultStopLimit + TimeSpan.FromSeconds(5), cancellation);
+
     /// <summary>Asks the daemon to end, waits, and kills it if it does not.</summary>
     /// <returns>How it ended.</returns>
     public async Task<StopOutcome> StopAsync(TimeSpan patience, CancellationToken cancellation)
     {
+        if (Unit is not null)
+        {
+            Unit.Stop();
+            return StopOutcome.Stopped;
+        }
+
         if (Pid is not { } pid)
         {
             Forget();
@@ -367,6 +412,11 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
     /// <summary>Why a daemon that <see cref="Start()"/> started has ended, from its log.</summary>
     public string LastWords()
     {
+        if (Unit is not null)
+        {
+            return Unit.LastWords();
+        }
+
         string[] lines = [];
         if (File.Exists(LogFile))
         {
@@ -444,10 +494,34 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
         return verb is 2 or 3 && arguments[verb - 1] == role && arguments[^2] == "--data" && arguments[^1] == folder;
     }
 
+    /// <summary>Does something to several at once. What is wrong with one does not hide what is wrong with
+    /// another.</summary>
+    public static async Task ForEachAsync(
+        DaemonProcess[] processes,
+        Func<DaemonProcess, CancellationToken, Task> act,
+        CancellationToken cancellation
+    )
+    {
+        Task[] all = [.. processes.Select(process => act(process, cancellation))];
+        await Task.WhenAll(all).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        string[] failures =
+        [
+            .. all.Select(one => one.Exception?.InnerException)
+                .OfType<OperatorException>()
+                .Select(failure => failure.Message),
+        ];
+        if (failures.Length > 0)
+        {
+            throw new OperatorException(string.Join('\n', failures));
+        }
+
+        await Task.WhenAll(all).ConfigureAwait(false);
+    }
+
     /// <summary>How this program is called.</summary>
     public static string[] Program()
     {
-        string path = Environment.ProcessPath ?? throw new OperatorException("cannot tell what program this is.");
+        string path = NextProgram.Path ?? throw new OperatorException("cannot tell what program this is.");
         return Path.GetFileNameWithoutExtension(path) == "dotnet"
             ? [path, Path.Combine(AppContext.BaseDirectory, "storage.dll")]
             : [path];

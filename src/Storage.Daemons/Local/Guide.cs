@@ -15,6 +15,22 @@ internal static class Guide
         string s3 = cluster.Daemons.First(daemon => daemon.Role == "s3").Address;
         string data = OperatorCommands.DataOption(cluster.Folder);
         string storage = OperatorCommands.Storage + data;
+        if (RehearsalHost.Of(cluster.Folder) is { Length: > 0 } hosts)
+        {
+            return $"""
+
+                {hosts.Length} hosts are up{string.Concat(warnings.Select(warning => $"; {warning}"))}. Things to try:
+
+                  {storage} osd tree
+                  {storage} fault cut host2 --from-all
+                  cluster/hosts exec{data} host2 storage disk ls
+                  nbdinfo 'nbds://{nbd}/{DemoVolume}?tls-certificates={cluster.Folder}'
+                  {storage} endpoints    # the keys for:
+                  aws --ca-bundle {cluster.Folder}/ca-cert.pem --endpoint-url https://{s3} s3 ls
+                  {OperatorCommands.Down}{data}
+                """;
+        }
+
         return string.Create(
             CultureInfo.InvariantCulture,
             $"""

@@ -21,14 +21,17 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
     private const string VolumePool = "volumes";
     private const string DemoUser = "demo";
     private const long DemoBytes = 4L << 30;
-    private const int VolumePgs = 32;
-    private const int S3Pgs = 8;
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan s_settling = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(120);
 
     public async Task UpAsync(CancellationToken cancellation)
     {
+        if (NodeFile.TryRead(request.Folder) is not null)
+        {
+            throw new OperatorException($"{request.Folder} is a node's folder: 'storage node start' starts it.");
+        }
+
         if (ClusterFile.TryRead(request.Folder) is null)
         {
             _ = Plan(); // what cannot be is refused before there is a folder
@@ -90,7 +93,9 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
         }
 
         // Stores are made while the monitors start; they need nothing from each other.
-        string[] lost = FormatMonitors(cluster, isNew);
+        // A rehearsal's hosts have made their own.
+        bool isOwn = cluster.Daemons.All(daemon => daemon.Host is null);
+        string[] lost = isOwn ? FormatMonitors(cluster, isNew) : [];
         foreach (string name in lost)
         {
             log.Step(
@@ -101,11 +106,13 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
 
         processes = [.. processes.Where(process => !lost.Contains(process.Name))];
         Start(processes, "mon");
-        Task<List<(int Id, Guid Uuid)>> stores = Task.Run(() => FormatOsdsAsync(cluster), cancellation);
+        Task<List<(int Id, Guid Uuid)>> stores = Task.Run(
+            async () => isOwn ? await FormatOsdsAsync(cluster) : [],
+            cancellation
+        );
         FormatGateways(cluster);
 
-        using var admin = new AdminClient(
-            cluster.Monitors.Select(monitor => monitor.AdminAddress),
+        using var admin = cluster.ConnectAdmin(
             new AdminClientOptions { ConnectTimeout = TimeSpan.FromSeconds(1), Timeout = TimeSpan.FromSeconds(15) }
         );
         await WaitAsync("monitors in quorum", processes, cancellation, async () =>
@@ -145,12 +152,8 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
             })
             .ConfigureAwait(false);
 
-        uint size = (uint)Math.Min(osds, 3);
-        uint minSize = size - (size > 1 ? 1u : 0u);
-        await CreatePoolAsync(admin, VolumePool, size, minSize, VolumePgs, "block", cancellation).ConfigureAwait(false);
-        await CreatePoolAsync(admin, new S3Options().IndexPool, size, minSize, S3Pgs, "object", cancellation)
-            .ConfigureAwait(false);
-        await CreatePoolAsync(admin, new S3Options().DataPool, size, minSize, S3Pgs * 2, "object", cancellation)
+        await UsualPools
+            .CreateAsync(admin, (uint)Math.Min(osds, 3), isOwn ? "osd" : "host", cancellation)
             .ConfigureAwait(false);
         await WaitAsync("placement groups active and clean", processes, cancellation, async () =>
             {
@@ -391,7 +394,7 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
 
     private static void FormatGateways(ClusterFile cluster)
     {
-        foreach (DaemonEntry daemon in cluster.Daemons.Where(daemon => daemon.Role is "nbd" or "s3"))
+        foreach (DaemonEntry daemon in cluster.Daemons.Where(daemon => daemon is { Host: null, Role: "nbd" or "s3" }))
         {
             string folder = Path.Combine(cluster.Folder, daemon.Name);
             if (!DaemonFile.Exists(folder))
@@ -409,32 +412,6 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
         }
     }
 
-    private static Task<PoolCreateReply> CreatePoolAsync(
-        AdminClient admin,
-        string name,
-        uint size,
-        uint minSize,
-        uint pgs,
-        string application,
-        CancellationToken cancellation
-    ) =>
-        admin
-            .PoolCreateAsync(
-                new PoolCreateRequest
-                {
-                    Name = name,
-                    Size = size,
-                    MinSize = minSize,
-                    PgNum = pgs,
-                    FailureDomain = "osd",
-                    Application = application,
-                    IfNotExists = true,
-                    Type = PoolType.Replicated,
-                },
-                cancellationToken: cancellation
-            )
-            .ResponseAsync;
-
     /// <summary>The volume and the S3 user to try things with.</summary>
     private async Task<S3Credentials> CreateDemoAsync(ClusterFile cluster, CancellationToken cancellation)
     {
@@ -444,9 +421,7 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
         }
 
         ClientSession session = await ClientSession
-            .OpenAsync(cluster.Fsid, cluster.MonitorAddresses, failure =>
-                throw new InvalidOperationException("the event loop ended", failure)
-            )
+            .OpenAsync(cluster, failure => throw new InvalidOperationException("the event loop ended", failure))
             .ConfigureAwait(false);
         await using (session.ConfigureAwait(false))
         {

@@ -12,10 +12,10 @@ internal static class LocalLayout
     public const int DefaultPortBase = 10800;
     public const int MostMonitors = 5;
     public const int MostOsds = 40;
-    private const int S3Offset = 8;
-    private const int NbdOffset = 9;
-    private const int AdminOffset = 10;
-    private const int OsdOffset = 20;
+    public const int S3Offset = 8;
+    public const int NbdOffset = 9;
+    public const int AdminOffset = 10;
+    public const int OsdOffset = 20;
 
     /// <summary>The description of a new cluster.</summary>
     public static ClusterFile Plan(string folder, int portBase, int monitors, int osds, long osdBytes)

@@ -26,7 +26,7 @@ internal static class LocalMonitors
         string address,
         string adminAddress,
         string? folder,
-        bool insecureNetwork,
+        bool mayLeaveLoopback,
         CancellationToken cancellation
     )
     {
@@ -34,7 +34,7 @@ internal static class LocalMonitors
         NodeAddress[] addresses = [AddressRules.Parse(address), AddressRules.Parse(adminAddress)];
         foreach (NodeAddress one in addresses)
         {
-            AddressRules.Check(one, insecureNetwork || folder is null);
+            AddressRules.Check(one, mayLeaveLoopback || folder is null);
         }
 
         if (folder is not null)
@@ -79,7 +79,7 @@ internal static class LocalMonitors
                 Guid.Parse(added.Fsid, CultureInfo.InvariantCulture),
                 added.Id,
                 all,
-                insecureNetwork
+                mayLeaveLoopback
             );
         }
 
@@ -109,7 +109,7 @@ internal static class LocalMonitors
             Directory.Exists(folder)
             && Directory
                 .EnumerateFileSystemEntries(folder)
-                .FirstOrDefault(path => Path.GetFileName(path) is not ("raft" or "monitor.json.new"))
+                .FirstOrDefault(path => Path.GetFileName(path) != "raft" && Path.GetExtension(path) != ".new")
                 is { } other
         )
         {
@@ -157,6 +157,16 @@ internal static class LocalMonitors
             )
             .ConfigureAwait(false);
         cluster = ClusterFile.Find(cluster.Folder);
+        if (
+            cluster.HasIdentity
+            && (NodeFile.TryRead(cluster.Folder) is not null || !cluster.MonitorAddresses.All(AddressRules.IsLoopback))
+        )
+        {
+            throw new OperatorException(
+                "a node gets a monitor by 'storage auth caps node.NAME --allow monitor', then 'storage join' on it."
+            );
+        }
+
         (string address, string adminAddress) = cluster.Monitors.FirstOrDefault(monitor => monitor.Name == name)
             is { } known
             ? (known.Address, known.AdminAddress)
@@ -176,7 +186,7 @@ internal static class LocalMonitors
                 address,
                 adminAddress,
                 folder,
-                insecureNetwork: false,
+                mayLeaveLoopback: false,
                 cancellation
             )
             .ConfigureAwait(false);
@@ -199,9 +209,8 @@ internal static class LocalMonitors
         report($"mon.{name} added at {address} (epoch {added.Epoch}); starting it");
         var process = new DaemonProcess(cluster, daemon);
         process.Start();
-        await WaitAsync(
-                $"mon.{name} does not become a voter; see {Path.Combine(cluster.Folder, "log", daemon.Name + ".log")}",
-                cancellation,
+        await Waiting
+            .UntilAsync(
                 async () =>
                 {
                     if (process.Pid is null)
@@ -217,8 +226,14 @@ internal static class LocalMonitors
                         .ConfigureAwait(false);
                     return status.Monitors.Any(monitor =>
                         monitor.Name == name && monitor.State is MonitorState.Follower or MonitorState.Leader
-                    );
-                }
+                    )
+                        ? null
+                        : $"mon.{name} does not become a voter; see "
+                            + $"{Path.Combine(cluster.Folder, "log", daemon.Name + ".log")}";
+                },
+                s_patience,
+                null,
+                cancellation
             )
             .ConfigureAwait(false);
         return added;
@@ -236,7 +251,7 @@ internal static class LocalMonitors
             .MonRemoveAsync(new MonRemoveRequest { Name = name }, cancellationToken: cancellation)
             .ConfigureAwait(false);
         if (
-            cluster.Daemons.FirstOrDefault(daemon => daemon.Role == "mon" && daemon.Name == "mon." + name)
+            cluster.Daemons.FirstOrDefault(daemon => daemon.Host is null && daemon.Name == "mon." + name)
             is not { } entry
         )
         {
@@ -264,6 +279,7 @@ internal static class LocalMonitors
         }
 
         await process.StopAsync(TimeSpan.FromSeconds(5), cancellation).ConfigureAwait(false);
+        process.Unit?.Disable();
         if (Directory.Exists(process.Folder))
         {
             string aside = Path.Combine(cluster.Folder, "removed");
@@ -297,34 +313,6 @@ internal static class LocalMonitors
                     }
                 ).Write(folder);
             }
-        }
-    }
-
-#pragma warning disable CA1068 // a function reads best as the last argument
-    private static async Task WaitAsync(string failure, CancellationToken cancellation, Func<Task<bool>> check)
-#pragma warning restore CA1068
-    {
-        long start = Stopwatch.GetTimestamp();
-        while (true)
-        {
-            try
-            {
-                if (await check().ConfigureAwait(false))
-                {
-                    return;
-                }
-            }
-            catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
-            {
-                // The quorum changes its members at this moment.
-            }
-
-            if (Stopwatch.GetElapsedTime(start) > s_patience)
-            {
-                throw new OperatorException(failure);
-            }
-
-            await Task.Delay(s_poll, cancellation).ConfigureAwait(false);
         }
     }
 }

@@ -420,9 +420,7 @@ internal sealed class FaultRun(
     private async Task ChangeVolumeAsync(Func<VolumeStore, Task> change)
     {
         ClientSession session = await ClientSession
-            .OpenAsync(cluster.Fsid, cluster.MonitorAddresses, failure =>
-                throw new InvalidOperationException("the event loop ended", failure)
-            )
+            .OpenAsync(cluster, failure => throw new InvalidOperationException("the event loop ended", failure))
             .ConfigureAwait(false);
         await using (session.ConfigureAwait(false))
         {

@@ -43,7 +43,7 @@ internal sealed class LocalConnection(
 
     public PeerIdentity Peer => peer;
 
-    public Principal Principal => Principal.Anybody; // the same process
+    public Principal Principal => Principal.Inside;
 
     public NodeAddress RemoteAddress => remote;
 

@@ -68,6 +68,9 @@ public enum MessageType : ushort
     /// <summary>Monitor ↔ monitor: a part of a Raft message that is too long to go at once.</summary>
     RaftPart = 0x187,
 
+    /// <summary>Within a <see cref="MonitorForward"/>: the name of a gateway that serves plain text, UTF-8.</summary>
+    DaemonExposed = 0x188,
+
     /// <summary>Client → OSD: <see cref="OperationRequest"/>.</summary>
     Operation = 0x200,
 

@@ -58,6 +58,10 @@ public readonly record struct FrameHeader(
     /// <summary>Type of the frame that says who dials or answers; first on each direction.</summary>
     public const ushort HelloType = 1;
 
+    /// <summary>Type of the frame that takes the place of a greeting to a peer whose certificate does not count: why,
+    /// in UTF-8.</summary>
+    public const ushort RefusalType = 2;
+
     private const uint Magic = 0x31575453;
     private const byte Version = 1;
     private const int ChecksumOffset = 44;

@@ -7,11 +7,14 @@ namespace Storage.Messaging.Tcp;
 /// end.</summary>
 /// <param name="Identity">Who it is.</param>
 /// <param name="Fsid">Its cluster; empty if it does not know yet.</param>
-internal readonly record struct Hello(PeerIdentity Identity, Guid Fsid)
+/// <param name="Label">What a daemon says of itself; null for other programs.</param>
+internal readonly record struct Hello(PeerIdentity Identity, Guid Fsid, DaemonLabel? Label = null)
 {
     public const int LongestBody = 256;
     private const byte WithoutLevel = 1;
-    private const byte FormatVersion = 2;
+    private const byte WithLevel = 2;
+    private const byte WithLabel = 3;
+    private const int LongestWord = 64;
 
     /// <summary>Writes the greeting.</summary>
     /// <param name="writer">Where to.</param>
@@ -20,7 +23,11 @@ internal readonly record struct Hello(PeerIdentity Identity, Guid Fsid)
     public void Encode(WireWriter writer, byte reader)
     {
         bool isOld = reader == FormatLevel.First;
-        writer.WriteByte(isOld ? WithoutLevel : FormatVersion);
+        writer.WriteByte(
+            isOld ? WithoutLevel
+            : Label is null ? WithLevel
+            : WithLabel
+        );
         writer.WriteByte((byte)Identity.Kind);
         writer.WriteUInt64(Identity.Id);
         writer.WriteUInt64(Identity.Instance);
@@ -28,6 +35,14 @@ internal readonly record struct Hello(PeerIdentity Identity, Guid Fsid)
         if (!isOld)
         {
             writer.WriteByte(Identity.Level);
+        }
+
+        if (!isOld && Label is { } label)
+        {
+            writer.WriteString(Word(label.Name));
+            writer.WriteString(Word(label.Host));
+            writer.WriteString(Word(label.Build));
+            writer.WriteBoolean(label.IsExposed);
         }
     }
 
@@ -50,8 +65,20 @@ internal readonly record struct Hello(PeerIdentity Identity, Guid Fsid)
             reader.ExpectEnd();
         }
 
+        DaemonLabel? label =
+            version < WithLabel
+                ? null
+                : new(
+                    Word(reader.ReadString()),
+                    Word(reader.ReadString()),
+                    Word(reader.ReadString()),
+                    reader.ReadBoolean()
+                );
         return level > 0
-            ? new Hello(new PeerIdentity(kind, id, instance) { Level = level }, fsid)
+            ? new Hello(new PeerIdentity(kind, id, instance) { Level = level }, fsid, label)
             : throw new MalformedDataException("hello names no format level");
     }
+
+    private static string Word(string text) =>
+        string.Concat(text.Take(LongestWord).Select(c => c is > ' ' and <= '~' ? c : '?'));
 }

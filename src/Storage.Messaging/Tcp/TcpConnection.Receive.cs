@@ -2,6 +2,7 @@ using System.Buffers;
 using Storage.Coding;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
+using Storage.Security.Tls;
 using Storage.Wire;
 
 namespace Storage.Messaging.Tcp;
@@ -24,6 +25,11 @@ internal sealed partial class TcpConnection
 
     public int OnReceived(IByteStream stream, BufferSegment data)
     {
+        if (_received == 0 && TryStartTls(stream, data, out int taken))
+        {
+            return taken;
+        }
+
         ReadOnlySpan<byte> bytes = data.Span;
         int consumed = 0;
         while (IsAlive && !(_open && _paused) && !InboundHeld)
@@ -146,8 +152,7 @@ internal sealed partial class TcpConnection
             error = $"message 0x{header.Type:x} {(_open ? "after" : "before")} the greeting";
         }
         else if (
-            !_open
-            && (header.Type != FrameHeader.HelloType || header.BodyLength > Hello.LongestBody || header.DataLength != 0)
+            !_open && (!MayOpenWith(header.Type) || header.BodyLength > Hello.LongestBody || header.DataLength != 0)
         )
         {
             error = $"message 0x{header.Type:x} of {header.BodyLength} + {header.DataLength} bytes is no greeting";
@@ -155,6 +160,9 @@ internal sealed partial class TcpConnection
 
         return error.Length == 0;
     }
+
+    private bool MayOpenWith(ushort type) =>
+        type == FrameHeader.HelloType || (type == FrameHeader.RefusalType && _accept is null && _stream is TlsStream);
 
     private bool CheckBody(in FrameHeader header, ReadOnlySpan<byte> body)
     {
@@ -214,6 +222,10 @@ internal sealed partial class TcpConnection
             if (_open)
             {
                 _handler!.OnMessage(this, new Message((MessageType)header.Type, body, data));
+            }
+            else if (header.Type == FrameHeader.RefusalType)
+            {
+                OnRefusal(body);
             }
             else
             {

@@ -4,6 +4,7 @@ using Storage.Coding;
 using Storage.Invariants;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
+using Storage.Security.Tls;
 using Storage.Wire;
 
 namespace Storage.Messaging.Tcp;
@@ -33,16 +34,18 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         JoinFilter();
     }
 
-    public TcpConnection(TcpTransport transport, Func<IConnection, IConnectionHandler?> accept)
+    public TcpConnection(TcpTransport transport, Func<IConnection, IConnectionHandler?> accept, bool isWithinNode)
     {
         _transport = transport;
+        _isWithinNode = isWithinNode;
+        OwnKey = Guard.Own?.Key;
         _accept = accept;
         JoinFilter();
     }
 
     public PeerIdentity Peer { get; private set; }
 
-    public Principal Principal { get; private set; } = Principal.Anybody;
+    public DaemonLabel? Label { get; private set; }
 
     public NodeAddress RemoteAddress { get; private set; }
 
@@ -62,7 +65,8 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
 
         try
         {
-            _stream = _transport.Dial(endPoint, this);
+            OwnKey = Guard.Own?.Key;
+            _stream = _transport.Dial(RemoteAddress, endPoint, this, out _isWithinNode);
         }
         catch (IoException e)
         {
@@ -164,6 +168,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
             static c => ((TcpConnection)c!).OnHelloTimeout(),
             this
         );
+        Recognize(stream);
     }
 
     public void OnWritable(IByteStream stream)
@@ -190,6 +195,11 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
             IoError.Protocol => CloseReason.Protocol,
             _ => CloseReason.Unreachable,
         };
+        if (stream is TlsStream tls)
+        {
+            OnTlsClosed(tls, error);
+        }
+
         End();
     }
 
@@ -204,6 +214,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         }
 
         _ended = true;
+        Guard.OnClosed(this);
         _helloTimer?.Cancel();
         _cutTimer?.Cancel();
         _transport.Options.Filter?.Remove(this);
@@ -250,7 +261,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         }
     }
 
-    private void Reject(string why)
+    public void Reject(string why)
     {
         if (IsAlive)
         {
@@ -274,7 +285,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
     private void SendHello()
     {
         var writer = new WireWriter(64);
-        new Hello(_transport.Self, _transport.Fsid).Encode(writer, Peer.Level);
+        new Hello(_transport.Self, _transport.Fsid, _transport.Options.Label).Encode(writer, Peer.Level);
         Frame(FrameHeader.HelloType, writer.WrittenSpan, default);
     }
 
@@ -282,7 +293,13 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
     {
         Hello hello = Hello.Decode(body);
         Peer = hello.Identity;
-        Principal = _transport.Options.Recognize(Peer);
+        Label = hello.Label;
+        if (JudgePeer(Peer.Kind) is { } why)
+        {
+            Refuse(why);
+            return;
+        }
+
         if (_transport.Options.Filter is not null)
         {
             ApplyFilter();
@@ -326,6 +343,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
 
         _helloTimer?.Cancel();
         _open = true;
+        Guard.OnOpened(this);
         if (_pauseWhenOpen)
         {
             _paused = true;

@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using Storage.Cluster;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
+using Storage.Security;
 
 namespace Storage.Messaging.Tcp;
 
@@ -33,13 +34,19 @@ public sealed record TcpTransportOptions
     /// <c>STORAGE_SHARED_MEMORY</c> is 0.</summary>
     public bool SharedMemory { get; init; } = s_sharedMemory;
 
-    /// <summary>What lies between the messages and the sockets, such as encryption; both ends need the same. Null, the
+    /// <summary>What lies between the messages and the sockets where no TLS does; both ends need the same. Null, the
     /// default, for nothing.</summary>
     public IStreamLayer? Layer { get; init; }
 
-    /// <summary>Tells on whose behalf a peer speaks that has greeted. By default nobody is asked to prove
-    /// anything.</summary>
-    public Func<PeerIdentity, Principal> Recognize { get; init; } = static _ => Principal.Anybody;
+    /// <summary>Where this process's identity is, or will be: with one, connections are TLS. Null, the default, for
+    /// plain text.</summary>
+    public IdentityFolder? Identity { get; init; }
+
+    /// <summary>By which certificates end; null to take them however old, as when the monitors are rebuilt.</summary>
+    public TimeProvider? Clock { get; init; } = TimeProvider.System;
+
+    /// <summary>What this process says of itself if it is a daemon.</summary>
+    public DaemonLabel? Label { get; init; }
 
     /// <summary>Cuts this process off from peers, in tests of failures; null, the default, where that is not
     /// allowed.</summary>
@@ -63,6 +70,7 @@ public sealed class TcpTransport : ITransport
         Self = self;
         Fsid = fsid;
         Options = options ?? new TcpTransportOptions();
+        Guard = new ConnectionGuard(this, Options.Identity);
     }
 
     /// <summary>Something to log: a connection closed because of what the peer sent, or accepting failed.</summary>
@@ -70,6 +78,13 @@ public sealed class TcpTransport : ITransport
 
     /// <summary>A process that this one has dialled belongs to another cluster; the connection ends.</summary>
     public event Action<PeerIdentity, Guid>? Foreign;
+
+    /// <summary>A process that this one has dialled does not take its certificate, or the other way round:
+    /// why.</summary>
+    public event Action<string>? Refused;
+
+    /// <summary>Gives the newest map that this process has, or null: it says whose certificates still count.</summary>
+    public Func<ClusterMap?> Map { get; set; } = static () => null;
 
     /// <summary>The loop everything happens on.</summary>
     public ReactorLoop Loop { get; }
@@ -81,6 +96,8 @@ public sealed class TcpTransport : ITransport
     public Guid Fsid { get; set; }
 
     internal TcpTransportOptions Options { get; }
+
+    internal ConnectionGuard Guard { get; }
 
     /// <inheritdoc/>
     public IConnection Connect(NodeAddress address, IConnectionHandler handler)
@@ -116,7 +133,7 @@ public sealed class TcpTransport : ITransport
             }
         }
 
-        var listener = new StreamListener(Loop, endPoint, _ => Accepted(accept), Options.Socket);
+        var listener = new StreamListener(Loop, endPoint, _ => Accepted(accept, isWithinNode: false), Options.Socket);
         listener.AcceptFailed += error => Warn($"accepting on {address} failed: {error}");
         var bound = (IPEndPoint)listener.LocalEndPoint;
         return new Listener(
@@ -133,14 +150,15 @@ public sealed class TcpTransport : ITransport
     }
 
     /// <summary>
-    /// The name under which a process that listens on a loopback address is found without TCP. It is in the abstract
-    /// namespace (unix(7)): no file, gone with the process, and of this network namespace only.
+    /// The name under which a process is found without TCP: by others of its node, or without an identity if it listens
+    /// on loopback. It is in the abstract namespace (unix(7)): no file, gone with the process, and of this network
+    /// namespace only.
     /// </summary>
     /// <param name="endPoint">Where it listens.</param>
     /// <returns>Null where messages go over TCP.</returns>
     internal UnixDomainSocketEndPoint? LocalName(IPEndPoint endPoint) =>
-        Options.UnixSockets && IPAddress.IsLoopback(endPoint.Address)
-            ? new UnixDomainSocketEndPoint($"\0storage/{endPoint}")
+        Options.UnixSockets && (Guard.Own is not null || IPAddress.IsLoopback(endPoint.Address))
+            ? new UnixDomainSocketEndPoint($"\0storage/{NodePart}{endPoint}")
             : null;
 
     /// <summary>As <see cref="LocalName"/>, for those who go on in shared memory. Whoever does not know it, or knows
@@ -149,31 +167,46 @@ public sealed class TcpTransport : ITransport
     /// <returns>Null where messages do not go through shared memory.</returns>
     internal UnixDomainSocketEndPoint? SharedName(IPEndPoint endPoint) =>
         Options.SharedMemory && Loop.SupportsSharedMemory && LocalName(endPoint) is not null
-            ? new UnixDomainSocketEndPoint($"\0storage/memory1/{endPoint}")
+            ? new UnixDomainSocketEndPoint($"\0storage/memory1/{NodePart}{endPoint}")
             : null;
 
     /// <summary>Starts to connect, the cheapest way there is.</summary>
-    internal IByteStream Dial(IPEndPoint endPoint, IStreamHandler handler) =>
-        Options.Layer is { } layer
-            ? layer.Connect(below => DialSocket(endPoint, below), handler)
-            : DialSocket(endPoint, handler);
+    internal IByteStream Dial(NodeAddress address, IPEndPoint endPoint, IStreamHandler handler, out bool isWithinNode)
+    {
+        isWithinNode = false;
+        if (Guard.Own is null)
+        {
+            return Options.Layer?.Connect(Nearest, handler) ?? Nearest(handler);
+        }
 
-    private StreamSocket DialSocket(IPEndPoint endPoint, IStreamHandler handler) =>
+        StreamSocket? local = DialLocally(endPoint, handler);
+        isWithinNode = local is not null;
+        return local ?? Guard.LayerTo(address)?.Connect(OverTcp, handler) ?? OverTcp(handler);
+
+        StreamSocket Nearest(IStreamHandler owner) => DialLocally(endPoint, owner) ?? OverTcp(owner);
+
+        StreamSocket OverTcp(IStreamHandler owner) => StreamSocket.Connect(Loop, endPoint, owner, Options.Socket);
+    }
+
+    // Who uses another identity on this machine does not find the name, and is taken for what its certificate says.
+    private string NodePart => Guard.Own is { } own ? own.Key[..16] + "/" : "";
+
+    private StreamSocket? DialLocally(IPEndPoint endPoint, IStreamHandler handler) =>
         (
             SharedName(endPoint) is { } shared
                 ? StreamSocket.TryConnectShared(Loop, shared, handler, Options.Socket)
                 : null
-        )
-        ?? (LocalName(endPoint) is { } local ? StreamSocket.TryConnect(Loop, local, handler, Options.Socket) : null)
-        ?? StreamSocket.Connect(Loop, endPoint, handler, Options.Socket);
+        ) ?? (LocalName(endPoint) is { } local ? StreamSocket.TryConnect(Loop, local, handler, Options.Socket) : null);
 
-    private IStreamHandler Accepted(Func<IConnection, IConnectionHandler?> accept)
+    private IStreamHandler Accepted(Func<IConnection, IConnectionHandler?> accept, bool isWithinNode)
     {
-        var connection = new TcpConnection(this, accept);
+        var connection = new TcpConnection(this, accept, isWithinNode);
         return Options.Layer?.Accept(connection) ?? connection;
     }
 
     internal void Warn(string message) => Warning?.Invoke(message);
+
+    internal void TellRefused(string why) => Refused?.Invoke(why);
 
     internal void TellForeign(PeerIdentity peer, Guid fsid) => Foreign?.Invoke(peer, fsid);
 
@@ -190,7 +223,8 @@ public sealed class TcpTransport : ITransport
 
         try
         {
-            return new StreamListener(Loop, name, _ => Accepted(accept), Options.Socket, shared);
+            bool isWithinNode = Guard.Own is not null;
+            return new StreamListener(Loop, name, _ => Accepted(accept, isWithinNode), Options.Socket, shared);
         }
         catch (IoException e)
         {

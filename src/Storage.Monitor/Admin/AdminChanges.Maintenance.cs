@@ -93,6 +93,41 @@ internal sealed partial class AdminChanges
         );
     }
 
+    // The new disk knows that it was in no interval so far, so no PG takes its emptiness for the truth.
+    private Verdict ReplaceDisk(MapDraft draft, MapChange change, OsdId id, Guid disk, bool confirmed)
+    {
+        if (Find(draft, change, id) is not { } osd)
+        {
+            return Verdict.Refused;
+        }
+
+        if (osd.IsUp)
+        {
+            return change.Refuse(RefusalReason.NotAllowedNow, $"{id} is up: stop it before its disk is replaced");
+        }
+
+        if (draft.HasTurned(id))
+        {
+            return Verdict.Again;
+        }
+
+        OsdVerdict verdict = OsdSafety.JudgeReplace(
+            leader.Statistics.Views(draft.Base, clock(), leader.Policy.StaleAfter),
+            osd
+        );
+        if (!verdict.Safe && !confirmed)
+        {
+            return change.Refuse(
+                RefusalReason.NotAllowedNow,
+                $"{verdict.Summary} ({verdict.Reasons[0]}); confirm if the disk is gone (--yes-i-really-mean-it)"
+            );
+        }
+
+        draft.Set(osd with { Uuid = disk });
+        draft.Log(EventLevel.Warn, "admin", $"{id} has disk {disk} in place of {osd.Uuid}");
+        return Verdict.Drafted;
+    }
+
     private void EditCrush(CrushEditRequest request, AdminReplyTo reply)
     {
         string what = "";

@@ -43,10 +43,12 @@ internal sealed partial class AdminChanges
                 (draft, change) =>
                 {
                     all = draft.Monitors;
-                    if (all.FirstOrDefault(monitor => monitor.Name == request.Name) is { } known)
+                    MonitorInfo? known = all.FirstOrDefault(monitor => monitor.Name == request.Name);
+                    bool isThere = known?.Address == address && known.AdminAddress == adminAddress;
+                    if (known is not null && (isThere || !request.Move))
                     {
                         id = known.Id;
-                        return known.Address == address && known.AdminAddress == adminAddress
+                        return isThere
                             ? Verdict.NoChange
                             : change.Refuse(
                                 RefusalReason.AlreadyExists,
@@ -54,6 +56,7 @@ internal sealed partial class AdminChanges
                             );
                     }
 
+                    all = [.. all.Where(monitor => monitor != known)];
                     if (
                         all.FirstOrDefault(monitor => Uses(monitor, address) || Uses(monitor, adminAddress)) is
                         { } taken
@@ -83,7 +86,7 @@ internal sealed partial class AdminChanges
 
                     // Never used before, nor again: what a removed monitor promised to Raft must not count for another
                     // one.
-                    id = MonitorInfo.FirstAddedId + draft.Epoch.Value;
+                    id = known?.Id ?? MonitorInfo.FirstAddedId + draft.Epoch.Value;
                     if (all.Any(monitor => monitor.Id == id))
                     {
                         return Verdict.Again;
@@ -91,7 +94,8 @@ internal sealed partial class AdminChanges
 
                     all = [.. all, new MonitorInfo(id, request.Name, address, adminAddress)];
                     draft.SetMonitors(all);
-                    draft.Log(EventLevel.Info, "admin", $"mon.{request.Name} added at {address}");
+                    string what = known is null ? "added at" : "moved to";
+                    draft.Log(EventLevel.Info, "admin", $"mon.{request.Name} {what} {address}");
                     return Verdict.Drafted;
                 },
                 outcome =>

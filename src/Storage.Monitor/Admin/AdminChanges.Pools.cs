@@ -245,6 +245,7 @@ internal sealed partial class AdminChanges
                 }
 
                 draft.Set(next);
+                draft.Security = draft.Security.WithPoolRenamed(request.Name, next.Name);
                 draft.Log(EventLevel.Info, "admin", $"pool '{request.Name}': {request.Key} = {request.Value}");
                 return Verdict.Drafted;
             },

@@ -30,7 +30,7 @@ internal sealed partial class AdminChanges
             throw new RefusedException(RefusalReason.InvalidRequest, unknown);
         }
 
-        if (request.HasValue && MonitorPolicy.Judge(request.Key, request.Value) is { } wrong)
+        if (request.HasValue && KnownSettings.JudgeValue(request.Key, request.Value) is { } wrong)
         {
             throw new RefusedException(RefusalReason.InvalidRequest, wrong);
         }

@@ -320,6 +320,12 @@ internal sealed partial class AdminChanges(MapLeader leader, Func<TimeSpan> cloc
                             : Verdict.NoChange;
                     }
 
+                    if (request.Replace)
+                    {
+                        given = request.HasOsd ? request.Osd : -1;
+                        return ReplaceDisk(draft, change, new OsdId(given), uuid, request.Confirmed);
+                    }
+
                     int id = request.HasOsd
                         ? request.Osd
                         : Enumerable

@@ -296,7 +296,9 @@ internal sealed partial class AdminQueries(
         return new MapGetReply
         {
             Epoch = map.Epoch.Value,
-            Map = ByteString.CopyFrom(map.Encode(FormatLevel.First)), // whoever asks may be of any release
+            Map = ByteString.CopyFrom(
+                map.Encode((byte)Math.Clamp(request.Level, FormatLevel.First, FormatLevel.Newest))
+            ),
             Json = request.Json ? ToJson(map) : "",
         };
     }

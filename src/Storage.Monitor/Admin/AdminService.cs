@@ -2,7 +2,9 @@ using System.Buffers;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
+using Microsoft.AspNetCore.Http.Features;
 using Storage.Rpc.Admin;
+using Storage.Security;
 using GrpcStatus = Grpc.Core.Status;
 
 namespace Storage.Monitor.Admin;
@@ -24,12 +26,9 @@ internal static class AdminService
     );
 
     /// <summary>Makes the service.</summary>
-    /// <param name="answer">Answers a request with an encoded reply; refuses by <see cref="RefusedException"/>.</param>
-    /// <param name="events">The events that Watch sends.</param>
-    public static ServerServiceDefinition Define(
-        Func<AdminRequest, CancellationToken, ValueTask<ReadOnlyMemory<byte>>> answer,
-        ClusterEvents events
-    )
+    /// <param name="gate">Answers requests.</param>
+    /// <param name="time">Paces the events that Watch sends.</param>
+    public static ServerServiceDefinition Define(AdminGate gate, TimeProvider time)
     {
         ServerServiceDefinition.Builder service = ServerServiceDefinition.CreateBuilder();
         foreach (MethodDescriptor method in AdminReflection.Descriptor.Services[0].Methods)
@@ -44,12 +43,19 @@ internal static class AdminService
 
         return service.Build();
 
+        Func<AdminRequest, CancellationToken, ValueTask<ReadOnlyMemory<byte>>> AnswererOf(ServerCallContext context)
+        {
+            ITlsConnectionFeature? tls = context.GetHttpContext().Features.Get<ITlsConnectionFeature>();
+            PeerCertificate? peer = tls?.ClientCertificate is { } shown ? PeerCertificate.Of(shown) : null;
+            return (request, cancellation) => gate.AnswerAsync(request, tls is not null, peer, cancellation);
+        }
+
         async Task<Encoded> AnswerAsync(string method, Encoded request, ServerCallContext context)
         {
             try
             {
                 var named = new AdminRequest(method, request.Bytes, IdOf(context));
-                return new Encoded(await answer(named, context.CancellationToken));
+                return new Encoded(await AnswererOf(context)(named, context.CancellationToken));
             }
             catch (RefusedException e)
             {
@@ -61,6 +67,7 @@ internal static class AdminService
         {
             try
             {
+                var events = new ClusterEvents(AnswererOf(context), time);
                 await foreach (Event found in events.FollowAsync(request.Bytes, context.CancellationToken))
                 {
                     await replies.WriteAsync(new Encoded(found.ToByteArray()), context.CancellationToken);

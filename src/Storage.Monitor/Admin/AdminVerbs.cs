@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using Storage.Messaging;
 using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
@@ -24,12 +23,7 @@ internal enum AdminVerbKind
 /// <param name="Kind">What a second time would do.</param>
 /// <param name="Run">Decodes the request, carries it out and answers, at once or later. Refuses by an answer, or by
 /// <see cref="RefusedException"/>; throws <see cref="InvalidProtocolBufferException"/> for a malformed one.</param>
-internal sealed record AdminVerb(AdminVerbKind Kind, Action<ReadOnlyMemory<byte>, AdminReplyTo> Run)
-{
-    /// <summary>Whether somebody may have it carried out.</summary>
-    public bool IsAllowed(IRights rights) =>
-        (rights.In(null) & (Kind == AdminVerbKind.Query ? Access.Read : Access.Write)) != 0;
-}
+internal sealed record AdminVerb(AdminVerbKind Kind, Action<ReadOnlyMemory<byte>, AdminReplyTo> Run);
 
 /// <summary>The methods of admin.proto by name. Each is added once, by the class that carries it out.</summary>
 internal sealed class AdminVerbs

@@ -11,8 +11,7 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
 
-/// <summary>Serves a monitor's admin API as gRPC over HTTP/2 without TLS. Meant for loopback, or a network that is
-/// trusted.</summary>
+/// <summary>Serves a monitor's admin API as gRPC over HTTP/2.</summary>
 public sealed class MonitorAdminServer : IAsyncDisposable
 {
     // Holds the CRUSH text of ten thousand OSDs several times over.
@@ -27,9 +26,12 @@ public sealed class MonitorAdminServer : IAsyncDisposable
         MonitorDaemon daemon,
         NodeAddress address,
         TimeProvider time,
-        Action<ILoggingBuilder>? logging
+        Action<ILoggingBuilder>? logging,
+        AdminTls? tls
     )
     {
+        var gate = new AdminGate(daemon, tls?.Identity, time);
+
         // Nothing from the environment, the working folder or appsettings.json: the slim builder would watch that whole
         // folder.
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
@@ -43,15 +45,14 @@ public sealed class MonitorAdminServer : IAsyncDisposable
         {
             kestrel.Limits.MaxConcurrentConnections = MostConnections;
             kestrel.Listen(new IPEndPoint(ParseHost(address), address.Port), listen =>
-                listen.Protocols = HttpProtocols.Http2
-            );
+            {
+                listen.Protocols = HttpProtocols.Http2;
+                tls?.Guard(listen, gate);
+            });
         });
         _application = builder.Build();
-        _application.MapGrpcService(AdminService.Define(AnswerAsync, new ClusterEvents(AnswerAsync, time)));
-
-        // Nobody is asked who he is.
-        ValueTask<ReadOnlyMemory<byte>> AnswerAsync(AdminRequest request, CancellationToken cancellation) =>
-            daemon.HandleAdminAsync(request, Principal.Anybody, cancellation);
+        _application.Use(AdminTls.LimitStrangersAsync);
+        _application.MapGrpcService(AdminService.Define(gate, time));
     }
 
     /// <summary>Starts to serve.</summary>
@@ -59,6 +60,7 @@ public sealed class MonitorAdminServer : IAsyncDisposable
     /// <param name="address">Where; an IP address or <c>localhost</c>, port 0 picks one.</param>
     /// <param name="timeProvider">Paces event streams; null for the system's.</param>
     /// <param name="logging">Adds log providers; null for none.</param>
+    /// <param name="tls">Its certificates; null for plain text only.</param>
     /// <param name="cancellation">Gives the start up.</param>
     /// <returns>The server.</returns>
     /// <exception cref="IOException">The address cannot be had.</exception>
@@ -67,10 +69,11 @@ public sealed class MonitorAdminServer : IAsyncDisposable
         NodeAddress address,
         TimeProvider? timeProvider = null,
         Action<ILoggingBuilder>? logging = null,
+        AdminTls? tls = null,
         CancellationToken cancellation = default
     )
     {
-        var server = new MonitorAdminServer(daemon, address, timeProvider ?? TimeProvider.System, logging);
+        var server = new MonitorAdminServer(daemon, address, timeProvider ?? TimeProvider.System, logging, tls);
         await server._application.StartAsync(cancellation);
         return server;
     }

@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Storage.Monitor.Core;
 
 /// <summary>The settings that somebody reads from the map, and whom they may be set for. A name that nobody reads would
@@ -7,28 +9,130 @@ public static class KnownSettings
     /// <summary>Names that begin so are an operator's own notes: kept, handed out, read by no daemon.</summary>
     public const string NotePrefix = "x_";
 
-    private static readonly string[] s_monitor =
+    private static readonly MonitorPolicy s_usual = new();
+
+    /// <summary>All settings, in the order of their names.</summary>
+    public static IReadOnlyList<Setting> All { get; } =
     [
-        "mon_balancer",
-        "mon_clock_drift_allowed",
-        "mon_osd_backfillfull_ratio",
-        "mon_osd_down_out_interval",
-        "mon_osd_full_ratio",
-        "mon_osd_min_down_reporters",
-        "mon_osd_min_in_ratio",
-        "mon_osd_min_up_ratio",
-        "mon_osd_nearfull_ratio",
-        "mon_osd_report_timeout",
-        "mon_target_pg_per_osd",
-        "target_max_misplaced_ratio",
+        Setting.Choice(
+            "mon_balancer",
+            "the monitors even out PGs over OSDs; new clusters set it on",
+            "off",
+            "on",
+            "off"
+        ),
+        Setting.Number(
+            "mon_clock_drift_allowed",
+            "difference of monitors' clocks that health reports",
+            s_usual.ClockDriftAllowed.TotalSeconds,
+            "s",
+            0.001,
+            3600
+        ),
+        Setting.Number(
+            "mon_osd_backfillfull_ratio",
+            "an OSD takes no more copies from others",
+            s_usual.BackfillFullRatio,
+            "of a disk",
+            0.01,
+            1
+        ),
+        Setting.Number(
+            "mon_osd_down_out_interval",
+            "a down OSD is marked out after this; 0: never",
+            s_usual.DownOutInterval.TotalSeconds,
+            "s",
+            0,
+            31_536_000
+        ),
+        Setting.Number(
+            "mon_osd_full_ratio",
+            "writes that need new space fail",
+            s_usual.FullRatio,
+            "of a disk",
+            0.01,
+            1
+        ),
+        Setting.Number(
+            "mon_osd_min_down_reporters",
+            "so many must report an OSD as silent",
+            s_usual.MinDownReporters,
+            "failure domains",
+            1,
+            1000
+        ),
+        Setting.Number(
+            "mon_osd_min_in_ratio",
+            "so many stay in, also of each rack or room",
+            s_usual.MinInRatio,
+            "of the OSDs",
+            0,
+            1
+        ),
+        Setting.Number(
+            "mon_osd_min_up_ratio",
+            "so many stay up whatever is reported",
+            s_usual.MinUpRatio,
+            "of the OSDs",
+            0,
+            1
+        ),
+        Setting.Number("mon_osd_nearfull_ratio", "health warns of an OSD", s_usual.NearFullRatio, "of a disk", 0.01, 1),
+        Setting.Number(
+            "mon_osd_report_timeout",
+            "an OSD that tells the monitors nothing is marked down after this",
+            s_usual.ReportTimeout.TotalSeconds,
+            "s",
+            5,
+            86_400
+        ),
+        Setting.Number(
+            "mon_target_pg_per_osd",
+            "what the autoscaler aims at on each OSD",
+            s_usual.GroupsPerOsd,
+            "PG copies",
+            1,
+            PgAutoscaler.MostGroupsPerOsd
+        ),
+        Setting.Number("osd_max_backfills", "an OSD fills so many at once", 2, "PGs", 1, 1000),
+        Setting.Choice(
+            "osd_mclock_profile",
+            "clients' latency beside recovery: up to 1.3, 1.6 or 4 times",
+            "balanced",
+            "client",
+            "balanced",
+            "recovery"
+        ),
+        new("osd_memory_target", "memory of an OSD, caches included", "1GiB", "bytes", "at least 256MiB", JudgeMemory),
+        Setting.Number(
+            "s3_lifecycle_day",
+            "what lifecycle rules take for a day; shorter for tests",
+            86_400,
+            "s",
+            1,
+            86_400
+        ),
+        new("s3_storage_classes", "storage classes with their pools", "", "", "NAME=POOL,...", JudgeClasses),
+        Setting.Number(
+            "target_max_misplaced_ratio",
+            "so much moves at once after PGs were split",
+            s_usual.TargetMaxMisplacedRatio,
+            "of a pool",
+            0,
+            1
+        ),
     ];
 
-    private static readonly string[] s_osd = ["osd_max_backfills", "osd_mclock_profile", "osd_memory_target"];
-    private static readonly string[] s_s3 = ["s3_lifecycle_day", "s3_storage_classes"];
+    /// <summary>Finds a setting.</summary>
+    /// <param name="key">Its name.</param>
+    /// <returns>Null if there is none.</returns>
+    public static Setting? Find(string key) => All.FirstOrDefault(setting => setting.Name == key);
 
-    /// <summary>All names, in order.</summary>
-    public static IReadOnlyList<string> Names { get; } =
-    [.. s_monitor.Concat(s_osd).Concat(s_s3).Order(StringComparer.Ordinal)];
+    /// <summary>Checks a value before it gets into the map.</summary>
+    /// <param name="key">The setting.</param>
+    /// <param name="value">Its value.</param>
+    /// <returns>What is wrong, or null; notes are not judged.</returns>
+    public static string? JudgeValue(string key, string value) => Find(key)?.Judge(key, value);
 
     /// <summary>Whether a setting may be set for somebody.</summary>
     /// <param name="section">Whom: global, mon, osd, osd.3.</param>
@@ -43,32 +147,53 @@ public static class KnownSettings
             return null;
         }
 
-        if (s_s3.Contains(key, StringComparer.Ordinal))
+        if (Find(key) is not { Reader: var reader })
         {
-            return section is "global" or "s3"
-                ? null
-                : $"'{key}' is set for global or s3, not for '{section}': nobody would read it there";
+            return $"there is no setting '{key}'{NearestName.Suggest(key, [.. All.Select(setting => setting.Name)])}";
         }
 
-        bool isMonitors = s_monitor.Contains(key, StringComparer.Ordinal);
-        if (!isMonitors && !s_osd.Contains(key, StringComparer.Ordinal))
-        {
-            return $"there is no setting '{key}'{NearestName.Suggest(key, Names)}";
-        }
-
-        bool fits = section == "global" || (isMonitors ? section == "mon" : section == "osd" || IsOneOsd(section));
-        return fits
+        string whom = reader == "osd" ? "global, osd, or one OSD as osd.3" : $"global or {reader}";
+        return section == "global" || section == reader || (reader == "osd" && IsOneOsd(section))
             ? null
-            : $"'{key}' is set for {(isMonitors ? "global or mon" : "global, osd, or one OSD as osd.3")}, not for "
-                + $"'{section}': nobody would read it there";
+            : $"'{key}' is set for {whom}, not for '{section}': nobody would read it there";
     }
 
     private static bool IsOneOsd(string section) =>
         section.StartsWith("osd.", StringComparison.Ordinal)
-        && int.TryParse(
-            section.AsSpan(4),
-            System.Globalization.NumberStyles.None,
-            System.Globalization.CultureInfo.InvariantCulture,
-            out _
-        );
+        && int.TryParse(section.AsSpan(4), NumberStyles.None, CultureInfo.InvariantCulture, out _);
+
+    private static string? JudgeClasses(string key, string value)
+    {
+        var names = new HashSet<string>(StringComparer.Ordinal);
+        return value
+            .Split(',')
+            .All(pair =>
+                pair.Split('=', StringSplitOptions.TrimEntries) is [{ Length: > 0 } name, { Length: > 0 }]
+                && name != "STANDARD"
+                && name.All(c => char.IsAsciiLetterUpper(c) || char.IsAsciiDigit(c) || c == '_')
+                && names.Add(name)
+            )
+            ? null
+            : $"{key} names storage classes with their pools, as STANDARD_IA=cold,GLACIER=archive, not '{value}'; "
+                + "STANDARD is always there";
+    }
+
+    private static string? JudgeMemory(string key, string value)
+    {
+        int shift =
+            value.EndsWith("MiB", StringComparison.Ordinal) ? 20
+            : value.EndsWith("GiB", StringComparison.Ordinal) ? 30
+            : 0;
+        return
+            long.TryParse(
+                shift == 0 ? value : value[..^3],
+                NumberStyles.None,
+                CultureInfo.InvariantCulture,
+                out long number
+            )
+            && number <= long.MaxValue >> shift
+            && number << shift >= 256L << 20
+            ? null
+            : $"{key} is a number of bytes, also as 512MiB or 2GiB, and at least 256MiB, not '{value}'";
+    }
 }

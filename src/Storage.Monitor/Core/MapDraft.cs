@@ -29,6 +29,7 @@ public sealed class MapDraft
     {
         Base = map;
         _level = map.Level;
+        Security = map.Security;
         UnixMilliseconds = unixMilliseconds;
         ClockMilliseconds = clockMilliseconds;
     }
@@ -51,6 +52,9 @@ public sealed class MapDraft
     /// <summary>The CRUSH map.</summary>
     public CrushMap Crush => _crush ?? Base.Crush;
 
+    /// <summary>Who may do what.</summary>
+    public ClusterSecurity Security { get; set; }
+
     /// <summary>Whether nothing was changed.</summary>
     public bool IsEmpty =>
         _osds.Count == 0
@@ -61,6 +65,7 @@ public sealed class MapDraft
         && _configuration.Count == 0
         && _flags is null
         && _level == Base.Level
+        && Security == Base.Security
         && _crush is null
         && _monitors is null;
 
@@ -239,6 +244,7 @@ public sealed class MapDraft
             Flags = _flags,
             Crush = _crush?.Encode(),
             Monitors = _monitors,
+            Security = Security.ChangesSince(Base.Security),
         };
         foreach ((int id, OsdInfo? osd) in _osds.OrderBy(entry => entry.Key))
         {

@@ -50,7 +50,7 @@ public sealed partial class MapLeader
                         return Verdict.Again;
                     }
 
-                    draft.MarkDown(info);
+                    draft.MarkDown(info with { HasStopped = true });
                     draft.Log(EventLevel.Info, _name, $"{osd} stops and is marked down");
                     return Verdict.Drafted;
                 }
@@ -178,6 +178,7 @@ public sealed partial class MapLeader
             osd with
             {
                 IsUp = true,
+                HasStopped = false,
                 Instance = boot.Instance,
                 Address = boot.Address,
                 UpFrom = draft.Epoch,

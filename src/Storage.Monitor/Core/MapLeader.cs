@@ -132,8 +132,13 @@ public sealed partial class MapLeader
     /// <see cref="NotProposed"/> what became of it.</summary>
     /// <param name="unixMilliseconds">Now.</param>
     /// <param name="founding">Makes the cluster's first map.</param>
+    /// <param name="firstChange">An encoded increment that is committed with the first map; empty for none.</param>
     /// <returns>The entry's data, or null if there is nothing to propose or a proposal is under way.</returns>
-    public byte[]? MakeProposal(long unixMilliseconds, Func<ClusterMap> founding)
+    public byte[]? MakeProposal(
+        long unixMilliseconds,
+        Func<ClusterMap> founding,
+        ReadOnlyMemory<byte> firstChange = default
+    )
     {
         if (!IsLeading || _isInFlight)
         {
@@ -149,7 +154,7 @@ public sealed partial class MapLeader
                 unixMilliseconds,
                 unixMilliseconds,
                 first.Encode(),
-                default,
+                firstChange,
                 [.. TakeEvents(), (EventLevel.Info, _name, $"cluster {first.Fsid} founded")],
                 []
             ).Encode();

@@ -121,97 +121,6 @@ public sealed record MonitorPolicy
         };
     }
 
-    /// <summary>Checks one of the monitor's own settings before it gets into the map.</summary>
-    /// <param name="key">The setting.</param>
-    /// <param name="value">Its value.</param>
-    /// <returns>What is wrong, or null; settings of others are not judged.</returns>
-    public static string? Judge(string key, string value)
-    {
-        if (key == "mon_balancer")
-        {
-            return value is "on" or "off" ? null : $"{key} is on or off, not '{value}'";
-        }
-
-        if (key == "osd_mclock_profile")
-        {
-            return value is "client" or "balanced" or "recovery"
-                ? null
-                : $"{key} must be client, balanced or recovery, not '{value}'";
-        }
-
-        if (key == "osd_memory_target")
-        {
-            return JudgeMemory(key, value);
-        }
-
-        if (key == "s3_storage_classes")
-        {
-            return JudgeClasses(key, value);
-        }
-
-        (double Low, double High)? range = key switch
-        {
-            "osd_max_backfills" => (1, 1000),
-            "s3_lifecycle_day" => (1, 86_400),
-            "mon_target_pg_per_osd" => (1, PgAutoscaler.MostGroupsPerOsd),
-            "mon_osd_down_out_interval" => (0, 31_536_000),
-            "mon_osd_report_timeout" => (5, 86_400),
-            "mon_clock_drift_allowed" => (0.001, 3600),
-            "mon_osd_min_down_reporters" => (1, 1000),
-            "mon_osd_min_up_ratio" or "mon_osd_min_in_ratio" => (0, 1),
-            "target_max_misplaced_ratio" => (0, 1),
-            "mon_osd_nearfull_ratio" or "mon_osd_backfillfull_ratio" or "mon_osd_full_ratio" => (0.01, 1),
-            _ => null,
-        };
-        return
-            range is not { } limits
-            || (
-                double.TryParse(value, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
-                && number >= limits.Low
-                && number <= limits.High
-            )
-            ? null
-            : string.Create(
-                CultureInfo.InvariantCulture,
-                $"{key} must be a number from {limits.Low} to {limits.High}, not '{value}'"
-            );
-    }
-
-    private static string? JudgeClasses(string key, string value)
-    {
-        var names = new HashSet<string>(StringComparer.Ordinal);
-        return value
-            .Split(',')
-            .All(pair =>
-                pair.Split('=', StringSplitOptions.TrimEntries) is [{ Length: > 0 } name, { Length: > 0 }]
-                && name != "STANDARD"
-                && name.All(c => char.IsAsciiLetterUpper(c) || char.IsAsciiDigit(c) || c == '_')
-                && names.Add(name)
-            )
-            ? null
-            : $"{key} names storage classes with their pools, as STANDARD_IA=cold,GLACIER=archive, not '{value}'; "
-                + "STANDARD is always there";
-    }
-
-    private static string? JudgeMemory(string key, string value)
-    {
-        int shift =
-            value.EndsWith("MiB", StringComparison.Ordinal) ? 20
-            : value.EndsWith("GiB", StringComparison.Ordinal) ? 30
-            : 0;
-        return
-            long.TryParse(
-                shift == 0 ? value : value[..^3],
-                NumberStyles.None,
-                CultureInfo.InvariantCulture,
-                out long number
-            )
-            && number <= long.MaxValue >> shift
-            && number << shift >= 256L << 20
-            ? null
-            : $"{key} is a number of bytes, also as 512MiB or 2GiB, and at least 256MiB, not '{value}'";
-    }
-
     /// <summary>Whether a setting says how full OSDs may become.</summary>
     /// <param name="key">The setting.</param>
     /// <returns>True for the three ratios, which have to ascend.</returns>
@@ -237,7 +146,7 @@ public sealed record MonitorPolicy
 
         double Ratio(string key, double otherwise) =>
             (configuration("mon/" + key) ?? configuration("global/" + key)) is { } text
-            && Judge(key, text) is null
+            && KnownSettings.JudgeValue(key, text) is null
             && double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
                 ? number
                 : otherwise;
@@ -267,7 +176,7 @@ public sealed record MonitorPolicy
         string? text = Text(map, key);
         return
             text is not null
-            && Judge(key, text) is null
+            && KnownSettings.JudgeValue(key, text) is null
             && double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
             ? number
             : otherwise;

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Monitor.Core;
 using Storage.Wire;

@@ -51,4 +51,13 @@ public sealed record QuorumView(
 
     /// <summary>The newest formats that monitors read, by name; 0 of one that is not connected.</summary>
     public IReadOnlyDictionary<string, byte> Levels { get; init; } = new Dictionary<string, byte>();
+
+    /// <summary>Now, by the leader's wall clock.</summary>
+    public long UnixMilliseconds { get; init; }
+
+    /// <summary>Now, by the clock that monitors keep in common.</summary>
+    public long ClockMilliseconds { get; init; }
+
+    /// <summary>Daemons that serve plain text to other machines.</summary>
+    public IReadOnlyList<string> Exposed { get; init; } = [];
 }

@@ -15,8 +15,11 @@ public static class HealthReport
     /// <summary>Codes of all checks that there are, in order.</summary>
     public static IReadOnlyList<string> Codes { get; } =
     [
+        "CERTIFICATE_EXPIRED",
+        "CERTIFICATE_EXPIRING",
         "MON_CLOCK_SKEW",
         "MON_DOWN",
+        "NETWORK_INSECURE",
         "OBJECT_UNFOUND",
         "OSDMAP_FLAGS",
         "OSD_BACKFILLFULL",
@@ -62,7 +65,8 @@ public static class HealthReport
 
         var findings = new List<HealthFinding>();
         JudgeMonitors(findings, quorum, policy);
-        JudgeOsds(findings, map);
+        JudgeOsds(findings, map, osd => GraceOf(osd, state, quorum, policy));
+        SecurityHealth.Judge(findings, map, quorum);
         JudgeFlags(findings, map);
         OsdId[] full =
         [
@@ -132,7 +136,18 @@ public static class HealthReport
         );
     }
 
-    private static void JudgeOsds(List<HealthFinding> findings, ClusterMap map)
+    // Of an OSD that said goodbye: nothing is copied until it is marked out.
+    private static string GraceOf(OsdInfo osd, MapState state, QuorumView quorum, MonitorPolicy policy)
+    {
+        long? left =
+            (long)policy.DownOutInterval.TotalSeconds - ((quorum.ClockMilliseconds - state.DownSince(osd.Id)) / 1000);
+        return !osd.HasStopped ? ""
+            : policy.DownOutInterval == TimeSpan.Zero || (state.Map!.Flags & ClusterFlags.NoOut) != 0 ? ": restarting"
+            : left > 0 ? $": restarting, {left} s of grace left"
+            : "";
+    }
+
+    private static void JudgeOsds(List<HealthFinding> findings, ClusterMap map, Func<OsdInfo, string> grace)
     {
         OsdInfo[] all = [.. map.Osds];
         OsdInfo[] down = [.. all.Where(osd => !osd.IsUp && osd.IsIn)];
@@ -140,9 +155,10 @@ public static class HealthReport
             findings,
             "OSD_DOWN",
             HealthLevel.Warn,
-            $"{Plural(down.Length, "osd")} down",
-            [.. down.Select(osd => $"{osd.Id} is down since epoch {osd.DownAt}")],
-            "look at the daemon and its node; if the disk is dead let it be marked out, then purge and replace it"
+            $"{Plural(down.Length, "osd")} down"
+                + (down.Length > 0 && down.All(osd => osd.HasStopped) ? grace(down.MinBy(osd => osd.DownAt)!) : ""),
+            [.. down.Select(osd => $"{osd.Id} is down since epoch {osd.DownAt}{grace(osd)}")],
+            "look at the daemon and its node; if the disk is dead, replace it (osd replace) or purge it"
         );
         OsdInfo[] autoOut = [.. all.Where(osd => osd.AutoOut && !osd.IsIn && osd.UpFrom > Epoch.None)];
         Add(
@@ -493,7 +509,7 @@ public static class HealthReport
 
     private static string Plural(int count, string word) => $"{count} {word}{(count == 1 ? "" : "s")}";
 
-    private static void Add(
+    internal static void Add(
         List<HealthFinding> findings,
         string code,
         HealthLevel level,

@@ -102,6 +102,28 @@ public static class OsdSafety
             );
     }
 
+    /// <summary>Whether the others have all that is on the disk of an OSD that is down, if in fewer copies.</summary>
+    /// <param name="views">Every PG.</param>
+    /// <param name="osd">The OSD.</param>
+    /// <returns>The verdict.</returns>
+    public static OsdVerdict JudgeReplace(IEnumerable<PgView> views, OsdInfo osd)
+    {
+        List<(PgId, string)> against =
+        [
+            .. views
+                .Where(view =>
+                    view.Report is not { UnfoundObjects: 0, ScrubErrors: 0 }
+                    || view.ReportEpoch < osd.DownAt
+                    || view.Is("stale")
+                    || !view.Is("active")
+                )
+                .Select(view => (view.Group, $"pg {view.Group} is {view.State}")),
+        ];
+        return against.Count == 0
+            ? new OsdVerdict(true, $"every pg serves all its objects without {osd.Id}", [], [])
+            : Refuse($"{against.Count} pgs may need what is on the disk of {osd.Id}", against, []);
+    }
+
     private static OsdVerdict Refuse(string summary, List<(PgId Group, string Why)> against, List<PgId> others)
     {
         string[] more = against.Count > MostReasons ? [$"and {against.Count - MostReasons} more"] : [];

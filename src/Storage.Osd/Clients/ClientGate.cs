@@ -33,7 +33,7 @@ internal sealed partial class ClientGate(
     public IConnectionHandler Open(IConnection connection)
     {
         _clients++;
-        return new ClientSession(state, this, maps, connection, connection.Principal);
+        return new ClientSession(state, this, maps, connection);
     }
 
     /// <summary>A client has gone.</summary>
@@ -205,7 +205,7 @@ internal sealed partial class ClientGate(
             return;
         }
 
-        if (!operation.Session.May(operation.IsWrite ? Access.Write : Access.Read, pool))
+        if (!operation.Session.May(operation.IsWrite ? Access.Write : Access.Read, pool, map))
         {
             RefuseStranger(operation, pool);
             return;
@@ -255,6 +255,21 @@ internal sealed partial class ClientGate(
 
     private void RefuseStranger(ClientOperation operation, PoolInfo pool)
     {
+        if (operation.Session.KnownFrom > state.Epoch)
+        {
+            _held.Add(operation);
+            monitor.Subscribe();
+            return;
+        }
+
+        if (operation.Connection.Principal == Principal.Anybody)
+        {
+            // The cluster has just become secure: the client asks again, under TLS.
+            operation.Connection.Close();
+            End(operation);
+            return;
+        }
+
         if (operation.Session.IsFirstRefusal())
         {
             string what = operation.IsWrite ? "write to" : "read from";

@@ -5,29 +5,34 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>One client's connection. Its socket is not read while too many of its operations are under way.</summary>
-internal sealed class ClientSession(
-    OsdState state,
-    ClientGate gate,
-    MapFollower maps,
-    IConnection connection,
-    IRights rights
-) : IConnectionHandler
+internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower maps, IConnection connection)
+    : IConnectionHandler
 {
-    private readonly Dictionary<long, Access> _access = []; // what they say of pools
+    private readonly Dictionary<long, Access> _access = []; // by pool
+    private ClusterMap? _judgedBy;
     private int _underWay;
     private long _bytes;
     private bool _isPaused;
     private bool _wasRefused;
 
+    /// <summary>The oldest map that is sure to know the client's identity.</summary>
+    public Epoch KnownFrom { get; } = connection.Principal.Since;
+
     /// <summary>Whether it is the first time that something of this client is refused, which is worth a word.</summary>
     public bool IsFirstRefusal() => !_wasRefused && (_wasRefused = true);
 
     /// <summary>Whether the client may do something with a pool's objects.</summary>
-    public bool May(Access wanted, PoolInfo pool)
+    public bool May(Access wanted, PoolInfo pool, ClusterMap map)
     {
+        if (_judgedBy != map)
+        {
+            _judgedBy = map;
+            _access.Clear();
+        }
+
         if (!_access.TryGetValue(pool.Id, out Access allowed))
         {
-            allowed = rights.In(pool.Name);
+            allowed = connection.Principal.RightsIn(map)?.In(pool) ?? Access.None;
             _access.Add(pool.Id, allowed);
         }
 
@@ -71,6 +76,9 @@ internal sealed class ClientSession(
             case MessageType.Operation:
                 gate.Take(this, connection, in message);
                 break;
+            case MessageType.MapSubscribe
+                when state.Map is { } map && map.Epoch >= KnownFrom && connection.Principal.RightsIn(map) is null:
+                break; // withdrawn; it stays connected to have its operations refused
             case MessageType.MapSubscribe:
                 maps.Send(connection, MapSubscribe.Decode(message.Body).Have);
                 break;

@@ -14,12 +14,12 @@ namespace Storage.Reactor.Sockets;
 public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
 {
     private readonly ReactorLoop _loop;
-    private readonly IStreamHandler _handler;
     private readonly StreamOptions _options;
     private readonly Operation _receive;
     private readonly Operation _send;
     private readonly Operation _connect;
     private readonly Operation _hangUp;
+    private IStreamHandler _handler;
     private NativeState* _native;
     private ILoopTimer? _connectTimer;
     private EndPoint? _remote;
@@ -67,6 +67,9 @@ public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
 
     /// <summary>The process at the other end of a Unix socket; 0 for others, or once the socket is closed.</summary>
     public int PeerProcess => _state == State.Open ? SocketCalls.PeerProcess(_fd) : 0;
+
+    /// <summary>Whether it is a Unix socket whose other end belongs to this process's user or to root.</summary>
+    public bool IsPeerTrusted => _state == State.Open && SocketCalls.IsTrusted(_fd);
 
     /// <summary>True while bytes can be sent and received.</summary>
     public bool IsOpen => _state == State.Open;
@@ -168,6 +171,15 @@ public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
     /// <summary>Ends a connection that another process has given away, without going on with it.</summary>
     /// <param name="descriptor">The socket.</param>
     public static void Drop(int descriptor) => _ = Libc.Close(descriptor);
+
+    /// <summary>Gives an open connection to another handler, as when a protocol goes on under TLS. That one hears
+    /// <see cref="IStreamHandler.OnConnected"/> at once, and gets all bytes that were not consumed.</summary>
+    /// <param name="handler">Its owner from now on.</param>
+    public void HandTo(IStreamHandler handler)
+    {
+        _handler = handler;
+        handler.OnConnected(this);
+    }
 
     /// <summary>Gives the connection away, so that another process goes on with it: the handler hears nothing more.
     /// Nothing may be queued or awaited.</summary>

@@ -9,6 +9,9 @@ public sealed record AdminClientOptions
     /// <summary>Time for a monitor to take a connection before the next one is tried.</summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
+    /// <summary>Certificates for addresses with https; null for the system's.</summary>
+    public System.Net.Security.SslClientAuthenticationOptions? Tls { get; init; }
+
     /// <summary>Longest reply in bytes. 256 MiB holds a list of a million placement groups.</summary>
     public int LongestReply { get; init; } = 256 << 20;
 }

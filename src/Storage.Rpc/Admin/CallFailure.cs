@@ -14,12 +14,11 @@ internal static class CallFailure
     public static bool IsNotConnected(RpcException e) =>
         e.Status.DebugException
             is HttpRequestException
-                {
-                    HttpRequestError: HttpRequestError.ConnectionError
-                        or HttpRequestError.NameResolutionError
-                        or HttpRequestError.SecureConnectionError
-                }
-                or OperationCanceledException { InnerException: TimeoutException };
+            {
+                HttpRequestError: HttpRequestError.ConnectionError
+                    or HttpRequestError.NameResolutionError
+                    or HttpRequestError.SecureConnectionError
+            };
 
     /// <summary>The failure that the caller shall see.</summary>
     /// <param name="e">As the channel threw it.</param>

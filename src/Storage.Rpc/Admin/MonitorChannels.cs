@@ -35,19 +35,22 @@ internal sealed class MonitorChannels : IDisposable
 
         Timeout = options.Timeout;
         _http = new HttpClient(
-            new SocketsHttpHandler
-            {
-                // Monitors are reached directly, whatever the environment says of proxies.
-                UseProxy = false,
-                UseCookies = false,
-                AllowAutoRedirect = false,
-                ActivityHeadersPropagator = null,
-                EnableMultipleHttp2Connections = true,
-                ConnectTimeout = options.ConnectTimeout,
-                KeepAlivePingDelay = TimeSpan.FromSeconds(2),
-                KeepAlivePingTimeout = TimeSpan.FromSeconds(2),
-                KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
-            }
+            new TellsSilence(
+                new SocketsHttpHandler
+                {
+                    // Monitors are reached directly, whatever the environment says of proxies.
+                    UseProxy = false,
+                    SslOptions = options.Tls ?? new(),
+                    UseCookies = false,
+                    AllowAutoRedirect = false,
+                    ActivityHeadersPropagator = null,
+                    EnableMultipleHttp2Connections = true,
+                    ConnectTimeout = options.ConnectTimeout,
+                    KeepAlivePingDelay = TimeSpan.FromSeconds(2),
+                    KeepAlivePingTimeout = TimeSpan.FromSeconds(2),
+                    KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
+                }
+            )
         )
         {
             Timeout = System.Threading.Timeout.InfiniteTimeSpan, // calls have deadlines
@@ -180,6 +183,25 @@ internal sealed class MonitorChannels : IDisposable
                 $"'{address}' is not an address; expected host:port, http://host:port or https://host:port.",
                 nameof(address)
             );
+    }
+
+    // gRPC takes a connection that timed out for a call that was cancelled, and the next monitor would not be tried.
+    private sealed class TellsSilence(HttpMessageHandler inner) : DelegatingHandler(inner)
+    {
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        )
+        {
+            try
+            {
+                return await base.SendAsync(request, cancellationToken).ConfigureAwait(false);
+            }
+            catch (OperationCanceledException e) when (e.InnerException is TimeoutException)
+            {
+                throw new HttpRequestException(HttpRequestError.ConnectionError, "timeout, no answer");
+            }
+        }
     }
 
     private enum Verdict

@@ -226,7 +226,7 @@ public sealed class MapAuthority : IConnectionHandler
         }
 
         _pending = null;
-        var increment = new ClusterMapIncrement { Epoch = Map.Epoch.Next };
+        var increment = new ClusterMapIncrement { Epoch = Map.Epoch.Next, Level = Map.Level };
         change(increment);
         if (
             increment.Osds.Count
@@ -236,6 +236,7 @@ public sealed class MapAuthority : IConnectionHandler
                 + increment.Blocklisted.Count
                 + increment.Configuration.Count
                 + increment.UpmapItems.Count
+                + increment.Security.Length
                 == 0
             && increment.Flags is null
         )

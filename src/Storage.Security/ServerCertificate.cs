@@ -2,11 +2,11 @@ using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 
-namespace Storage.S3;
+namespace Storage.Security;
 
 /// <summary>The certificate that clients see over HTTPS, from PEM files. Files that are replaced count from the next
 /// connection on; as long as the new ones do not fit together, the old certificate stays.</summary>
-internal sealed class ServerCertificate
+public sealed class ServerCertificate
 {
     private readonly string _certificate;
     private readonly string _key;
@@ -17,7 +17,7 @@ internal sealed class ServerCertificate
     /// <param name="key">Its private key, not encrypted.</param>
     /// <exception cref="CryptographicException">They do not parse, or do not belong together.</exception>
     /// <exception cref="IOException">One cannot be read.</exception>
-    internal ServerCertificate(string certificate, string key)
+    public ServerCertificate(string certificate, string key)
     {
         _certificate = certificate;
         _key = key;
@@ -27,7 +27,8 @@ internal sealed class ServerCertificate
     private sealed record Loaded(SslStreamCertificateContext Context, (DateTime, DateTime) WrittenAt);
 
     /// <summary>For a new connection.</summary>
-    internal SslServerAuthenticationOptions Settings()
+    /// <returns>The newest certificate that fits its key.</returns>
+    public SslStreamCertificateContext Current()
     {
         (DateTime, DateTime) written = WrittenAt();
         if (written != _loaded.WrittenAt)
@@ -36,13 +37,13 @@ internal sealed class ServerCertificate
             {
                 _loaded = Load(written);
             }
-            catch (Exception error) when (error is CryptographicException or IOException)
+            catch (Exception error) when (error is CryptographicException or IOException or ArgumentException)
             {
                 // Half of them is replaced; the next connection looks again.
             }
         }
 
-        return new SslServerAuthenticationOptions { ServerCertificateContext = _loaded.Context };
+        return _loaded.Context;
     }
 
     private (DateTime, DateTime) WrittenAt() =>

@@ -1,0 +1,270 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Google.Protobuf;
+using Grpc.Core;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Cluster;
+using Storage.Daemons.Nodes;
+using Storage.Rpc.Admin;
+using Storage.Security;
+
+namespace Storage.Cli.Nodes;
+
+/// <summary><c>auth</c>: identities and their rights.</summary>
+internal static class AuthCommands
+{
+    private static readonly Argument<string> s_name = new("NAME")
+    {
+        Description = "The identity, as in vm-host-1 or node.host2.",
+    };
+    private static readonly Option<string?> s_out = new("--out", "-o")
+    {
+        Description = "Folder for its key and certificate; default ./NAME.",
+        HelpName = "DIR",
+    };
+    private static readonly Option<string?> s_valid = new("--valid")
+    {
+        Description = "How long each of its certificates is valid, 10s to 3650d; default 7d.",
+        HelpName = "TIME",
+    };
+    private static readonly Option<string[]> s_allow = new("--allow")
+    {
+        Description =
+            "Once for each capability: 'volumes r|rw [pool=P [namespace=N]]', 'objects r|rw [pool=P]', "
+            + "'cluster r|rw', 's3 rw', 'admin'; or Ceph's 'profile rbd [pool=P]'.",
+        HelpName = "CAPABILITY",
+    };
+
+    public static Command Build() =>
+        StorageCommand.Group(
+            "auth",
+            "Identities and what they may do.",
+            Create(),
+            List(),
+            Caps(),
+            Rotate(),
+            Renew(),
+            Remove()
+        );
+
+    private static Verb Create() =>
+        new Verb(
+            "create",
+            "Makes an identity, as a folder that this command (--data), the library, QEMU and libnbd take.",
+            "storage auth create vm-host-1 --allow 'volumes rw pool=vms namespace=acme'"
+        )
+        {
+            s_name,
+            s_allow,
+            s_valid,
+            s_out,
+        }.Does(
+            (run, cancellation) =>
+            {
+                var request = new AuthCreateRequest
+                {
+                    Name = run.Get(s_name),
+                    Allow = { Storage.Cluster.Capabilities.Parse(run.Get(s_allow) ?? []).ToString() },
+                    LifetimeSeconds = Lifetime(run),
+                };
+                return CertifyAsync(
+                    run,
+                    run.Get(s_out),
+                    key =>
+                        run.Admin.AuthCreateAsync(
+                            new AuthCreateRequest(request) { PublicKey = key },
+                            cancellationToken: cancellation
+                        ),
+                    cancellation
+                );
+            }
+        );
+
+    private static Verb Rotate()
+    {
+        var finish = new Option<bool>("--finish")
+        {
+            Description = "The new key is in use: the old one counts no longer.",
+        };
+        return new Verb(
+            "rotate",
+            "Gives an identity a new key, the caller's own in its place. Both keys count until --finish.",
+            "storage auth rotate vm-host-1 --out new",
+            "storage auth rotate vm-host-1 --finish"
+        )
+        {
+            s_name,
+            s_out,
+            finish,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string name = run.Get(s_name);
+                if (run.Get(finish))
+                {
+                    Print(
+                        run,
+                        await run.Admin.AuthRetireAsync(
+                            new AuthNameRequest { Name = name },
+                            cancellationToken: cancellation
+                        )
+                    );
+                    return;
+                }
+
+                string? own =
+                    new IdentityFolder(run.Cluster.Folder).Current?.Own.Principal.Name == name
+                        ? run.Cluster.Folder
+                        : null;
+                await CertifyAsync(
+                    run,
+                    run.Get(s_out) ?? own,
+                    key =>
+                        run.Admin.AuthRotateAsync(
+                            new AuthKeyRequest { Name = name, PublicKey = key },
+                            cancellationToken: cancellation
+                        ),
+                    cancellation
+                );
+            }
+        );
+    }
+
+    private static Verb Renew() =>
+        new Verb(
+            "renew",
+            "Gets a new certificate for the identity in --data. Daemons, commands and the library do that by "
+                + "themselves; for QEMU run it daily.",
+            "storage auth renew --data /etc/storage"
+        ).Does(
+            async (run, cancellation) =>
+            {
+                PeerCertificate own = await run.Cluster.RenewAsync([], cancellation);
+                await run.Cluster.FollowMonitorsAsync(run.Admin, cancellation);
+                long ends = own.Ends.ToUnixTimeMilliseconds();
+                run.Print(
+                    new JsonObject { ["name"] = own.Principal.Name, ["expires_unix_ms"] = ends },
+                    $"the certificate of {own.Principal.Name} is valid until {Amount.LocalTime(ends)}"
+                );
+            }
+        );
+
+    private static Verb Caps() =>
+        new Verb(
+            "caps",
+            "Replaces an identity's capabilities, also on connections that are open.",
+            "storage auth caps vm-host-1 --allow 'volumes r pool=vms'"
+        )
+        {
+            s_name,
+            s_allow,
+            s_valid,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new AuthCapsRequest
+                {
+                    Name = run.Get(s_name),
+                    Allow = { run.Get(s_allow) ?? [] },
+                    LifetimeSeconds = Lifetime(run),
+                };
+                Print(run, await run.Admin.AuthCapsAsync(request, cancellationToken: cancellation));
+            }
+        );
+
+    private static Verb Remove()
+    {
+        var sure = new Option<bool>("--yes-i-really-mean-it") { Description = "Also of a node whose OSDs are up." };
+        return new Verb(
+            "rm",
+            "Withdraws an identity, also from connections that are open.",
+            "storage auth rm vm-host-1"
+        )
+        {
+            s_name,
+            sure,
+        }.Does(
+            async (run, cancellation) =>
+                Print(
+                    run,
+                    await run.Admin.AuthRemoveAsync(
+                        new AuthNameRequest { Name = run.Get(s_name), Confirmed = run.Get(sure) },
+                        cancellationToken: cancellation
+                    )
+                )
+        );
+    }
+
+    private static Verb List() =>
+        new Verb("ls", "All identities, nodes included. Shows no secret.", "storage auth ls").Does(
+            async (run, cancellation) =>
+            {
+                AuthListReply reply = await run.Admin.AuthListAsync(
+                    new AuthListRequest(),
+                    cancellationToken: cancellation
+                );
+                Table table = Terminal.Table("NAME", "ALLOW", ">KEYS", "CERTIFICATE UNTIL", "ADDRESSES");
+                foreach (IdentityInfo one in reply.Identities)
+                {
+                    table.Row(
+                        one.Name,
+                        string.Join(", ", one.Allow),
+                        one.Keys.Count,
+                        Amount.LocalTime(one.ExpiresUnixMs),
+                        string.Join(", ", one.Addresses)
+                    );
+                }
+
+                run.Print(reply, console =>
+                {
+                    console.Write(table);
+                    console.WriteLine($"network mode: {reply.NetworkMode}");
+                });
+            }
+        );
+
+    private static async Task CertifyAsync(
+        Invocation run,
+        string? folder,
+        Func<ByteString, AsyncUnaryCall<CertificateReply>> ask,
+        CancellationToken cancellation
+    )
+    {
+        string name = run.Get(s_name);
+        if (!Entity.IsName(name))
+        {
+            throw new OperatorException($"'{name}' is no name of an identity: 1 to 64 of A-Z a-z 0-9 . - _");
+        }
+
+        byte[] root = Enrolment.RootOf(run.Cluster);
+        var identity = new IdentityFolder(Path.GetFullPath(folder ?? name));
+        if (
+            (identity.Current is { } other && other.Own.Principal.Name != name)
+            || (ClusterFile.TryRead(identity.Folder) is { } there && there.Fsid != run.Cluster.Fsid)
+        )
+        {
+            throw new OperatorException(
+                $"{identity.Folder} holds another identity or cluster; name a new folder with --out."
+            );
+        }
+
+        CertificateReply reply = await Enrolment.CertifyAsync(identity, root, ask);
+        await new ClusterFile
+        {
+            Folder = identity.Folder,
+            Fsid = run.Cluster.Fsid,
+            Monitors = [],
+        }.FollowMonitorsAsync(run.Admin, cancellation);
+        run.Print(
+            reply.Identity,
+            $"{identity.Folder} holds the identity {name}: {string.Join(", ", reply.Identity.Allow)}"
+        );
+    }
+
+    private static uint Lifetime(Invocation run) =>
+        run.Get(s_valid) is { } text ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(10)).TotalSeconds : 0;
+
+    private static void Print(Invocation run, ChangeReply reply) =>
+        run.Print(reply, $"{reply.Message} (epoch {reply.Epoch})");
+}

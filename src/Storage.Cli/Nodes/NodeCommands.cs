@@ -1,0 +1,250 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Storage.Cli.Commands;
+using Storage.Cluster;
+using Storage.Daemons.Nodes;
+using Storage.Rpc.Admin;
+using Storage.Security;
+using static Storage.Cli.Nodes.NodeOptions;
+
+namespace Storage.Cli.Nodes;
+
+/// <summary><c>cluster create</c>, <c>cluster secure</c>, <c>join</c> and <c>node</c>.</summary>
+internal static class NodeCommands
+{
+    public static Verb Create() =>
+        AddTo(
+                new Verb(
+                    "create",
+                    "Makes this machine the first node of a new cluster, and prints the line by which others join.",
+                    "storage cluster create --address 10.0.0.11"
+                )
+                {
+                    Mode,
+                    RecoveryFile,
+                    TokenCommands.Monitors,
+                }
+            )
+            .Does(
+                async (run, cancellation) =>
+                {
+                    NodeRequest request = Read(run);
+                    string recovery = await new FirstNode(request, Report).CreateAsync(
+                        NetworkModes.Find(run.Get(Mode) ?? "secure")!.Value,
+                        run.Get(RecoveryFile),
+                        cancellation
+                    );
+                    ClusterFile cluster = ClusterFile.Find(request.Folder);
+                    TellRecoveryFile(recovery);
+                    OfferDisks();
+                    JoinToken token = await Enrolment.CreateTokenAsync(
+                        cluster,
+                        Enrolment.UsualValidity,
+                        Enrolment.UsualUses,
+                        run.Get(TokenCommands.Monitors),
+                        cancellation
+                    );
+                    Report("Run this on each other node, within 24 hours. Keep it secret:");
+                    run.Print(
+                        new JsonObject
+                        {
+                            ["fsid"] = cluster.Fsid,
+                            ["token"] = token.ToString(),
+                            ["recovery_file"] = recovery,
+                        },
+                        $"storage join {token}"
+                    );
+                }
+            );
+
+    public static Verb Join()
+    {
+        var token = new Argument<string>("TOKEN")
+        {
+            Description = "As 'cluster create' or 'token create' printed it; - for standard input. A node needs none.",
+            DefaultValueFactory = _ => "",
+        };
+        var without = new Option<bool>("--no-monitor")
+        {
+            Description = "Run no monitor here, though there are too few.",
+        };
+        return AddTo(
+                new Verb(
+                    "join",
+                    "Makes this machine a node of a cluster. Again on a node: finishes that, or tells the "
+                        + "cluster its new address.",
+                    "storage join TOKEN --location rack=r2",
+                    "storage join --address 10.0.0.22"
+                )
+                {
+                    token,
+                    without,
+                }
+            )
+            .Does(
+                async (run, cancellation) =>
+                {
+                    NodeFile node = await new NodeJoin(Read(run), Report).RunAsync(
+                        ReadToken(run.Get(token)),
+                        run.Get(without),
+                        cancellation
+                    );
+                    OfferDisks();
+                    run.Print(
+                        new JsonObject { ["node"] = node.Name, ["address"] = node.Address },
+                        $"node {node.Name} has joined, at {node.Address}"
+                    );
+                }
+            );
+    }
+
+    public static Verb Secure()
+    {
+        var token = new Option<string?>("--token")
+        {
+            Description = "On each other machine: what the first one printed.",
+        };
+        var finish = new Option<bool>("--finish")
+        {
+            Description = "When all have identities: refuse plain text from now on.",
+        };
+        var sure = new Option<bool>("--yes-i-really-mean-it")
+        {
+            Description = "Finish though OSDs or clients are cut off by it.",
+        };
+        return new Verb(
+            "secure",
+            "Gives a running cluster identities and TLS, machine by machine, while its clients go on.",
+            "storage cluster secure",
+            "storage cluster secure --token TOKEN",
+            "storage cluster secure --finish"
+        )
+        {
+            token,
+            finish,
+            sure,
+            Name,
+            Mode,
+            RecoveryFile,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                ClusterFile cluster = run.Cluster;
+                var securing = new ClusterSecuring(
+                    cluster,
+                    run.Get(Name) ?? Environment.MachineName,
+                    Report,
+                    cancellation
+                );
+                if (ReadToken(run.Get(token)) is { } given)
+                {
+                    await (cluster.HasIdentity ? Task.CompletedTask : securing.JoinAsync(given));
+                    run.Print(
+                        new JsonObject { ["identity"] = cluster.Folder },
+                        "this machine has its identity; after the last one, run 'storage cluster secure "
+                            + "--finish' on the first"
+                    );
+                    return;
+                }
+
+                if (!cluster.HasIdentity)
+                {
+                    TellRecoveryFile(await securing.BeginAsync(run.Get(RecoveryFile)));
+                }
+
+                string mode = (
+                    await run.Admin.AuthListAsync(new AuthListRequest(), cancellationToken: cancellation)
+                ).NetworkMode;
+                if (mode != "mixed" || run.Get(finish) || cluster.MonitorAddresses.All(AddressRules.IsLoopback))
+                {
+                    mode = run.Get(Mode) ?? (mode == "mixed" ? "secure" : mode);
+                    await securing.FinishAsync(mode, run.Get(sure));
+                    run.Print(
+                        new JsonObject { ["network_mode"] = mode },
+                        $"the network mode is {mode}: monitors and OSDs talk to nobody without an identity"
+                    );
+                    return;
+                }
+
+                JoinToken made = await Enrolment.CreateTokenAsync(
+                    cluster,
+                    Enrolment.UsualValidity,
+                    1000,
+                    (uint)cluster.Monitors.Count,
+                    cancellation
+                );
+                Report(
+                    "Run this on each other machine; then here 'storage cluster secure --finish "
+                        + $"--network-mode {run.Get(Mode) ?? "secure"}':"
+                );
+                run.Print(
+                    new JsonObject { ["network_mode"] = mode, ["token"] = made.ToString() },
+                    $"storage cluster secure --token {made}"
+                );
+            }
+        );
+    }
+
+    public static Command Node() =>
+        StorageCommand.Group(
+            "node",
+            "This machine's part of the cluster.",
+            new Verb(
+                "start",
+                "Starts its daemons that do not run. With systemd a boot does that.",
+                "storage node start"
+            ).Does(
+                async (run, cancellation) =>
+                {
+                    var daemons = new NodeDaemons(run.Cluster.Folder, Report);
+                    using IDisposable alone = await daemons.HoldAsync(cancellation);
+                    await daemons.StartAsync(cancellation);
+                }
+            ),
+            new Verb(
+                "stop",
+                "Stops its daemons in order. Nothing is copied elsewhere for ten minutes.",
+                "storage node stop"
+            ).Does((run, cancellation) => new NodeDaemons(run.Cluster.Folder, Report).StopAsync(cancellation)),
+            new Verb(
+                "check",
+                "Tries the way from here to every monitor and OSD; exit code 1 if one fails.",
+                "storage node check"
+            ).Does(
+                async (run, cancellation) =>
+                {
+                    string[] problems = await NodeNetwork.TryOutwardAsync(run.Admin, cancellation);
+                    run.Print(
+                        new JsonArray([.. problems]),
+                        problems.Length > 0
+                            ? string.Join('\n', problems)
+                            : "every monitor and OSD that runs can be reached from here"
+                    );
+                    return problems.Length > 0 ? Verb.Failure : 0;
+                }
+            )
+        );
+
+    private static JoinToken? ReadToken(string? text) =>
+        text is null or ""
+            ? null
+            : JoinToken.Parse(
+                text == "-" ? Console.In.ReadToEnd().Replace("storage join", "", StringComparison.Ordinal) : text
+            );
+
+    private static void TellRecoveryFile(string path) =>
+        Report(
+            $"{path} holds the authority's key. Move it off this machine: it opens the whole cluster, and "
+                + "brings it back if all monitors are lost."
+        );
+
+    private static void OfferDisks()
+    {
+        string[] empty = [.. DiskCommands.FindEmpty().Select(disk => $"{disk.Path} ({Amount.Bytes(disk.Bytes)})")];
+        Report(
+            empty.Length == 0
+                ? "No disk here is empty; see 'storage disk ls'."
+                : $"Empty disks: {string.Join(", ", empty)}. 'storage osd add --all-empty' takes them."
+        );
+    }
+}

@@ -1,0 +1,155 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Storage.Cli.Commands;
+using Storage.Cli.Data;
+using Storage.Cluster;
+using Storage.Daemons.Nodes;
+using Storage.Reactor.Files;
+using Storage.Rpc.Admin;
+using Storage.Security;
+
+namespace Storage.Cli.Nodes;
+
+/// <summary><c>cluster export</c>, <c>cluster import</c> and <c>mon rebuild</c>: for the day when all monitors are
+/// lost.</summary>
+internal static class RecoveryCommands
+{
+    private static readonly Argument<string> s_file = new("FILE") { Description = "The export." };
+    private static readonly Option<string?> s_key = new("--key-file")
+    {
+        Description = "File with the passphrase, - for standard input; default: it is asked for.",
+        HelpName = "FILE",
+    };
+    private static readonly Option<string[]> s_osds = new("--osd")
+    {
+        Description = "An OSD to ask, beside those that are known.",
+        HelpName = "HOST:PORT",
+    };
+    private static readonly Option<bool> s_sure = new("--yes-i-really-mean-it")
+    {
+        Description = "OSDs that do not answer are gone for good.",
+    };
+
+    public static Verb Export() =>
+        new Verb(
+            "export",
+            "Writes the map, identities, settings and the authority's key to an encrypted file.",
+            "storage cluster export state.bin --key-file passphrase"
+        )
+        {
+            s_file,
+            s_key,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                byte[] passphrase = VolumeKeyCommands.ReadPassphrase(
+                    run.Get(s_key),
+                    "passphrase for the export",
+                    twice: true
+                );
+                using AdminClient admin = run.Cluster.ConnectAdmin(onlyTls: true);
+                StateExport state = await StateExport.ReadAsync(admin, cancellation);
+                string path = Path.GetFullPath(run.Get(s_file));
+                if (path.StartsWith("/dev/", StringComparison.Ordinal))
+                {
+                    throw new OperatorException($"{path} would be replaced; name an ordinary file.");
+                }
+
+                WholeFile.Replace(path, state.Seal(passphrase), ownerOnly: true);
+                run.Print(
+                    new JsonObject { ["file"] = path, ["epoch"] = state.Map.Epoch.Value },
+                    $"{path} holds the cluster's state of epoch {state.Map.Epoch}"
+                );
+            }
+        );
+
+    public static Verb Import() =>
+        NodeOptions
+            .AddTo(
+                new Verb(
+                    "import",
+                    "Makes a monitor here for a cluster that has lost all its own: from an export, and what "
+                        + "running OSDs know since.",
+                    "storage cluster import state.bin --address 10.0.0.15"
+                )
+                {
+                    s_file,
+                    s_key,
+                    s_osds,
+                    s_sure,
+                }
+            )
+            .Does(
+                (run, cancellation) =>
+                {
+                    byte[] file = ReadSmall(run.Get(s_file));
+                    StateExport state = StateExport.Open(
+                        file,
+                        VolumeKeyCommands.ReadPassphrase(run.Get(s_key), "passphrase of the export")
+                    );
+                    return RebuildAsync(run, state.Authority, state.Map, cancellation);
+                }
+            );
+
+    public static Verb Rebuild()
+    {
+        var fromOsds = new Option<bool>("--from-osds")
+        {
+            Description = "Take the map from the OSDs, which have to run.",
+            Required = true,
+        };
+        return NodeOptions
+            .AddTo(
+                new Verb(
+                    "rebuild",
+                    "Makes a monitor here for a cluster that has lost all its own.",
+                    "storage mon rebuild --from-osds --recovery-file storage-recovery-1a2b3c4d.pem"
+                )
+                {
+                    fromOsds,
+                    NodeOptions.RecoveryFile,
+                    s_osds,
+                    s_sure,
+                }
+            )
+            .Does(
+                (run, cancellation) =>
+                {
+                    string? pem = run.Get(NodeOptions.RecoveryFile) is { } path
+                        ? System.Text.Encoding.UTF8.GetString(Coding.UserText.ToUtf8(ReadSmall(path)).Span)
+                        : null;
+                    return RebuildAsync(run, pem is null ? null : Authority.FromPem(pem), null, cancellation);
+                }
+            );
+    }
+
+    private static byte[] ReadSmall(string path) =>
+        new FileInfo(path).Length is > 0 and <= StateExport.Longest
+            ? File.ReadAllBytes(path)
+            : throw new OperatorException($"{path} is empty, or larger than {Amount.Bytes(StateExport.Longest)}.");
+
+    private static async Task RebuildAsync(
+        Invocation run,
+        Authority? authority,
+        ClusterMap? exported,
+        CancellationToken cancellation
+    )
+    {
+        ClusterMap map = await new MonitorRebuild(NodeOptions.Read(run), run.Get(s_sure), NodeOptions.Report).RunAsync(
+            authority,
+            exported,
+            (run.Get(s_osds) ?? []).Select(AddressRules.Parse),
+            cancellation
+        );
+        NodeOptions.Report(
+            map.Security.IsEnforced
+                ? "Next: 'storage token create' here; on each other node 'storage node stop', then the line "
+                    + "that it printed."
+                : "Next: 'storage mon add' for more monitors; restart gateways on other machines."
+        );
+        run.Print(
+            new JsonObject { ["monitor"] = map.Monitors[0].Name, ["epoch"] = map.Epoch.Value },
+            $"mon.{map.Monitors[0].Name} is the cluster's only monitor (epoch {map.Epoch})"
+        );
+    }
+}

@@ -1,0 +1,153 @@
+using Google.Protobuf;
+using Grpc.Core;
+using Storage.Cluster;
+using Storage.Rpc.Admin;
+using Storage.Security;
+
+namespace Storage.Client;
+
+/// <summary>Keeps a process's identity valid: takes over what others have written to its folder, and renews the
+/// certificate at half life. Several processes may keep one folder.</summary>
+/// <param name="identity">The folder.</param>
+/// <param name="monitors">Gives HOST:PORT of monitors' admin APIs as files name them.</param>
+/// <param name="warning">Told why a renewal failed.</param>
+internal sealed class IdentityKeeper(
+    IdentityFolder identity,
+    Func<IEnumerable<string>> monitors,
+    Action<string>? warning
+) : IAsyncDisposable
+{
+    private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_retry = TimeSpan.FromSeconds(5);
+    private static readonly AdminClientOptions s_hurry = new() { Timeout = TimeSpan.FromSeconds(8) };
+
+    private readonly CancellationTokenSource _ending = new();
+    private Task _running = Task.CompletedTask;
+    private string? _failure;
+    private long _restsUntil;
+
+    /// <summary>Gives the newest map that the process has, or null; on any thread.</summary>
+    public Func<ClusterMap?> Map { get; set; } = static () => null;
+
+    /// <summary>More to be done at each look, before the renewal; may fail as that does.</summary>
+    public Func<CancellationToken, Task>? Chore { get; set; }
+
+    /// <summary>Goes on looking until it is disposed of.</summary>
+    public void Start() => _running = Task.Run(RunAsync);
+
+    /// <summary>Looks once. A failure is told, and costs nothing as long as the old certificate is valid.</summary>
+    /// <returns>Whether all went well.</returns>
+    public async Task<bool> LookAsync(CancellationToken cancellation)
+    {
+        string? chore = Chore is null ? null : await FailureOfAsync(Chore(cancellation)).ConfigureAwait(false);
+        string? failure = await FailureOfAsync(KeepAsync(cancellation)).ConfigureAwait(false) ?? chore;
+        if (failure is not null && failure != _failure)
+        {
+            warning?.Invoke($"the identity in {identity.Folder} is not kept up to date: {failure}");
+        }
+
+        _failure = failure;
+        return failure is null;
+    }
+
+    /// <summary>Gets a new certificate now.</summary>
+    /// <param name="addresses">Of a node that has moved; else none.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task RenewAsync(IEnumerable<string> addresses, CancellationToken cancellation)
+    {
+        Credentials own = identity.Current!;
+        var request = new AuthKeyRequest
+        {
+            Name = own.Own.Principal.Name,
+            PublicKey = ByteString.CopyFrom(own.Certificate.PublicKey.ExportSubjectPublicKeyInfo()),
+            Addresses = { addresses },
+        };
+        using AdminClient admin = Connect();
+        CertificateReply reply = await admin
+            .AuthRenewAsync(request, cancellationToken: cancellation)
+            .ConfigureAwait(false);
+        _restsUntil = Environment.TickCount64 + (Math.Min(reply.Identity.LifetimeSeconds / 10, 60) * 1000);
+        identity.Renew(reply.Certificate.ToByteArray());
+    }
+
+    /// <summary>Makes a client for all monitors that are known, under TLS.</summary>
+    public AdminClient Connect()
+    {
+        string[] all =
+        [
+            .. (Map()?.Monitors.Select(monitor => monitor.AdminAddress.ToString()) ?? []).Union(monitors()),
+        ];
+        return all.Length > 0
+            ? MapAdmin.Connect(all, identity, s_hurry, onlyTls: true)
+            : throw new IOException("no monitor's admin address is known yet");
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _ending.CancelAsync().ConfigureAwait(false);
+        await _running.ConfigureAwait(false);
+        _ending.Dispose();
+    }
+
+    private static async Task<string?> FailureOfAsync(Task step)
+    {
+        try
+        {
+            await step.ConfigureAwait(false);
+            return null;
+        }
+#pragma warning disable CA1031 // told, and tried again: a keeper that ended would be missed only days later
+        catch (Exception e) when (e is not OperationCanceledException)
+#pragma warning restore CA1031
+        {
+            return e is RpcException rpc ? rpc.Status.Detail : e.Message;
+        }
+    }
+
+    private async Task KeepAsync(CancellationToken cancellation)
+    {
+        identity.Reload();
+        if (identity is { Current: not null, AllowsPlain: true } && Map()?.Security.IsEnforced == true)
+        {
+            identity.RefusePlain();
+        }
+
+        // It rests so that a clock that is far ahead, or a disk that is full, does not make an epoch every second.
+        if (identity.Current is { } own && IsDue(own.Own) && Environment.TickCount64 >= _restsUntil)
+        {
+            await RenewAsync([], cancellation).ConfigureAwait(false);
+        }
+    }
+
+    private bool IsDue(PeerCertificate own)
+    {
+        DateTimeOffset half = DateTimeOffset.UtcNow + (own.Lifetime / 2);
+        return own.Ends < half
+            || (
+                Map() is { } map
+                && map.Epoch >= own.Principal.Since
+                && map.Security.Entities.TryGetValue(own.Principal.Name, out Entity? entity)
+                && (
+                    entity.Expires < half.ToUnixTimeMilliseconds()
+                    || entity.Rights.Role != own.Principal.Role
+                    || entity.Lifetime != own.Lifetime
+                )
+            );
+    }
+
+    private async Task RunAsync()
+    {
+        try
+        {
+            while (true)
+            {
+                bool isWell = await LookAsync(_ending.Token).ConfigureAwait(false);
+                await Task.Delay(isWell ? s_look : s_retry, _ending.Token).ConfigureAwait(false);
+            }
+        }
+        catch (OperationCanceledException) when (_ending.IsCancellationRequested)
+        {
+            // The end of the process.
+        }
+    }
+}

@@ -1,0 +1,63 @@
+namespace Storage.Cluster;
+
+/// <summary>All that an entity may do: whatever one of its capabilities allows.</summary>
+/// <param name="items">The capabilities.</param>
+public sealed class Capabilities(IReadOnlyList<Capability> items)
+{
+    private const int Most = 64;
+
+    /// <summary>Allows everything.</summary>
+    public static Capabilities Everything { get; } = new([new Capability(CapabilityKind.Monitor)]);
+
+    /// <summary>The capabilities.</summary>
+    public IReadOnlyList<Capability> Items => items;
+
+    /// <summary>As what its processes may appear.</summary>
+    public EntityRole Role =>
+        Has(CapabilityKind.Monitor) ? EntityRole.Monitor
+        : Has(CapabilityKind.Node) ? EntityRole.Node
+        : EntityRole.Client;
+
+    /// <summary>Whether it may give and take rights.</summary>
+    public bool IsAdmin => Has(CapabilityKind.Admin) || Has(CapabilityKind.Monitor);
+
+    /// <summary>What it may do with the cluster's state, map and settings.</summary>
+    public Access Cluster =>
+        IsAdmin
+            ? Access.All
+            : Sum(item => item.Kind == CapabilityKind.Cluster) | (Has(CapabilityKind.Node) ? Access.Read : 0);
+
+    /// <summary>Reads capabilities.</summary>
+    /// <param name="texts">Each with one, or several between commas; 1 to 64 in all.</param>
+    /// <returns>All of them.</returns>
+    /// <exception cref="FormatException">One is none, or there are too few or too many.</exception>
+    public static Capabilities Parse(params IEnumerable<string> texts)
+    {
+        string[] each = [.. texts.SelectMany(text => text.Split(',', Most + 1)).Take(Most + 1)];
+        return each.Length is > 0 and <= Most
+            ? new Capabilities([.. each.Select(Capability.Parse).Distinct()])
+            : throw new FormatException($"an identity has 1 to {Most} capabilities (--allow)");
+    }
+
+    /// <summary>What OSDs let it do. They cannot tell an object's namespace, so who has one only gets nothing from
+    /// them.</summary>
+    /// <param name="pool">With the objects of this pool.</param>
+    /// <returns>All that is allowed.</returns>
+    public Access In(PoolInfo pool) => Sum(item => item.Namespace is null && item.Covers(pool));
+
+    /// <summary>What gateways let it do with a volume.</summary>
+    /// <param name="pool">The volume's pool.</param>
+    /// <param name="inside">Its namespace; null for none.</param>
+    /// <returns>All that is allowed.</returns>
+    public Access OnVolumes(PoolInfo pool, string? inside) =>
+        Sum(item => (item.Namespace is null || item.Namespace == inside) && item.Covers(pool));
+
+    /// <summary>As <see cref="Parse"/> reads it.</summary>
+    /// <returns>The text.</returns>
+    public override string ToString() => string.Join(", ", items);
+
+    private bool Has(CapabilityKind kind) => items.Any(item => item.Kind == kind);
+
+    private Access Sum(Func<Capability, bool> applies) =>
+        items.Where(applies).Aggregate(Access.None, (sum, item) => sum | item.Access);
+}

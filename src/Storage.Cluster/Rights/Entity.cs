@@ -1,0 +1,69 @@
+using System.Security.Cryptography;
+using Storage.Wire;
+
+namespace Storage.Cluster;
+
+/// <summary>An identity as the map knows it: a node or a client. Holds no secret.</summary>
+/// <param name="Name">1 to 64 letters, digits, dots, hyphens and underscores.</param>
+/// <param name="Rights">What it may do.</param>
+/// <param name="Keys">Fingerprints of its keys, the newest first: two while one is rotated.</param>
+public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<string> Keys)
+{
+    /// <summary>What the names of nodes begin with.</summary>
+    public const string NodePrefix = "node.";
+
+    private const byte FormatVersion = 1;
+
+    /// <summary>How long each of its certificates is valid.</summary>
+    public TimeSpan Lifetime { get; init; } = TimeSpan.FromDays(7);
+
+    /// <summary>When its newest certificate ends, milliseconds since 1970 UTC.</summary>
+    public long Expires { get; init; }
+
+    /// <summary>Of a node: its IP address, then other addresses and DNS names under which clients reach it.</summary>
+    public IReadOnlyList<string> Addresses { get; init; } = [];
+
+    /// <summary>Whether a text can name an entity.</summary>
+    /// <param name="name">The text.</param>
+    /// <returns>True if it can.</returns>
+    public static bool IsName(string name) =>
+        name.Length is > 0 and <= 64
+        && char.IsAsciiLetterOrDigit(name[0])
+        && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
+
+    /// <summary>What stands in the map in place of a public key or a token's secret.</summary>
+    /// <param name="bytes">The secret, or the key as SubjectPublicKeyInfo.</param>
+    /// <returns>SHA-256, hexadecimal.</returns>
+    public static string FingerprintOf(ReadOnlySpan<byte> bytes) => Convert.ToHexStringLower(SHA256.HashData(bytes));
+
+    internal void Encode(WireWriter writer)
+    {
+        int start = GrowingRecord.Begin(writer, FormatVersion, FormatVersion);
+        writer.WriteString(Rights.ToString());
+        writer.WriteString(string.Join(' ', Keys));
+        writer.WriteUInt32((uint)Lifetime.TotalSeconds);
+        writer.WriteInt64(Expires);
+        writer.WriteString(string.Join(' ', Addresses));
+        GrowingRecord.End(writer, start);
+    }
+
+    internal static Entity Decode(string name, ref WireReader reader)
+    {
+        WireReader record = GrowingRecord.Read(ref reader, FormatVersion, "entity record", out _);
+        try
+        {
+            return new Entity(name, Capabilities.Parse(record.ReadString()), Words(record.ReadString()))
+            {
+                Lifetime = TimeSpan.FromSeconds(record.ReadUInt32()),
+                Expires = record.ReadInt64(),
+                Addresses = Words(record.ReadString()),
+            };
+        }
+        catch (FormatException e)
+        {
+            throw new MalformedDataException($"rights of {name}: {e.Message}", e);
+        }
+    }
+
+    private static string[] Words(string text) => text.Split(' ', StringSplitOptions.RemoveEmptyEntries);
+}

@@ -1,0 +1,94 @@
+using System.Text;
+using Storage.ObjectStore.Disk;
+using Storage.Reactor.Files;
+
+namespace Storage.Daemons.Nodes;
+
+/// <summary>Which disk an OSD's folder belongs to. Names of devices change at a boot, so the file <c>disk</c> holds the
+/// id that stands in the store's superblock.</summary>
+internal static class OsdDisk
+{
+    private const string FileName = "disk";
+    private const string Granted = "/dev/storage";
+
+    /// <summary>The id of a folder's store; null if it was not made by <c>osd add</c>.</summary>
+    public static Guid? IdOf(string folder) =>
+        !File.Exists(Path.Combine(folder, FileName)) ? null
+        : Guid.TryParse(File.ReadAllText(Path.Combine(folder, FileName)), out Guid id) ? id
+        : throw new OperatorException(
+            $"{folder}/{FileName} is damaged; write the OSD's uuid there (storage osd dump)."
+        );
+
+    public static void Assign(string folder, Guid id, Disk disk)
+    {
+        Link(folder, disk);
+        WholeFile.Replace(Path.Combine(folder, FileName), Encoding.ASCII.GetBytes($"{id}\n"));
+    }
+
+    /// <summary>Finds a folder's disk; null if this machine has none such.</summary>
+    /// <exception cref="OperatorException">There are two.</exception>
+    public static Disk? Find(string folder)
+    {
+        if (IdOf(folder) is not { } id)
+        {
+            return null;
+        }
+
+        string? linked = new FileInfo(Path.Combine(folder, DiskObjectStore.BlockFileName)).LinkTarget;
+        IEnumerable<Disk> all =
+        [
+            .. linked is not null && Disk.At(linked) is { } last ? [last] : Array.Empty<Disk>(),
+            .. Disk.In(Granted),
+            .. Disk.In(),
+        ];
+        Disk[] found =
+        [
+            .. all.Where(disk => !disk.IsHeld && disk.Inspect().Store == id).DistinctBy(disk => disk.Number),
+        ];
+        return found.Length <= 1
+            ? found.FirstOrDefault()
+            : throw new OperatorException(
+                $"{found[0].Path} and {found[1].Path} both hold the store of {Path.GetFileName(folder)}: take "
+                    + "the copy away, or set up multipath."
+            );
+    }
+
+    /// <summary>Lets the folder's link lead to its disk, whatever that is called today.</summary>
+    public static void Relink(string folder)
+    {
+        if (IdOf(folder) is not null)
+        {
+            Link(folder, Require(folder));
+        }
+    }
+
+    /// <summary>As root: makes a file of the disk for the folder's owner, the only device that its unit
+    /// allows.</summary>
+    public static void Grant(string folder)
+    {
+        string path = Path.Combine(Directory.CreateDirectory(Granted).FullName, Path.GetFileName(folder));
+        File.Delete(path);
+        if (IdOf(folder) is not null)
+        {
+            SystemTool.Run("mknod", ["--mode=600", path, "b", .. Require(folder).Number.Split(':')]);
+            SystemTool.Run("chown", "--reference=" + folder, path);
+        }
+    }
+
+    private static Disk Require(string folder) =>
+        Find(folder)
+        ?? throw new OperatorException(
+            $"no disk of this machine holds the store of {Path.GetFileName(folder)} ({IdOf(folder)}). Connect "
+                + "it; if it is dead, run 'storage osd replace'."
+        );
+
+    private static void Link(string folder, Disk disk)
+    {
+        string link = Path.Combine(folder, DiskObjectStore.BlockFileName);
+        if (new FileInfo(link).LinkTarget != disk.Path)
+        {
+            File.Delete(link);
+            File.CreateSymbolicLink(link, disk.Path);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+using System.Globalization;
+using Storage.Daemons.Configuration;
+
+namespace Storage.Daemons.Nodes;
+
+/// <summary>A node's daemon as the package's units run it.</summary>
+/// <param name="Name">As in <c>storage-osd@3</c>.</param>
+/// <param name="Folder">The daemon's.</param>
+internal sealed record SystemdUnit(string Name, string Folder)
+{
+    private static readonly bool s_isInstalled =
+        Directory.Exists("/run/systemd/system")
+        && ((string[])["/etc", "/usr/lib", "/lib"]).Any(root => File.Exists(root + "/systemd/system/storage.target"));
+
+    public int? Pid =>
+        int.Parse(Control("show", "--property=MainPID", "--value"), CultureInfo.InvariantCulture) is > 0 and var pid
+            ? pid
+            : null;
+
+    /// <summary>The unit of a daemon; null where systemd does not run, or the units know nothing of this
+    /// folder.</summary>
+    public static SystemdUnit? Of(ClusterFile cluster, DaemonEntry daemon) =>
+        cluster.Folder == NodeFile.DefaultFolder && s_isInstalled
+            ? new SystemdUnit(
+                daemon.Role is "mon" or "osd"
+                    ? $"storage-{daemon.Role}@{daemon.Name[4..]}.service"
+                    : $"storage-{daemon.Role}.service",
+                Path.Combine(cluster.Folder, daemon.Name)
+            )
+            : null;
+
+    /// <summary>Starts it, now and at each boot, and waits until it is ready.</summary>
+    /// <exception cref="OperatorException">It does not start; the message has its last words.</exception>
+    public void Start()
+    {
+        SystemTool.Run("chown", "-R", "-h", "--reference=" + NodeFile.DefaultFolder, Folder);
+        Control("enable", "storage.target");
+        SystemTool.Run("systemctl", "reset-failed", "storage-*");
+        try
+        {
+            Control("start");
+        }
+        catch (OperatorException e)
+        {
+            throw new OperatorException($"{Name} does not start: {LastWords()}", e);
+        }
+    }
+
+    public void Stop() => Control("stop");
+
+    /// <summary>It is not started again.</summary>
+    public void Disable() => Control("disable");
+
+    public string LastWords() =>
+        SystemTool.Run(
+            "journalctl",
+            "--output=cat",
+            "--lines=6",
+            "--unit=" + Name,
+            "--unit=" + Name.Replace("-osd@", "-disk@", StringComparison.Ordinal)
+        );
+
+    private string Control(params string[] arguments) => SystemTool.Run("systemctl", [.. arguments, Name]);
+}

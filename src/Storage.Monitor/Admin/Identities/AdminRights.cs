@@ -1,0 +1,73 @@
+using Storage.Cluster;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Admin;
+
+/// <summary>Who may call which method of the admin API. One that is not named here takes <c>cluster r</c> if it only
+/// reads, else <c>cluster rw</c>.</summary>
+internal static class AdminRights
+{
+    /// <summary>Why a request is not allowed; null if it is.</summary>
+    public static string? Judge(
+        Principal who,
+        ClusterMap map,
+        string method,
+        AdminVerbKind kind,
+        ReadOnlySpan<byte> request
+    )
+    {
+        if (method == "NodeJoin")
+        {
+            return null; // its token is its right
+        }
+
+        if (who.RightsIn(map) is not { } rights)
+        {
+            return who.Key.Length == 0
+                ? "this cluster is secure: use the folder of an identity (storage auth create)"
+                : $"the identity {who.Name} was withdrawn, or has another key now";
+        }
+
+        bool operates = rights.Cluster == Access.All;
+        bool isAllowed = method switch
+        {
+            "MonStatus" => true,
+            "PgListInconsistent" => rights.Cluster != Access.None, // an order to an OSD, but only to tell
+            "AuthRenew" => AuthKeyRequest.Parser.ParseFrom(request) is var own
+                && own.Name == who.Name
+                && Entity.FingerprintOf(own.PublicKey.Span) == who.Key,
+            "AuthRotate" => rights.IsAdmin || IsNewestOf(AuthKeyRequest.Parser.ParseFrom(request).Name),
+            "AuthRetire" => rights.IsAdmin || IsNewestOf(AuthNameRequest.Parser.ParseFrom(request).Name),
+            "AuthorityGet" => rights.IsAdmin && who != Principal.Anybody,
+            "AuthCreate"
+            or "AuthCaps"
+            or "AuthRemove"
+            or "NetworkSet"
+            or "TokenCreate"
+            or "TokenRemove"
+            or "MonAdd"
+            or "MonRemove" => rights.IsAdmin,
+            "NodeProbe" => rights.Role >= EntityRole.Node
+                && NodeProbeRequest.Parser.ParseFrom(request).Name == who.Name,
+            "OsdCreate" or "OsdOut" or "OsdIn" or "OsdReweight" or "OsdPurge" => operates
+                || rights.Role >= EntityRole.Node,
+            "PoolSnapshotCreate" => Writes(PoolSnapshotCreateRequest.Parser.ParseFrom(request).PoolId),
+            "PoolSnapshotPublish" => Writes(PoolSnapshotPublishRequest.Parser.ParseFrom(request).PoolId),
+            "PoolSnapshotRemove" => Writes(PoolSnapshotRemoveRequest.Parser.ParseFrom(request).PoolId),
+            "BlocklistAdd" => operates
+                || (
+                    BlocklistAddRequest.Parser.ParseFrom(request).Kind == BlocklistKind.LockOwner
+                    && map.Pools.Any(pool => Writes(pool.Id))
+                ),
+            _ => kind == AdminVerbKind.Query ? rights.Cluster != Access.None : operates,
+        };
+        return isAllowed
+            ? null
+            : $"{who.Name} may not call {method}: it has '{rights}' (storage auth caps changes that)";
+
+        // A key that is being replaced may have been stolen.
+        bool IsNewestOf(string name) => name == who.Name && map.Security.Entities[name].Keys[0] == who.Key;
+
+        bool Writes(long id) => operates || (map.FindPool(id) is { } pool && rights.In(pool) == Access.All);
+    }
+}

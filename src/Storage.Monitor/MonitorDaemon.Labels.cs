@@ -1,0 +1,64 @@
+using System.Text;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Monitor.Sessions;
+using Storage.Monitor.Status;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor;
+
+// What connected daemons say of themselves: their builds, and whether they are safe.
+public sealed partial class MonitorDaemon
+{
+    private readonly ExposedDaemons _exposed = new();
+
+    // Monitors of older releases know of nobody but anybody.
+    private Principal Itself => Map?.Level >= FormatLevel.Identities ? Principal.Inside : Principal.Anybody;
+
+    private void TellExposed()
+    {
+        if (!(Map?.Level >= FormatLevel.Identities) || _raft!.Leader.IsNone)
+        {
+            return;
+        }
+
+        foreach (NodeSession session in _sessions)
+        {
+            if (session.Connection?.Label is { IsExposed: true } label)
+            {
+                byte[] name = Encoding.UTF8.GetBytes($"{label.Name} on {label.Host}");
+                Submit(new MonitorForward(session.Peer, Itself, MessageType.DaemonExposed, name), mayForward: true);
+            }
+        }
+    }
+
+    private SessionsReply ListSessions() =>
+        new()
+        {
+            Sessions =
+            {
+                new SessionInfo
+                {
+                    Name = "mon." + Name,
+                    Host = _options.Label?.Host ?? "",
+                    Build = _options.Label?.Build ?? "",
+                    Level = _options.Level,
+                    Identity = Principal.Inside.Name,
+                },
+                _sessions.Select(session => Describe(session.Connection!)),
+            },
+        };
+
+    private SessionInfo Describe(IConnection connection) =>
+        new()
+        {
+            Name =
+                connection.Peer.Kind == EntityKind.Monitor
+                    ? "mon." + NameOf(connection.Peer.Id)
+                    : connection.Label?.Name ?? connection.Peer.ToString(),
+            Host = connection.Label?.Host ?? connection.RemoteAddress.Host ?? _options.Label?.Host ?? "",
+            Build = connection.Label?.Build ?? "",
+            Level = connection.Peer.Level,
+            Identity = connection.Principal == Principal.Anybody ? "" : connection.Principal.Name,
+        };
+}

@@ -1,0 +1,177 @@
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using Storage.Coding;
+using Storage.Reactor.Files;
+
+namespace Storage.Security;
+
+/// <summary>
+/// The files of an identity, beside <c>cluster.json</c>; named so that QEMU and libnbd take the folder as it is.
+/// Properties are what was read last, and may be asked on any thread; methods block.
+/// </summary>
+public sealed class IdentityFolder
+{
+    /// <summary>The authority's certificate.</summary>
+    public const string TrustName = "ca-cert.pem";
+
+    /// <summary>Certificate and private key in one file, so that they are replaced together.</summary>
+    public const string IdentityName = "identity.pem";
+
+    private const string AuthorityName = "authority-key.pem";
+    private const string NextKeyName = "next-key.pem";
+    private const string PlainName = "allow-plain";
+
+    private readonly Lock _lock = new();
+    private volatile Credentials? _current;
+    private volatile bool _isMixed;
+    private string? _read;
+
+    /// <summary>Reads a folder, which may have no identity.</summary>
+    /// <param name="path">The folder.</param>
+    /// <exception cref="IOException">Its identity is damaged, or not for this user to read.</exception>
+    public IdentityFolder(string path)
+    {
+        Folder = path;
+        Reload();
+    }
+
+    /// <summary>Where it is.</summary>
+    public string Folder { get; }
+
+    /// <summary>The identity; null as long as there is none.</summary>
+    public Credentials? Current => _current;
+
+    /// <summary>Whether peers need not prove anything: without an identity, and while the cluster is being made secure.
+    /// A file says so and not the map, which is old or missing at a start.</summary>
+    public bool AllowsPlain => _current is null || _isMixed;
+
+    /// <summary>Whether the authority's key is here, as on a monitor's machine.</summary>
+    public bool HoldsAuthority => File.Exists(PathOf(AuthorityName));
+
+    /// <summary>Reads the files again.</summary>
+    /// <exception cref="IOException">They are damaged or gone; what was read before stays.</exception>
+    public void Reload()
+    {
+        lock (_lock)
+        {
+            if (_current is null && !File.Exists(PathOf(IdentityName)))
+            {
+                return;
+            }
+
+            _isMixed = File.Exists(PathOf(PlainName));
+            string pem = Read(IdentityName, text => text);
+            if (pem != _read)
+            {
+                byte[] root = Read(TrustName, text => X509Certificate2.CreateFromPem(text).RawData);
+                _current = Read(IdentityName, text => new Credentials(text, root));
+                _read = pem;
+            }
+        }
+    }
+
+    /// <summary>A new key to be certified. It is durable before the cluster hears of it, and the same until
+    /// <see cref="Install"/>: an interrupted command can be repeated.</summary>
+    /// <returns>The key.</returns>
+    public ECDsa NextKey()
+    {
+        Directory.CreateDirectory(Folder);
+        using IDisposable alone = WholeFile.Hold(Folder);
+        ECDsa key = Authority.NewKey();
+        if (File.Exists(PathOf(NextKeyName)))
+        {
+            key.ImportFromPem(Read(NextKeyName, text => text));
+        }
+        else
+        {
+            Write(NextKeyName, key.ExportPkcs8PrivateKeyPem() + "\n");
+        }
+
+        return key;
+    }
+
+    /// <summary>Makes <see cref="NextKey"/> the identity's key. Durable.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="certificate">Its certificate, DER.</param>
+    /// <param name="authority">The authority's certificate, DER.</param>
+    /// <param name="isMixed">Not all of the cluster has identities yet.</param>
+    public void Install(ECDsa key, byte[] certificate, byte[] authority, bool isMixed)
+    {
+        using IDisposable alone = WholeFile.Hold(Folder);
+        Write(TrustName, Credentials.ToPem(authority), ownerOnly: false);
+        if (isMixed)
+        {
+            Write(PlainName, "Goes by itself after 'storage cluster secure --finish'.\n", ownerOnly: false);
+        }
+
+        WriteIdentity(certificate, key);
+        File.Delete(PathOf(NextKeyName));
+    }
+
+    /// <summary>Takes a new certificate, unless the key was rotated meanwhile. Durable.</summary>
+    /// <param name="certificate">DER.</param>
+    public void Renew(byte[] certificate)
+    {
+        using IDisposable alone = WholeFile.Hold(Folder);
+        Reload();
+        using X509Certificate2 next = X509CertificateLoader.LoadCertificate(certificate);
+        if (_current is { } current && PeerCertificate.Of(next).Principal.Key == current.Own.Principal.Key)
+        {
+            using ECDsa key = current.OpenKey();
+            WriteIdentity(certificate, key);
+        }
+    }
+
+    /// <summary>Ends <see cref="AllowsPlain"/> for good.</summary>
+    public void RefusePlain()
+    {
+        File.Delete(PathOf(PlainName));
+        WholeFile.SyncFolder(Folder);
+        Reload();
+    }
+
+    /// <summary>Reads the authority's key.</summary>
+    /// <returns>Null if it is not here.</returns>
+    public Authority? ReadAuthority() => HoldsAuthority ? Read(AuthorityName, Authority.FromPem) : null;
+
+    /// <summary>Keeps the authority's key. Durable.</summary>
+    /// <param name="authority">The authority.</param>
+    public void Keep(Authority authority) => Write(AuthorityName, authority.ToPem());
+
+    private void WriteIdentity(byte[] certificate, ECDsa key)
+    {
+        foreach (string link in (string[])[PathOf("client-cert.pem"), PathOf("client-key.pem")])
+        {
+            if (new FileInfo(link).LinkTarget != IdentityName)
+            {
+                File.Delete(link); // copying the folder may have made a file of it
+                File.CreateSymbolicLink(link, IdentityName);
+            }
+        }
+
+        Write(IdentityName, Credentials.ToPem(certificate, key));
+        Reload();
+    }
+
+    private T Read<T>(string name, Func<string, T> parse)
+    {
+        try
+        {
+            return parse(Encoding.UTF8.GetString(UserText.ToUtf8(UserText.ReadFile(PathOf(name))).Span));
+        }
+        catch (Exception e) when (e is CryptographicException or ArgumentException)
+        {
+            throw new IOException($"{PathOf(name)} is damaged ({e.Message}); 'storage auth rotate' makes a new one", e);
+        }
+        catch (UnauthorizedAccessException e)
+        {
+            throw new IOException($"this user may not read {PathOf(name)}: be root, or use an identity of your own", e);
+        }
+    }
+
+    private void Write(string name, string text, bool ownerOnly = true) =>
+        WholeFile.Replace(PathOf(name), Encoding.UTF8.GetBytes(text), ownerOnly);
+
+    private string PathOf(string name) => Path.Combine(Folder, name);
+}

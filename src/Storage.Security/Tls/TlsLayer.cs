@@ -1,0 +1,25 @@
+using Storage.Reactor;
+using Storage.Reactor.Sockets;
+
+namespace Storage.Security.Tls;
+
+/// <summary>Makes <see cref="TlsStream"/>s.</summary>
+/// <param name="Loop">The loop that they live on.</param>
+/// <param name="Context">What this end shows, and whom it believes.</param>
+/// <param name="Options">Buffers and watermark, and the time that a handshake may take; as of the streams
+/// below.</param>
+public sealed record TlsLayer(ReactorLoop Loop, TlsContext Context, StreamOptions Options) : IStreamLayer
+{
+    /// <summary>Whom this end dials: the next connection there resumes the session. Null for no resumption.</summary>
+    public string? Peer { get; init; }
+
+    /// <summary>Bytes are signed and not encrypted, if the other end says so too.</summary>
+    public bool MaySign { get; init; }
+
+    /// <inheritdoc/>
+    public IByteStream Connect(Func<IStreamHandler, IByteStream> connect, IStreamHandler handler) =>
+        new TlsStream(this, handler, connect);
+
+    /// <inheritdoc/>
+    public IStreamHandler Accept(IStreamHandler handler) => new TlsStream(this, handler, null);
+}

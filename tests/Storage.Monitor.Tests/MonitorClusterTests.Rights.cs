@@ -1,0 +1,120 @@
+using Google.Protobuf;
+using Storage.Cluster;
+using Storage.Rpc.Admin;
+using Xunit;
+
+namespace Storage.Monitor.Tests;
+
+public sealed partial class MonitorClusterTests
+{
+    private const string ForAll = "Ready NodeJoin";
+    private const string ForKnown = $"{ForAll} MonStatus AuthRenew";
+    private const string Looks =
+        "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
+        + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
+        + "Sessions AuthList TokenList";
+    private const string Volumes = "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd";
+    private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge";
+    private const string Changes =
+        "OsdDown OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
+        + "CrushSet ConfigSet BlocklistRemove OsdClearErrors CrushEdit HealthMute HealthUnmute Balance "
+        + "FinishUpgrade";
+    private const string Trusts =
+        "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
+        + "TokenCreate TokenRemove";
+
+    // A method that is added to admin.proto fails this until it stands in one of the lists.
+    [Theory]
+    [InlineData("cluster r", $"{ForKnown} {Looks}")]
+    [InlineData("cluster rw", $"{ForKnown} {Looks} {Volumes} {Osds} {Changes}")]
+    [InlineData("volumes r", ForKnown)]
+    [InlineData("volumes rw", $"{ForKnown} {Volumes}")]
+    [InlineData("profile rbd pool=vms", $"{ForKnown} {Volumes}")]
+    [InlineData("volumes rw pool=other", ForKnown)]
+    [InlineData("volumes rw pool=vms namespace=acme", ForKnown)]
+    [InlineData("objects r", ForKnown)]
+    [InlineData("objects rw", $"{ForKnown} {Volumes}")]
+    [InlineData("s3 rw", ForKnown)]
+    [InlineData("node", $"{ForKnown} {Looks} {Volumes} {Osds} NodeProbe")]
+    [InlineData("admin", $"{ForKnown} {Looks} {Volumes} {Osds} {Changes} {Trusts}")]
+    [InlineData("monitor", $"{ForKnown} {Looks} {Volumes} {Osds} {Changes} {Trusts} NodeProbe")]
+    public void EachCapabilityAllowsItsVerbsAndNoOthers(string capability, string allowed)
+    {
+        ByteString key = IdentityTests.NewKey();
+        Ask(
+            _nodes[0],
+            "PoolCreate",
+            new PoolCreateRequest
+            {
+                Name = "vms",
+                Application = "block",
+                Confirmed = true,
+            },
+            PoolCreateReply.Parser
+        );
+        Principal who = NewIdentity(capability is "node" or "monitor" ? "node.x" : "x", capability, key);
+        Ask(_nodes[0], "NetworkSet", new NetworkSetRequest { Mode = "secure" }, ChangeReply.Parser);
+        _loop.RunFor(TimeSpan.FromSeconds(1));
+        Assert.Equal(allowed.Split(' ').Order(), AllowedTo(who, key));
+        Assert.All([Principal.Anybody, Principal.Stranger, who with { Key = "another" }], other =>
+            Assert.Equal(ForAll.Split(' ').Order(), AllowedTo(other, key))
+        );
+    }
+
+    private Principal NewAuditor() => NewIdentity("auditor", "cluster r", IdentityTests.NewKey());
+
+    private Principal NewIdentity(string name, string capability, ByteString key)
+    {
+        Ask(
+            _nodes[0],
+            "NetworkSet",
+            new NetworkSetRequest { Mode = "mixed", Authority = new string('a', 64) },
+            ChangeReply.Parser
+        );
+        string[] addresses = name.StartsWith(Entity.NodePrefix, StringComparison.Ordinal) ? ["192.0.2.1"] : [];
+        Ask(
+            _nodes[0],
+            "AuthCreate",
+            new AuthCreateRequest
+            {
+                Name = name,
+                Allow = { capability },
+                PublicKey = key,
+                Addresses = { addresses },
+            },
+            CertificateReply.Parser
+        );
+        return new Principal(name, Entity.FingerprintOf(key.Span));
+    }
+
+    // Through a follower, which has to pass on who asks. Watch only repeats Status and LogLast in its caller's name.
+    private string[] AllowedTo(Principal who, ByteString key) =>
+        [
+            .. AdminReflection
+                .Descriptor.Services[0]
+                .Methods.Select(method => method.Name)
+                .Where(method => method != "Watch" && IsAllowed(who, key, method))
+                .Order(),
+        ];
+
+    private bool IsAllowed(Principal who, ByteString key, string method)
+    {
+        IMessage request = method switch
+        {
+            "AuthRenew" => new AuthKeyRequest { Name = who.Name, PublicKey = key },
+            "NodeProbe" => new NodeProbeRequest { Name = who.Name },
+            "BlocklistAdd" => new BlocklistAddRequest { Kind = BlocklistKind.LockOwner },
+            "PoolSnapshotCreate" or "PoolSnapshotPublish" or "PoolSnapshotRemove" => new PoolSnapshotPublishRequest
+            {
+                PoolId = 1,
+            },
+            _ => new ReadyRequest(),
+        };
+        Exception? failure = Record.Exception(() =>
+            AskRaw(_nodes.First(node => !node.Daemon!.IsLeader), method, request.ToByteArray(), who)
+        );
+        return failure is null
+            || Assert.IsType<RefusedException>(failure).Reason != RefusalReason.NotPermitted
+            || failure.Message.StartsWith("the token", StringComparison.Ordinal);
+    }
+}
