@@ -10,13 +10,15 @@ from . import measure
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 VOLUME = "bench"
+NETWORKS = ("plain", "signed", "secure")
 WARM_UP = 4  # seconds
 
 
 class Cluster:
     """A local cluster, ours to stop if we started it."""
 
-    def __init__(self, args, data=None, osds=3, root=ROOT):
+    def __init__(self, args, data=None, osds=3, root=ROOT, network=None):
+        """With a network, one of NETWORKS, daemons talk over TCP as between machines."""
         self.scripts = os.path.join(root, "cluster")
         self.binary = os.path.join(self.scripts, "storage")
         self.own = data is None
@@ -39,7 +41,12 @@ class Cluster:
             subprocess.run([os.path.join(self.scripts, "build")], check=True)
             start = time.time()
             try:
-                subprocess.run(words, check=True, stdout=subprocess.DEVNULL)
+                environment = dict(os.environ, STORAGE_UNIX_SOCKETS="0") if network else None
+                subprocess.run(words, check=True, stdout=subprocess.DEVNULL, env=environment)
+                if network in NETWORKS[1:]:
+                    self.storage("cluster", "secure", "--network-mode", network, "--recovery-file", self.data + ".pem")
+                    self.storage("cluster", "down")  # connections that are open would stay encrypted
+                    subprocess.run(words, check=True, stdout=subprocess.DEVNULL, env=environment)
             except subprocess.CalledProcessError:
                 self.stop()
                 raise SystemExit("the cluster did not come up")
