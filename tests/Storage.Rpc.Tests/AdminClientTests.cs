@@ -32,6 +32,19 @@ public class AdminClientTests
     }
 
     [Fact]
+    public async Task AConnectionThatTimesOutIsAMonitorThatIsUnavailable()
+    {
+        using var silent = new TcpListener(IPAddress.Loopback, 0);
+        silent.Start();
+        using var admin = new AdminClient(
+            [$"https://{silent.LocalEndpoint}"],
+            new AdminClientOptions { ConnectTimeout = TimeSpan.FromMilliseconds(100) }
+        );
+        RpcException e = await Fails(StatusCode.Unavailable, admin.StatusAsync(new StatusRequest()));
+        Assert.EndsWith("timeout, no answer", e.Status.Detail, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task CancellingReachesTheMonitorAndTheCaller()
     {
         await using FakeMonitor monitor = await FakeMonitor.StartAsync();

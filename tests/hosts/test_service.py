@@ -94,7 +94,7 @@ class Service(HostsCase):
         self.refused(1, "storage cluster secure --finish", "not secure yet: osd.3 on host4")
         self.on(4, line)
         self.on(1, "storage cluster secure --finish")
-        self.on(1, "storage volume snap create vm@secure")
+        self.on(1, "storage volume snapshot create vm@secure")
         figure("secured, longest write", disk.take_longest())
         detail = self.on(1, "storage health --detail || true")
         self.assertIn("nbd on host1 serves plain text", detail)

@@ -164,7 +164,7 @@ internal static class ConfigCommands
                                     KnownSettings.Judge("global", name) ?? $"{name} is a note of an operator's."
                                 ),
                         ];
-                Table table = Terminal.Table("KEY", "WHO", "DEFAULT", "UNIT", "RANGE", "MEANING");
+                Table table = Terminal.Table("KEY", "WHO", "DEFAULT", "~UNIT", "~RANGE", "~MEANING");
                 var json = new JsonArray();
                 foreach (Setting setting in settings)
                 {

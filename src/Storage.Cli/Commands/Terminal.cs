@@ -27,16 +27,17 @@ internal static class Terminal
         return console;
     }
 
-    /// <summary>A table without lines; columns whose name begins with '>' are aligned to the right.</summary>
+    /// <summary>A table without lines; columns whose name begins with '>' are aligned to the right, those with '~' give
+    /// way in a narrow terminal.</summary>
     public static Table Table(params string[] columns)
     {
         var table = new Table { Border = TableBorder.None, ShowHeaders = true };
         foreach (string name in columns)
         {
             bool right = name.StartsWith('>');
-            var column = new TableColumn(new Text(right ? name[1..] : name, new Style(decoration: Decoration.Bold)))
+            var column = new TableColumn(new Text(name.TrimStart('>', '~'), new Style(decoration: Decoration.Bold)))
             {
-                NoWrap = true,
+                NoWrap = !name.StartsWith('~'),
                 Padding = new Padding(0, 0, 2, 0),
                 Alignment = right ? Justify.Right : Justify.Left,
             };

@@ -204,7 +204,7 @@ internal static class AuthCommands
                     new AuthListRequest(),
                     cancellationToken: cancellation
                 );
-                Table table = Terminal.Table("NAME", "ALLOW", ">KEYS", "CERTIFICATE UNTIL", "ADDRESSES");
+                Table table = Terminal.Table("NAME", "~ALLOW", ">KEYS", "CERTIFICATE UNTIL", "ADDRESSES");
                 foreach (IdentityInfo one in reply.Identities)
                 {
                     table.Row(

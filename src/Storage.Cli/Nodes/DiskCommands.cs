@@ -197,7 +197,7 @@ internal static class DiskCommands
             async (run, cancellation) =>
             {
                 OsdDumpReply? osds = await TryListOsdsAsync(run, cancellation);
-                Table table = Terminal.Table("DEVICE", ">SIZE", "MODEL", "SERIAL", "ROTATES", ">SYNC", "CONTENT");
+                Table table = Terminal.Table("DEVICE", ">SIZE", "~MODEL", "SERIAL", "ROTATES", ">SYNC", "~CONTENT");
                 var json = new JsonArray();
                 foreach (Disk disk in Disk.In())
                 {

@@ -19,7 +19,7 @@ internal sealed class IdentityKeeper(
 {
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_retry = TimeSpan.FromSeconds(5);
-    private static readonly AdminClientOptions s_hurry = new() { Timeout = TimeSpan.FromSeconds(8) };
+    private static readonly AdminClientOptions s_hurry = new() { Timeout = TimeSpan.FromSeconds(15) };
 
     private readonly CancellationTokenSource _ending = new();
     private Task _running = Task.CompletedTask;

@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Grpc.Core;
 using Storage.Cluster;
 using Storage.Luks;
 using Storage.Rpc.Admin;
@@ -24,12 +25,24 @@ internal sealed record StateExport(ClusterMap Map, Authority? Authority)
 
     private static ReadOnlySpan<byte> Magic => "STORSTAT"u8;
 
-    public static async Task<ClusterMap> ReadMapAsync(AdminClient admin, CancellationToken cancellation) =>
-        ClusterMap.Decode(
-            (await admin.MapGetAsync(new MapGetRequest { Level = FormatLevel.Newest }, cancellationToken: cancellation))
-                .Map
-                .Span
-        );
+    public static async Task<ClusterMap> ReadMapAsync(AdminClient admin, CancellationToken cancellation)
+    {
+        MapGetReply reply;
+        try
+        {
+            reply = await admin.MapGetAsync(
+                new MapGetRequest { Level = FormatLevel.Newest },
+                cancellationToken: cancellation
+            );
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.InvalidArgument)
+        {
+            // Monitors before 1.2 know one form of it only, and no identities.
+            reply = await admin.MapGetAsync(new MapGetRequest(), cancellationToken: cancellation);
+        }
+
+        return ClusterMap.Decode(reply.Map.Span);
+    }
 
     public static async Task<StateExport> ReadAsync(AdminClient admin, CancellationToken cancellation)
     {

@@ -17,6 +17,9 @@ internal sealed class MonitorChannels : IDisposable
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(50);
     private static readonly ReadyRequest s_question = new();
 
+    // A process's first handshake loads much code, at both ends.
+    private static readonly TimeSpan s_handshake = TimeSpan.FromSeconds(7);
+
     private readonly Uri[] _addresses;
     private readonly Lazy<GrpcChannel>[] _channels;
     private readonly HttpClient _http;
@@ -45,7 +48,7 @@ internal sealed class MonitorChannels : IDisposable
                     AllowAutoRedirect = false,
                     ActivityHeadersPropagator = null,
                     EnableMultipleHttp2Connections = true,
-                    ConnectTimeout = options.ConnectTimeout,
+                    ConnectTimeout = options.ConnectTimeout + (options.Tls is null ? default : s_handshake),
                     KeepAlivePingDelay = TimeSpan.FromSeconds(2),
                     KeepAlivePingTimeout = TimeSpan.FromSeconds(2),
                     KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
