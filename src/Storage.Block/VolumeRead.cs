@@ -35,6 +35,19 @@ public sealed class VolumeRead
         _pieces.Clear();
     }
 
+    /// <summary>Makes one piece of all if one begins within a block, as behind the end of a clone's parent.</summary>
+    internal void CutOnlyAt(int blockSize)
+    {
+        if (_pieces.SkipLast(1).Any(piece => piece.Length % blockSize != 0))
+        {
+            int length = _pieces.Sum(piece => piece.Length);
+            PageBuffer whole = BufferPool.Shared.Rent(length);
+            CopyTo(whole.Span);
+            Clear();
+            Add(whole.Slice(0, length), length);
+        }
+    }
+
     /// <summary>Adds a piece; takes over the reference that the caller holds on its buffer.</summary>
     internal void Add(BufferSegment data, int length) => _pieces.Add(new VolumePiece(data, length));
 

@@ -259,6 +259,7 @@ public sealed partial class VolumeStore
             {
                 ResultCode brought = await from.ReadAsync(extent.Offset, (int)extent.Length, read, cancellation);
                 ThrowUnless(brought == ResultCode.Ok, brought, $"read the parent of volume {to.Info.Name}");
+                read.CutOnlyAt(OwnBlocks.BlockSize); // a block is filled once, so as a whole
                 long at = extent.Offset & (to.Info.ObjectSize - 1);
                 foreach (VolumePiece piece in read.Pieces)
                 {

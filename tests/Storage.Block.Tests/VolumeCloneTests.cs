@@ -58,6 +58,24 @@ public sealed class VolumeCloneTests
         });
 
     [Fact]
+    public void ACloneIsFlattenedWhoseParentWasOnceCutWithinABlock() =>
+        Run(async store =>
+        {
+            byte[] content = await MakeGoldenAsync(store, ObjectBytes);
+            await store.CloneAsync(s_first, s_clone);
+            await store.ResizeAsync(s_clone, 8192 + 512, allowShrink: true);
+            await store.ResizeAsync(s_clone, ObjectBytes);
+            content.AsSpan(8192 + 512).Clear();
+            await WriteAsync(await store.OpenAsync(s_clone), content, 8192, ObjectBytes - 8192);
+            await store.CreateSnapshotAsync(s_clone with { Snapshot = "cut" });
+            var last = new VolumeName("pool", "last");
+            await store.CloneAsync(s_clone with { Snapshot = "cut" }, last);
+
+            Assert.Null((await store.FlattenAsync(last)).Parent);
+            await CompareAsync(await store.OpenAsync(last), content);
+        });
+
+    [Fact]
     public void AFourKilobyteWriteStoresFourKilobytes() =>
         Run(async store =>
         {
