@@ -14,7 +14,7 @@ internal sealed partial class NbdConnection
 
     private NbdGuard? Guard => _server.Options.Guard;
 
-    private bool NeedsTls => _principal is null && _remote is not LocalClient && Guard is { AllowsPlain: false };
+    private bool NeedsTls => _principal is null && !_isLocal && Guard is { AllowsPlain: false };
 
     private void StartTls(uint length)
     {
@@ -79,7 +79,7 @@ internal sealed partial class NbdConnection
 
         _judgedBy = Guard.Map;
         Access access = Guard.AccessOf(_principal, _share!.Volume.Info);
-        _onlyReads |= access != Access.All;
+        _onlyReads = access != Access.All;
         if (access == Access.None)
         {
             Fail($"{_principal.Name} may no longer use volume {_export}");

@@ -15,6 +15,7 @@ internal sealed partial class NbdConnection : IStreamHandler
     private readonly NbdServer _server;
     private readonly CancellationTokenSource _gone = new();
     private readonly ConnectionMemory _memory;
+    private readonly bool _isLocal;
     private IByteStream _socket = null!;
     private EndPoint? _remote;
     private ILoopTimer? _deadline;
@@ -25,8 +26,12 @@ internal sealed partial class NbdConnection : IStreamHandler
     private bool _saidGoodbye;
     private bool _reconnects;
 
-    public NbdConnection(NbdServer server)
+    /// <param name="server">Its owner.</param>
+    /// <param name="isLocal">It came through a Unix socket, which only the listener knows for sure: a TCP peer that
+    /// has reset its connection has no address either.</param>
+    public NbdConnection(NbdServer server, bool isLocal)
     {
+        _isLocal = isLocal;
         _server = server;
         _memory = new ConnectionMemory(
             server.Memory,
@@ -58,7 +63,7 @@ internal sealed partial class NbdConnection : IStreamHandler
             return;
         }
 
-        _remote = stream.RemoteEndPoint ?? new LocalClient((stream as StreamSocket)?.PeerProcess ?? 0);
+        _remote = _isLocal ? new LocalClient((stream as StreamSocket)?.PeerProcess ?? 0) : stream.RemoteEndPoint;
         if (_phase == Phase.Transmission)
         {
             return; // an earlier program has shaken hands

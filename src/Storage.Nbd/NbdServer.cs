@@ -108,7 +108,8 @@ public sealed class NbdServer : IDisposable
     /// <summary>Listens at one more address.</summary>
     /// <param name="endPoint">As for the first; for a Unix socket's path, nothing must be there.</param>
     /// <exception cref="IoException">The address cannot be had.</exception>
-    public void Listen(EndPoint endPoint) => _listeners.Add(new StreamListener(Loop, endPoint, _ => Accept(), Streams));
+    public void Listen(EndPoint endPoint) =>
+        _listeners.Add(new StreamListener(Loop, endPoint, _ => Accept(endPoint is UnixDomainSocketEndPoint), Streams));
 
     /// <summary>Goes on with the sockets that an earlier program has given away.</summary>
     /// <param name="loop">The loop that it and the volumes' client live on.</param>
@@ -134,7 +135,7 @@ public sealed class NbdServer : IDisposable
                     listener.Path is null
                         ? new IPEndPoint(IPAddress.Any, 0) // the socket knows better
                         : new UnixDomainSocketEndPoint(listener.Path),
-                    _ => server.Accept(),
+                    _ => server.Accept(listener.Path is not null),
                     Streams
                 )
             );
@@ -239,11 +240,12 @@ public sealed class NbdServer : IDisposable
 
     private async Task ContinueAsync(HandedClient client)
     {
-        var connection = new NbdConnection(this);
+        EndPoint? peer = StreamSocket.PeerOf(client.Descriptor);
+        var connection = new NbdConnection(this, isLocal: peer is null); // it was let in already
         _connections.Add(connection);
         try
         {
-            VolumeShare share = await Volumes.OpenAsync(client.Export, StreamSocket.PeerOf(client.Descriptor), default);
+            VolumeShare share = await Volumes.OpenAsync(client.Export, peer, default);
             connection.Continue(client, share);
             StreamSocket.Take(Loop, client.Descriptor, client.Received, connection, Streams);
         }
@@ -256,14 +258,14 @@ public sealed class NbdServer : IDisposable
         }
     }
 
-    private NbdConnection? Accept()
+    private NbdConnection? Accept(bool isLocal)
     {
         if (_disposed || _connections.Count >= Options.MaxConnections)
         {
             return null;
         }
 
-        var connection = new NbdConnection(this);
+        var connection = new NbdConnection(this, isLocal);
         _connections.Add(connection);
         return connection;
     }
