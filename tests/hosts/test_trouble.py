@@ -149,3 +149,16 @@ class Trouble(HostsCase):
             self.on(host, f"storage node stop; {join}")
         self.whole(1)
         self.assertEqual(4, len(self.ask(1, "mon status")["quorum"]))
+
+    def test_an_export_is_imported_on_a_new_machine(self):
+        self.boot("--bare")
+        join = self.on(1, f"storage cluster create --address {self.address(1)} --mons 1").strip()
+        self.on(1, "echo secret | storage cluster export state.bin --key-file -")
+        for host in 1, 2, 3:
+            self.on(host, f"{join}; storage osd add /dev/rda")
+        self.on(1, "storage volume create demo --size 1GiB; storage auth create admin --allow admin --out .")
+        self.on(1, self.qemu(1, self.data, "demo", "write -P 5 0 200M") + "; storage daemon kill mon.host1")
+        line = f"printf secret | storage cluster import state.bin --key-file - --address {self.address(4)}"
+        self.refused(4, line, "no answer from any OSD")
+        self.on(4, f"{line} --osd {self.address(2)}:10820")
+        self.whole(4)

@@ -68,6 +68,10 @@ internal sealed class IdentityKeeper(
             .ConfigureAwait(false);
         _restsUntil = Environment.TickCount64 + (Math.Min(reply.Identity.LifetimeSeconds / 10, 60) * 1000);
         identity.Renew(reply.Certificate.ToByteArray());
+        if (identity.AllowsPlain && NetworkModes.Find(reply.NetworkMode) > NetworkMode.Mixed)
+        {
+            identity.RefusePlain(); // who only calls the admin API never has a map to say so
+        }
     }
 
     /// <summary>Makes a client for all monitors that are known, under TLS.</summary>

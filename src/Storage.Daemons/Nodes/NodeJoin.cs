@@ -186,6 +186,14 @@ internal sealed class NodeJoin(NodeRequest request, Action<string> report)
         }
         else
         {
+            if (member is { State: MonitorState.Follower or MonitorState.Leader } && member.Address != add.Address)
+            {
+                throw new OperatorException(
+                    $"{name} runs on another machine, at {member.Address}. Remove it (storage mon rm "
+                        + $"{node.Name}), or join with --no-monitor."
+                );
+            }
+
             // What a lost folder promised to Raft must not count for a new one: it gets a new number.
             if (member is not null)
             {

@@ -10,6 +10,7 @@ internal static class OsdDisk
 {
     private const string FileName = "disk";
     private const string Granted = "/dev/storage";
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(15);
 
     /// <summary>The id of a folder's store; null if it was not made by <c>osd add</c>.</summary>
     public static Guid? IdOf(string folder) =>
@@ -41,10 +42,7 @@ internal static class OsdDisk
             .. Disk.In(Granted),
             .. Disk.In(),
         ];
-        Disk[] found =
-        [
-            .. all.Where(disk => !disk.IsHeld && disk.Inspect().Store == id).DistinctBy(disk => disk.Number),
-        ];
+        Disk[] found = Holding(id, [.. all.Where(disk => !disk.IsHeld)]);
         return found.Length <= 1
             ? found.FirstOrDefault()
             : throw new OperatorException(
@@ -73,6 +71,27 @@ internal static class OsdDisk
             SystemTool.Run("mknod", ["--mode=600", path, "b", .. Require(folder).Number.Split(':')]);
             SystemTool.Run("chown", "--reference=" + folder, path);
         }
+    }
+
+    // Each disk is read on a thread of its own: one that hangs must not keep the others' OSDs from starting.
+    private static Disk[] Holding(Guid store, Disk[] disks)
+    {
+        Task<bool>[] reads =
+        [
+            .. disks.Select(disk =>
+                Task.Factory.StartNew(
+                    () => disk.Inspect().Store == store,
+                    default,
+                    TaskCreationOptions.LongRunning,
+                    TaskScheduler.Default
+                )
+            ),
+        ];
+        Task.WaitAll(reads, s_patience);
+        return
+        [
+            .. disks.Where((_, at) => reads[at] is { IsCompleted: true, Result: true }).DistinctBy(disk => disk.Number),
+        ];
     }
 
     private static Disk Require(string folder) =>
