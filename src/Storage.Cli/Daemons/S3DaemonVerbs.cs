@@ -21,6 +21,13 @@ internal static class S3DaemonVerbs
             Description = "Objects' data that all requests hold together; default 256MiB.",
             HelpName = "SIZE",
         };
+        var small = new Option<string?>("--small-objects")
+        {
+            Description =
+                "Objects up to this size stand in the index, which OSDs keep in their folders and not on "
+                + "their disks; at most 64KiB, default 16KiB.",
+            HelpName = "SIZE",
+        };
         var connections = new Option<int?>("--connections")
         {
             Description = "Connections served at once, 1 and up; default 1000.",
@@ -61,6 +68,7 @@ internal static class S3DaemonVerbs
             listen,
             domain,
             memory,
+            small,
             connections,
             webhooks,
             providers,
@@ -85,6 +93,9 @@ internal static class S3DaemonVerbs
                         MemoryBytes = run.Get(memory) is { } size
                             ? Least("--memory", Amount.ParseBytes(size), 16 << 20)
                             : options.MemoryBytes,
+                        SmallObjectBytes = run.Get(small) is { } largest
+                            ? SmallBytes(largest)
+                            : options.SmallObjectBytes,
                         MostConnections = run.Get(connections) is { } most
                             ? (int)Least("--connections", most, 1)
                             : options.MostConnections,
@@ -116,6 +127,11 @@ internal static class S3DaemonVerbs
             is { } wrong
             ? throw new OperatorException($"{option}: '{wrong}' is no address; write http://HOST:PORT/PATH.")
             : addresses;
+
+    private static int SmallBytes(string text) =>
+        Amount.ParseBytes(text) is <= 64 << 10 and var bytes
+            ? (int)bytes
+            : throw new OperatorException("--small-objects may be at most 64KiB.");
 
     private static long Least(string option, long value, long least) =>
         value >= least ? value : throw new OperatorException($"{option} must be at least {least}.");
