@@ -144,7 +144,7 @@ internal static class ConfigCommands
         };
         return new Verb(
             "explain",
-            "Meaning, unit, default and range of settings. Each takes effect at once.",
+            "Meaning, unit, default and range of settings, and when each takes effect.",
             "storage config explain",
             "storage config explain osd_max_backfills"
         )
@@ -164,13 +164,15 @@ internal static class ConfigCommands
                                     KnownSettings.Judge("global", name) ?? $"{name} is a note of an operator's."
                                 ),
                         ];
-                Table table = Terminal.Table("KEY", "WHO", "DEFAULT", "~UNIT", "~RANGE", "~MEANING");
+                Table table = Terminal.Table("KEY", "WHO", "~APPLIES", "DEFAULT", "~UNIT", "~RANGE", "~MEANING");
                 var json = new JsonArray();
                 foreach (Setting setting in settings)
                 {
+                    string applies = setting.IsLive ? "live" : "after restart";
                     table.Row(
                         setting.Name,
                         setting.Reader,
+                        applies,
                         setting.Default,
                         setting.Unit,
                         setting.Range,
@@ -181,6 +183,7 @@ internal static class ConfigCommands
                         {
                             ["key"] = setting.Name,
                             ["who"] = setting.Reader,
+                            ["applies"] = applies,
                             ["default"] = setting.Default,
                             ["unit"] = setting.Unit,
                             ["range"] = setting.Range,

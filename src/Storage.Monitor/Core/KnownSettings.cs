@@ -11,7 +11,7 @@ public static class KnownSettings
 
     private static readonly MonitorPolicy s_usual = new();
 
-    /// <summary>All settings, in the order of their names.</summary>
+    /// <summary>All settings by their names, those of the map first.</summary>
     public static IReadOnlyList<Setting> All { get; } =
     [
         Setting.Choice(
@@ -121,6 +121,24 @@ public static class KnownSettings
             0,
             1
         ),
+        Setting.Variable(
+            "STORAGE_IDLE_LATENCY_US",
+            "how long cores may take to wake up while a daemon is busy",
+            "2",
+            "us",
+            "0 to 1000000, or off"
+        ),
+        Setting.Variable("STORAGE_LOOP", "how the kernel is asked for I/O", "auto", "", "auto, io_uring or epoll"),
+        Setting.Variable("STORAGE_LOOP_SPIN_US", "an idle loop stays awake for so long", "0", "us", "0 to 10000"),
+        Setting.Variable(
+            "STORAGE_LOOP_STALL_MS",
+            "the log reports work that held the loop for longer",
+            "200",
+            "ms",
+            "1 to 1000000"
+        ),
+        Setting.Variable("STORAGE_SHARED_MEMORY", "daemons of one machine talk through it", "1", "", "0 or 1"),
+        Setting.Variable("STORAGE_UNIX_SOCKETS", "daemons of one machine do without TCP", "1", "", "0 or 1"),
     ];
 
     /// <summary>Finds a setting.</summary>
@@ -149,11 +167,12 @@ public static class KnownSettings
 
         if (Find(key) is not { Reader: var reader })
         {
-            return $"there is no setting '{key}'{NearestName.Suggest(key, [.. All.Select(setting => setting.Name)])}";
+            string[] names = [.. All.Where(setting => setting.IsLive).Select(setting => setting.Name)];
+            return $"there is no setting '{key}'{NearestName.Suggest(key, names)}";
         }
 
         string whom = reader == "osd" ? "global, osd, or one OSD as osd.3" : $"global or {reader}";
-        return section == "global" || section == reader || (reader == "osd" && IsOneOsd(section))
+        return reader == "all" || section == "global" || section == reader || (reader == "osd" && IsOneOsd(section))
             ? null
             : $"'{key}' is set for {whom}, not for '{section}': nobody would read it there";
     }

@@ -2,7 +2,7 @@ using System.Globalization;
 
 namespace Storage.Monitor.Core;
 
-/// <summary>A setting of the cluster map. Each takes effect at once.</summary>
+/// <summary>A setting: of the cluster map, or a variable of a daemon's environment.</summary>
 /// <param name="Name">As in <c>osd_max_backfills</c>.</param>
 /// <param name="Meaning">One line.</param>
 /// <param name="Default">What is in effect where nothing is set.</param>
@@ -18,8 +18,20 @@ public sealed record Setting(
     Func<string, string, string?> Judge
 )
 {
-    /// <summary>Who reads it: <c>mon</c>, <c>osd</c> or <c>s3</c>.</summary>
-    public string Reader => Name.Split('_')[0] is ("osd" or "s3") and var reader ? reader : "mon";
+    /// <summary>Whether it stands in the map and takes effect at once; else daemons read it at their start.</summary>
+    public bool IsLive => char.IsLower(Name[0]);
+
+    /// <summary>Who reads it: <c>mon</c>, <c>osd</c>, <c>s3</c> or <c>all</c>.</summary>
+    public string Reader =>
+        !IsLive ? "all"
+        : Name.Split('_')[0] is ("osd" or "s3") and var reader ? reader
+        : "mon";
+
+    internal static Setting Variable(string name, string meaning, string usual, string unit, string range) =>
+        new(name, meaning, usual, unit, range, (_, _) =>
+            $"{name} is a variable of a daemon's environment: set it in /etc/storage/storage.conf, then "
+            + "restart the daemon"
+        );
 
     internal static Setting Number(string name, string meaning, double usual, string unit, double low, double high)
     {
