@@ -25,6 +25,13 @@ public sealed record VolumeName(string Pool, string Name, string? Snapshot = nul
     /// <summary>The name within the namespace.</summary>
     internal string ShortName => Name[(Slash + 1)..];
 
+    /// <summary>Who is billed for it: POOL/NAMESPACE, or its pool.</summary>
+    internal string Tenant => Namespace is { } inside ? $"{Pool}/{inside}" : Pool;
+
+    /// <summary>The labels of its metrics, the last one under a given name.</summary>
+    internal (string, string)[] Labels(string last) =>
+        [("pool", Pool), ("namespace", Namespace ?? ""), (last, ShortName)];
+
     // What begins with a dot is no volume's name, and has slashes of its own.
     private int Slash => Name.StartsWith('.') ? -1 : Name.IndexOf('/', StringComparison.Ordinal);
 

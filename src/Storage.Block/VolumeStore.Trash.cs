@@ -1,4 +1,5 @@
 using System.Text;
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 

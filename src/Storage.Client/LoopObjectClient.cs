@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
@@ -51,7 +52,12 @@ public sealed class LoopObjectClient : IObjectClient
         ObjectOperation operation,
         OperationContext context,
         CancellationToken cancellation = default
-    ) => _calls.InvokeAsync(() => _inner.ExecuteAsync(pool, objectName, operation, context, cancellation));
+    )
+    {
+        Func<ValueTask<OperationResult>> call = () =>
+            _inner.ExecuteAsync(pool, objectName, operation, context, cancellation);
+        return _calls.InvokeAsync(Tracing.Request is { } request ? OnBehalfOf(request, call) : call);
+    }
 
     /// <inheritdoc/>
     public ValueTask<ObjectListing> ListObjectsAsync(
@@ -65,4 +71,15 @@ public sealed class LoopObjectClient : IObjectClient
     /// <inheritdoc/>
     ValueTask<StoredPage> IObjectClient.ListStoredAsync(long pool, StoredQuery query, CancellationToken cancellation) =>
         _calls.InvokeAsync(() => _inner.ListStoredAsync(pool, query, cancellation));
+
+    // What an async function makes the current span is forgotten when it returns to the loop.
+    private static Func<ValueTask<OperationResult>> OnBehalfOf(
+        Activity request,
+        Func<ValueTask<OperationResult>> call
+    ) =>
+        async () =>
+        {
+            Activity.Current = request;
+            return await call();
+        };
 }

@@ -266,7 +266,12 @@ public sealed partial class ObjectClient
             (steps.IsWrite ? OperationFlags.Write : OperationFlags.None)
             | (context.EvenIfFull ? OperationFlags.FullTry : OperationFlags.None)
             | (context.Snapshots is not null ? OperationFlags.Snapshots : OperationFlags.None)
-            | (context.LockOwner != 0 ? OperationFlags.LockOwner : OperationFlags.None);
+            | (context.LockOwner != 0 ? OperationFlags.LockOwner : OperationFlags.None)
+            | (
+                operation.Trace is not null && _map.Level >= FormatLevel.Receipts
+                    ? OperationFlags.Trace
+                    : OperationFlags.None
+            );
         _body.Clear();
         new OperationRequest
         {
@@ -289,5 +294,13 @@ public sealed partial class ObjectClient
         lane.Unsent--;
         _unsent--;
         session.Send(_body.WrittenSpan, steps.Data);
+    }
+
+    internal void OnTrace(OsdSession session, OperationTrace trace)
+    {
+        if (_operations.TryGetValue(trace.Sequence, out PendingOperation? operation) && operation.Trace is not null)
+        {
+            Tracing.Add(operation, session.Osd, trace, Loop.TimeProvider.GetUtcNow());
+        }
     }
 }

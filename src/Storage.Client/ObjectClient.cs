@@ -17,6 +17,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
 {
     private const int PooledOperations = 1024;
     private const long CostPerOperation = 512;
+    private static readonly TimeSpan s_lately = TimeSpan.FromSeconds(30);
 
     private readonly ClientOptions _options;
     private readonly Random _random;
@@ -43,6 +44,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     private long _bytesInFlight;
     private int _admitted;
     private int _unsent;
+    private (TimeSpan Wait, TimeSpan Until) _longest;
     private bool _fenced;
     private bool _disposed;
 
@@ -83,6 +85,14 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     public bool IsFenced => _fenced;
 
     internal IEventLoop Loop { get; }
+
+    /// <summary>The longest wait for an answer, now or lately: scrapes are seconds apart.</summary>
+    internal TimeSpan LongestWait =>
+        _issued.First is { } oldest && Loop.Now - oldest.IssuedAt > LatelyLongest
+            ? Loop.Now - oldest.IssuedAt
+            : LatelyLongest;
+
+    private TimeSpan LatelyLongest => Loop.Now < _longest.Until ? _longest.Wait : TimeSpan.Zero;
 
     internal ITransport Transport { get; }
 
@@ -282,6 +292,8 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         pending.Context = context;
         pending.Cost = CostPerOperation + operation.DataLength + operation.ReadLength;
         pending.Cancellation = cancellation;
+        pending.IssuedAt = Loop.Now;
+        pending.Trace = Tracing.Request is { } request ? new TracedCall(request, Loop.TimeProvider.GetUtcNow()) : null;
         return pending;
     }
 
@@ -355,6 +367,12 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         if (ReferenceEquals(_firstWaiting, operation))
         {
             _firstWaiting = operation.Next;
+        }
+
+        TimeSpan now = Loop.Now;
+        if (now - operation.IssuedAt > _longest.Wait || now >= _longest.Until)
+        {
+            _longest = (now - operation.IssuedAt, now + s_lately);
         }
 
         _issued.Remove(operation);

@@ -73,6 +73,9 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
             case MessageType.OperationReply:
                 client.OnReply(this, OperationReply.Decode(message.Body), message.Data);
                 break;
+            case MessageType.OperationTrace:
+                client.OnTrace(this, OperationTrace.Decode(message.Body));
+                break;
             case MessageType.MapUpdate:
                 client.OnMapUpdate(MapUpdate.Decode(message.Body));
                 break;

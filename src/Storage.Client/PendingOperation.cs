@@ -33,6 +33,12 @@ internal sealed class PendingOperation(ObjectClient client)
     /// <summary>Bytes it counts for in the client's budget.</summary>
     public long Cost { get; set; }
 
+    /// <summary>By the loop's clock.</summary>
+    public TimeSpan IssuedAt { get; set; }
+
+    /// <summary>Null unless it is traced.</summary>
+    public TracedCall? Trace { get; set; }
+
     /// <summary>Its PG; null until it is admitted and a map is there.</summary>
     public GroupLane? Lane { get; set; }
 

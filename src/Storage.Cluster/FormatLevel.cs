@@ -26,6 +26,9 @@ public static class FormatLevel
     /// <summary>The map may hold entities and their rights, which older daemons would not check.</summary>
     public const byte Identities = 3;
 
+    /// <summary>PGs keep receipts, which older OSDs could not load, and operations may ask to be traced.</summary>
+    public const byte Receipts = 4;
+
     /// <summary>The newest level that this build reads and writes.</summary>
-    public const byte Newest = Identities;
+    public const byte Newest = Receipts;
 }

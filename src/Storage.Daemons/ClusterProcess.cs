@@ -1,6 +1,8 @@
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Hosting;
+using Storage.Daemons.Web;
 using Storage.Monitor;
 
 namespace Storage.Daemons;
@@ -10,7 +12,12 @@ namespace Storage.Daemons;
 /// each other their messages in memory; each OSD still has its own disk, and a write is acknowledged when all of them
 /// have it. Monitors and the S3 gateway keep loops of their own.
 /// </summary>
-internal sealed class ClusterProcess(DaemonContext context, ClusterFile cluster, DaemonLogging logging) : IDaemon
+internal sealed class ClusterProcess(
+    DaemonContext context,
+    ClusterFile cluster,
+    DaemonLogging logging,
+    Func<MonitorView, RequestDelegate> dashboard
+) : IDaemon
 {
     private readonly Stack<IDaemon> _daemons = new();
     private SharedLoop? _shared;
@@ -50,7 +57,7 @@ internal sealed class ClusterProcess(DaemonContext context, ClusterFile cluster,
                 MonitorOptions options = MonitorStore.Read(folder);
                 AddressRules.Check(options.Self.Address, context.Home.MayLeaveLoopback);
                 AddressRules.Check(options.Self.AdminAddress, context.Home.MayLeaveLoopback);
-                return new MonitorProcess(own, folder, options, logging, null);
+                return new MonitorProcess(own, folder, options, logging, null, dashboard);
             case "osd":
                 return new OsdProcess(
                     own with

@@ -1,10 +1,12 @@
 using System.Net;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Consensus;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
+using Storage.Daemons.Web;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Monitor;
@@ -20,10 +22,13 @@ internal sealed class MonitorProcess(
     string folder,
     MonitorOptions options,
     DaemonLogging logging,
-    string? faultFolder
+    string? faultFolder,
+    Func<MonitorView, RequestDelegate> dashboard
 ) : IDaemon
 {
     private FaultSocket? _faults;
+    private DaemonWeb? _web;
+    private MonitorView? _view;
     private IdentityKeeper? _keeper;
     private LoopThread? _thread;
     private IRaftStorage? _storage;
@@ -35,6 +40,12 @@ internal sealed class MonitorProcess(
         var joining = new Joining(context, options.Fsid);
         _thread = new LoopThread(context.Name, context.Fail, context.Warn);
         _storage = MonitorStore.OpenRaft(folder, options);
+        context.Web = WebPort.Open(
+            context,
+            options.Self.AdminAddress,
+            options.BindHost,
+            WebPort.Of(options.Self.Address, options.Self.AdminAddress)
+        );
         FaultPoints? points = faultFolder is null ? null : new FaultPoints(_thread.Loop);
         _daemon = await _thread
             .InvokeAsync(() =>
@@ -80,6 +91,7 @@ internal sealed class MonitorProcess(
                 cancellation
             )
             .ConfigureAwait(false);
+        ServeWeb(_daemon, _thread);
         _faults = points is null ? null : FaultSocket.TryStart(context, _thread, points, faultFolder!);
         await joining.AwaitAsync(_thread, () => _daemon.LeaderId != 0).ConfigureAwait(false);
         context.Log.LogInformation(
@@ -92,6 +104,16 @@ internal sealed class MonitorProcess(
 
     public async ValueTask DisposeAsync()
     {
+        if (_web is not null)
+        {
+            await _web.DisposeAsync().ConfigureAwait(false);
+        }
+
+        if (_view is not null)
+        {
+            await _view.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (_keeper is not null)
         {
             await _keeper.DisposeAsync().ConfigureAwait(false);
@@ -114,5 +136,19 @@ internal sealed class MonitorProcess(
 
         _thread?.Dispose();
         (_storage as IDisposable)?.Dispose();
+    }
+
+    private void ServeWeb(MonitorDaemon daemon, LoopThread thread)
+    {
+        _view = new MonitorView(context, folder, daemon) { TakesFaults = faultFolder is not null };
+        _view.Start();
+        var metrics = new MonitorMetrics(_view, daemon, thread);
+        var pages = new Lazy<RequestDelegate>(() => dashboard(_view));
+        _web = new DaemonWeb(context, () => daemon.Map)
+        {
+            Metrics = metrics.WriteAsync,
+            CephMetrics = metrics.WriteAsCephAsync,
+            Rest = call => call.Request.Path == "/metrics/targets" ? metrics.ListTargetsAsync(call) : pages.Value(call),
+        }.Start();
     }
 }

@@ -9,7 +9,9 @@ using Storage.Cluster;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
+using Storage.Daemons.Web;
 using Storage.Nbd;
+using Storage.Reactor.Metrics;
 
 namespace Storage.Daemons;
 
@@ -23,8 +25,10 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
 {
     private static readonly TimeSpan s_lastWrites = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan s_betweenPurges = TimeSpan.FromHours(1);
+    private static readonly TimeSpan s_betweenLedgers = TimeSpan.FromSeconds(10);
 
     private FaultSocket? _faults;
+    private DaemonWeb? _web;
     private ClientSession? _session;
     private NbdServer? _server;
     private ClusterVolumeProvider? _volumes;
@@ -36,6 +40,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
         DaemonHome home = context.Home;
         NodeAddress address = AddressRules.Parse(file.Listen);
         bool isPlain = home.ServesPlain(address);
+        context.Web = WebPort.Open(context, address, null);
         _session = await ClientSession
             .OpenAsync(context, file, faultFolder is not null, isPlain && !AddressRules.IsLoopback(address))
             .ConfigureAwait(false);
@@ -85,11 +90,17 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
                 _server = Serve(endPoint);
 
                 _ = ResumeAsync(_volumes);
+                _ = MeterAsync(_session.Thread.Loop.TimeProvider);
                 _ = client is null ? TidyAsync(store, _session.Thread.Loop.TimeProvider) : null;
                 _server.ConnectionFailed += (remote, problem) =>
                     context.WarnOfConnection($"connection from {remote}: {problem}");
             })
             .ConfigureAwait(false);
+        _web = new DaemonWeb(context, () => _session.Inner.Map)
+        {
+            Metrics = (page, _) => _session.Thread.InvokeAsync(() => WriteMetrics(page)),
+            CephMetrics = (page, _) => _session.Thread.InvokeAsync(() => _volumes!.Meters.WriteAsCeph(page)),
+        }.Start();
         _faults = faultFolder is null
             ? null
             : FaultSocket.TryStart(context, _session.Thread, _session.Faults!, faultFolder);
@@ -107,6 +118,11 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
 
     public async ValueTask DisposeAsync()
     {
+        if (_web is not null)
+        {
+            await _web.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (_faults is not null)
         {
             await _faults.DisposeAsync().ConfigureAwait(false);
@@ -222,6 +238,38 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
                 volumes.OpenVolumes,
                 s_lastWrites.TotalSeconds
             );
+        }
+
+        await WriteUsageAsync(TimeSpan.FromSeconds(1));
+    }
+
+    private void WriteMetrics(MetricPage page)
+    {
+        _session!.WriteMetrics(page);
+        _volumes!.Meters.Write(page);
+        page.Gauge("storage_nbd_connections", "Clients").Add(_server!.Connections);
+        page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(_server.Memory.Lent);
+    }
+
+    // Ends with the loop.
+    private async Task MeterAsync(TimeProvider time)
+    {
+        while (true)
+        {
+            await Task.Delay(s_betweenLedgers, time);
+            await WriteUsageAsync(Timeout.InfiniteTimeSpan);
+        }
+    }
+
+    private async Task WriteUsageAsync(TimeSpan patience)
+    {
+        try
+        {
+            await _volumes!.Meters.WriteUsageAsync().WaitAsync(patience);
+        }
+        catch (Exception e) when (e is ObjectOperationException or TimeoutException)
+        {
+            context.WarnOfConnection($"usage was not written: {e.Message}");
         }
     }
 }

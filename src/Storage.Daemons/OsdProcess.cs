@@ -4,6 +4,7 @@ using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
 using Storage.Daemons.Nodes;
+using Storage.Daemons.Web;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.ObjectStore.Device;
@@ -23,17 +24,25 @@ internal sealed class OsdProcess(
 ) : IDaemon
 {
     private FaultSocket? _faults;
+    private DaemonWeb? _web;
     private IdentityKeeper? _keeper;
     private LoopThread? _thread;
     private DiskObjectStore? _store;
     private OsdDaemon? _daemon;
+    private OsdDiskSigns? _signs;
 
     /// <summary>Opens the store in a folder; on the loop.</summary>
-    public static Task<DiskObjectStore> OpenStoreAsync(ReactorLoop loop, string folder, FaultPoints? faults = null)
+    public static Task<DiskObjectStore> OpenStoreAsync(
+        ReactorLoop loop,
+        string folder,
+        FaultPoints? faults = null,
+        Action<IBlockDevice>? opened = null
+    )
     {
         FolderSpace.Require(folder);
         string path = Path.Combine(folder, DiskObjectStore.BlockFileName);
         IBlockDevice device = BlockDevices.Open(loop, path);
+        opened?.Invoke(device);
         if (faults is not null)
         {
             device = faults.Device = new FaultyBlockDevice(loop, device);
@@ -56,6 +65,8 @@ internal sealed class OsdProcess(
             Instance = instance,
             ListenAddress = AddressRules.Parse(file.Listen),
             BindHost = bind,
+            Device = OsdDiskSigns.Describe(folder),
+            Blink = length => _signs!.Blink(length),
             MonitorAddresses = context.Home.MonitorsOf(file),
         };
         _thread = context.Shared?.Thread ?? new LoopThread(context.Name, context.Fail, context.Warn);
@@ -64,7 +75,10 @@ internal sealed class OsdProcess(
         await _thread
             .InvokeAsync(async () =>
             {
-                _store = await OpenStoreAsync(_thread.Loop, folder, points);
+                _store = await OpenStoreAsync(_thread.Loop, folder, points, device =>
+                    _signs = new OsdDiskSigns(_thread.Loop, device)
+                );
+                context.Web = WebPort.Open(context, options.ListenAddress, bind);
                 OsdIdentity identity = OsdDaemon.ReadIdentity(_store)
                     ?? throw new InvalidOperationException(
                         $"the store in {folder} belongs to no OSD; make it again with storage osd mkfs"
@@ -104,6 +118,15 @@ internal sealed class OsdProcess(
             .ConfigureAwait(false);
         _keeper = context.NewKeeper(() => _daemon!.Map);
         _keeper.Start();
+        _web = new DaemonWeb(context, () => _daemon!.Map)
+        {
+            Metrics = (page, _) =>
+                _thread.InvokeAsync(() =>
+                {
+                    _daemon!.WriteMetrics(page);
+                    OsdDiskSigns.Write(page, _store!);
+                }),
+        }.Start();
         if (points is not null)
         {
             points.Store = _store;
@@ -116,6 +139,11 @@ internal sealed class OsdProcess(
 
     public async ValueTask DisposeAsync()
     {
+        if (_web is not null)
+        {
+            await _web.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (_thread is null)
         {
             return;
@@ -134,6 +162,7 @@ internal sealed class OsdProcess(
         await _thread
             .InvokeAsync(async () =>
             {
+                _signs?.Blink(TimeSpan.Zero);
                 if (_daemon is not null)
                 {
                     var stopped = new TaskCompletionSource();

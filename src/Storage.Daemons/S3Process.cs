@@ -4,6 +4,7 @@ using Storage.Cluster;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
+using Storage.Daemons.Web;
 using Storage.S3;
 using Storage.Security;
 
@@ -21,6 +22,7 @@ internal sealed class S3Process(
     private readonly CancellationTokenSource _ending = new();
     private ClientSession? _session;
     private FaultSocket? _faults;
+    private DaemonWeb? _web;
     private WebApplication? _server;
     private Task _upkeep = Task.CompletedTask;
 
@@ -42,6 +44,7 @@ internal sealed class S3Process(
         }
 
         bool isExposed = options.Certificate is null && !AddressRules.IsLoopback(options.Listen);
+        context.Web = WebPort.Open(context, options.Listen, null);
         _session = await ClientSession
             .OpenAsync(context, file, faultFolder is not null, isExposed)
             .ConfigureAwait(false);
@@ -49,6 +52,19 @@ internal sealed class S3Process(
         _server = S3Server.Build(gateway, options, logging.Apply);
         await _server.StartAsync(cancellation).ConfigureAwait(false);
         _upkeep = Task.WhenAll(RunAsync(gateway.CollectGarbageAsync), RunAsync(gateway.ReleaseMemoryAsync));
+        _web = new DaemonWeb(context, () => _session.Inner.Map)
+        {
+            Metrics = (page, _) =>
+            {
+                gateway.WriteMetrics(page, asCeph: false);
+                return _session.Thread.InvokeAsync(() => _session.WriteMetrics(page));
+            },
+            CephMetrics = (page, _) =>
+            {
+                gateway.WriteMetrics(page, asCeph: true);
+                return Task.CompletedTask;
+            },
+        }.Start();
         _faults = faultFolder is null
             ? null
             : FaultSocket.TryStart(context, _session.Thread, _session.Faults!, faultFolder);
@@ -57,6 +73,11 @@ internal sealed class S3Process(
 
     public async ValueTask DisposeAsync()
     {
+        if (_web is not null)
+        {
+            await _web.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (_faults is not null)
         {
             await _faults.DisposeAsync().ConfigureAwait(false);

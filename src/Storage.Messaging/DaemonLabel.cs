@@ -1,3 +1,5 @@
+using System.Net;
+
 namespace Storage.Messaging;
 
 /// <summary>What a daemon says of itself when it greets, for operators to read. No right rests on it.</summary>
@@ -5,4 +7,8 @@ namespace Storage.Messaging;
 /// <param name="Host">Its machine's name.</param>
 /// <param name="Build">Version and commit of its program.</param>
 /// <param name="IsExposed">It serves plain text to other machines.</param>
-public sealed record DaemonLabel(string Name, string Host, string Build, bool IsExposed = false);
+public sealed record DaemonLabel(string Name, string Host, string Build, bool IsExposed = false)
+{
+    /// <summary>Where it serves <c>/metrics</c>; null for nowhere.</summary>
+    public IPEndPoint? Metrics { get; init; }
+}

@@ -101,6 +101,7 @@ public sealed partial class MonitorDaemon
         new IdentityVerbs(_leader).AddTo(_verbs);
         new JoinVerbs(_leader).AddTo(_verbs);
         AddOrders(_verbs);
+        _verbs.Order<LogNoteRequest>("LogNote", Note);
         _verbs.Query<SessionsRequest>("Sessions", _ => ListSessions());
         _verbs.Query<MonStatusRequest>("MonStatus", _ => MonStatus());
         _verbs.Query<PgQueryRequest>("PgQuery", QueryGroup);
@@ -413,6 +414,18 @@ public sealed partial class MonitorDaemon
         {
             _leader.Origin = null;
         }
+    }
+
+    private void Note(LogNoteRequest request, AdminReplyTo reply)
+    {
+        if (request.Text.Length is 0 or > 1000 || request.Text.Any(char.IsControl))
+        {
+            throw new RefusedException(RefusalReason.InvalidRequest, "a note is one line of 1 to 1000 characters");
+        }
+
+        _leader.Log(EventLevel.Info, request.Text);
+        SchedulePump();
+        reply(Refusal.None, new ChangeReply { Epoch = _state.Epoch.Value });
     }
 
     private MonStatusReply MonStatus()

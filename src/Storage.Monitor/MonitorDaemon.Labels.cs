@@ -1,3 +1,4 @@
+using System.Net;
 using System.Text;
 using Storage.Cluster;
 using Storage.Messaging;
@@ -12,8 +13,8 @@ public sealed partial class MonitorDaemon
 {
     private readonly ExposedDaemons _exposed = new();
 
-    // Monitors of older releases know of nobody but anybody.
-    private Principal Itself => Map?.Level >= FormatLevel.Identities ? Principal.Inside : Principal.Anybody;
+    /// <summary>Who this monitor is to the leader. Those of older releases know of nobody but anybody.</summary>
+    public Principal Itself => Map?.Level >= FormatLevel.Identities ? Principal.Inside : Principal.Anybody;
 
     private void TellExposed()
     {
@@ -44,6 +45,7 @@ public sealed partial class MonitorDaemon
                     Build = _options.Label?.Build ?? "",
                     Level = _options.Level,
                     Identity = Principal.Inside.Name,
+                    Metrics = _options.Label?.Metrics?.ToString() ?? "",
                 },
                 _sessions.Select(session => Describe(session.Connection!)),
             },
@@ -59,6 +61,14 @@ public sealed partial class MonitorDaemon
             Host = connection.Label?.Host ?? connection.RemoteAddress.Host ?? _options.Label?.Host ?? "",
             Build = connection.Label?.Build ?? "",
             Level = connection.Peer.Level,
+            Metrics = MetricsOf(connection),
             Identity = connection.Principal == Principal.Anybody ? "" : connection.Principal.Name,
         };
+
+    // A daemon that listens on all addresses is reached at the one that it comes from.
+    private string MetricsOf(IConnection connection) =>
+        connection.Label?.Metrics is not { } told ? ""
+        : told.Address.Equals(IPAddress.Any) || told.Address.Equals(IPAddress.IPv6Any)
+            ? new NodeAddress(connection.RemoteAddress.Host ?? SelfInfo.Address.Host, told.Port).ToString()
+        : told.ToString();
 }

@@ -22,7 +22,55 @@ public sealed partial class MonitorDaemon
         verbs.Order<PgQueryRequest>("PgListInconsistent", ListInconsistent);
         verbs.Order<PgMarkUnfoundLostRequest>("PgMarkUnfoundLost", GiveUpUnfound);
         verbs.Order<OsdIdsRequest>("OsdClearErrors", ClearErrors);
+        verbs.Query<SlowOpsRequest>("SlowOps", ListSlowOperations);
+        verbs.Order<OsdIdsRequest>("OsdIdentify", Identify);
         verbs.Query<OsdIdsRequest>("OsdMetrics", ListMetrics);
+    }
+
+    private void ListSlowOperations(SlowOpsRequest request, AdminReplyTo reply)
+    {
+        var all = new SlowOpsReply();
+        OrderEach(
+            _state.Map!.Osds.Where(osd => osd.IsUp).Select(osd => osd.Id.Value),
+            PgCommand.ListOperations,
+            (_, json) =>
+            {
+                SlowOpsReply more = s_metrics.Parse<SlowOpsReply>(json);
+                all.Total += more.Total;
+                foreach (SlowOperation operation in more.Operations)
+                {
+                    operation.Disks.Add(
+                        operation.WaitsFor.Select(osd => _leader.Statistics.Of(new OsdId(osd))?.Device ?? "")
+                    );
+                    all.Operations.Add(operation);
+                }
+            },
+            refusals =>
+            {
+                all.Failures.Add(refusals.Select(refusal => refusal.Message));
+                reply(Refusal.None, all);
+            },
+            (int)Math.Min(request.OlderThanMs, int.MaxValue)
+        );
+    }
+
+    private void Identify(OsdIdsRequest request, AdminReplyTo reply)
+    {
+        const int Seconds = 60;
+        var osd = new OsdId(
+            request.Osds is [>= 0 and var one]
+                ? one
+                : throw new RefusedException(RefusalReason.InvalidRequest, "name one OSD")
+        );
+        Order(osd, default, PgCommand.Identify, Seconds, (refusal, device) => reply(
+                refusal,
+                new OsdIdsReply
+                {
+                    Epoch = _state.Epoch.Value,
+                    Changed = { osd.Value },
+                    Message = $"{osd} is {device}; its activity light blinks once a second for a minute",
+                }
+            ));
     }
 
     private void ListInconsistent(PgQueryRequest request, AdminReplyTo reply)
@@ -215,11 +263,13 @@ public sealed partial class MonitorDaemon
     /// <param name="command">The order.</param>
     /// <param name="done">Called for each that carried it out, with what it said.</param>
     /// <param name="ended">Called once, with the refusals of the others.</param>
+    /// <param name="argument">Of the command.</param>
     private void OrderEach(
         IEnumerable<int> osds,
         PgCommand command,
         Action<int, string> done,
-        Action<List<Refusal>> ended
+        Action<List<Refusal>> ended,
+        int argument = 0
     )
     {
         int[] all = [.. osds.Distinct()];
@@ -232,7 +282,7 @@ public sealed partial class MonitorDaemon
 
         foreach (int osd in all)
         {
-            Order(new OsdId(osd), default, command, 0, (refusal, text) =>
+            Order(new OsdId(osd), default, command, argument, (refusal, text) =>
             {
                 if (refusal.IsNone)
                 {

@@ -324,7 +324,9 @@ public sealed partial class MonitorDaemon : IDisposable
 
         if (ready.MustPersist)
         {
+            long began = _time.GetTimestamp();
             _storage.Persist(ready);
+            _persisting.Add(_time.GetElapsedTime(began));
         }
 
         Send(ready.MessagesAfterPersist);

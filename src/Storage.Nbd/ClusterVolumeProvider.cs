@@ -43,6 +43,7 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
     {
         _client = client;
         _store = store;
+        Meters = new VolumeMeters(client, store.Time);
         _gateway = gateway;
         if (gateway is not null)
         {
@@ -55,6 +56,8 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
 
     /// <summary>Where passphrases of encrypted volumes are; null to serve none.</summary>
     internal IVolumeKeys? Keys { get; init; }
+
+    internal VolumeMeters Meters { get; }
 
     /// <summary>Whether the gateway's own identity may read a pool.</summary>
     internal Func<PoolInfo, bool> MayRead { get; init; } = static _ => true;
@@ -157,7 +160,8 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
         share = new VolumeShare(shared.Served, () =>
         {
             shared.Shares.Remove(share!);
-            if (share!.WasCutOff && share.WasAskedToReconnect && shared.Await(address))
+            share!.Meter!.Clients--;
+            if (share.WasCutOff && share.WasAskedToReconnect && shared.Await(address))
             {
                 _ = ForgetLaterAsync(key, shared, address);
             }
@@ -167,6 +171,7 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
         {
             Client = address,
             Load = shared.Load,
+            Meter = Meters.Attach(opened.Info),
             HungUp = shared.OnHungUp,
         };
         shared.Shares.Add(share);

@@ -67,6 +67,9 @@ public sealed class VolumeShare : IDisposable
     /// <summary>Where what the client does is counted; null if nobody wants to know.</summary>
     internal VolumeLoad? Load { get; init; }
 
+    /// <summary>Where they are counted for scrapers and bills; null for nowhere.</summary>
+    internal VolumeMeter? Meter { get; init; }
+
     /// <summary>The connection is gone; some of its requests may not have ended.</summary>
     internal bool HasHungUp { get; private set; }
 

@@ -254,14 +254,15 @@ internal sealed partial class NbdConnection
     }
 
     /// <summary>The volume is done with a request.</summary>
-    internal void Count(NbdRequest request)
+    internal void Count(NbdRequest request, NbdError error)
     {
-        if (_share!.Load is not { } load || request.Command is NbdCommand.Flush or NbdCommand.BlockStatus)
+        TimeSpan took = _server.Loop.Now - request.Began;
+        _share!.Meter?.Note(request, error, took);
+        if (_share.Load is not { } load || request.Command is NbdCommand.Flush or NbdCommand.BlockStatus)
         {
             return;
         }
 
-        TimeSpan took = _server.Loop.Now - request.Began;
         if (request.Command == NbdCommand.Read)
         {
             load.NoteRead(request.Length, took);

@@ -1,5 +1,7 @@
+using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using Storage.Block;
+using Storage.Client;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Wire;
@@ -15,6 +17,7 @@ internal sealed class NbdRequest
     private readonly Action _onCompleted;
     private ValueTaskAwaiter<ResultCode> _awaiter;
     private IVolume? _volume;
+    private Activity? _span;
     private bool _writingRest;
     private bool _flushing; // behind a write that has to be durable
 
@@ -66,7 +69,25 @@ internal sealed class NbdRequest
         _volume = volume;
         _writingRest = false;
         _flushing = false;
+        if (Tracing.IsTurn())
+        {
+            ContinueTraced();
+        }
+        else
+        {
+            Continue();
+        }
+    }
+
+    private void ContinueTraced()
+    {
+        _span = Tracing
+            .Begin($"NBD {Command}")
+            ?.SetTag("storage.volume", _volume!.Info.Name.ToString())
+            .SetTag("storage.offset", Offset)
+            .SetTag("storage.bytes", Length);
         Continue();
+        Activity.Current = null; // the loop goes on with other requests
     }
 
     private void Continue()
@@ -168,7 +189,9 @@ internal sealed class NbdRequest
             }
         }
 
-        _connection.Count(this);
+        _span?.SetStatus(error == NbdError.None ? ActivityStatusCode.Unset : ActivityStatusCode.Error).Dispose();
+        _span = null;
+        _connection.Count(this, error);
         _connection.Complete(this, error);
     }
 

@@ -241,6 +241,9 @@ public interface IStoreCompletion
 /// <summary>Told the outcome of reads.</summary>
 public interface IReadCompletion
 {
+    /// <summary>Whether the cache of data that was read before is passed by: a scrub is about the disk.</summary>
+    bool WantsDisk => false;
+
     /// <summary>A read ended.</summary>
     /// <param name="token">The token it was started with.</param>
     /// <param name="status">How it went.</param>

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Invariants;
+using Storage.Reactor.Metrics;
 
 namespace Storage.Osd;
 
@@ -141,4 +142,7 @@ public sealed partial class OsdDaemon
             }
         }
     }
+
+    /// <summary>Adds what it has counted; on its loop.</summary>
+    public void WriteMetrics(MetricPage page) => OsdMetricList.Write(page, _state, _groups.Count, _operations);
 }

@@ -86,7 +86,7 @@ public sealed partial class OsdDaemon
         _inbound = new InboundPeers(_accepted);
         _boot = new BootRequests(_state, _membership, _monitor, _peers);
         _reports = new StatisticsReports(_state, _monitor, _groups, _space, _operations);
-        _orders = new MonitorOrders(_state, _groups, _scrubs, _reports);
+        _orders = new MonitorOrders(_state, _groups, _scrubs, _reports, _operations);
         _host = new GroupHost(
             _state,
             _maps,

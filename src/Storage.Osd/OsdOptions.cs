@@ -147,4 +147,10 @@ public sealed record OsdOptions
 
     /// <summary>Map epochs kept on disk beyond what the PGs need.</summary>
     public int MapEpochsKept { get; init; } = 500;
+
+    /// <summary>The disk, for people: its file, model and serial number.</summary>
+    public string Device { get; init; } = "";
+
+    /// <summary>Makes the disk's light blink for so long; called on the loop. Null if it cannot.</summary>
+    public Action<TimeSpan>? Blink { get; init; }
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using System.Text;
@@ -5,6 +6,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Reactor;
+using Storage.Reactor.Metrics;
 using Storage.S3.Access;
 using Storage.S3.Authentication;
 using Storage.S3.Backend;
@@ -30,6 +32,8 @@ namespace Storage.S3;
 /// </summary>
 public sealed partial class S3Gateway
 {
+    private static readonly AuthenticatedRequest s_unsigned = new("", PayloadMode.Unsigned, "", [], "", "", "");
+
     private readonly S3Options _options;
     private readonly ILogger _logger;
     private readonly SignatureV4 _signatures;
@@ -136,6 +140,16 @@ public sealed partial class S3Gateway
 
     internal MemoryBudget Memory { get; }
 
+    /// <summary>Adds what it has served, under our names or under Ceph's. On any thread.</summary>
+    public void WriteMetrics(MetricPage page, bool asCeph)
+    {
+        _meter.WriteMetrics(page, asCeph);
+        if (!asCeph)
+        {
+            page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(Memory.InUse);
+        }
+    }
+
     /// <summary>Does what nobody waits for, round after round: removes what lifecycle rules end and the data of deleted
     /// and replaced objects, copies objects to other buckets, and writes inventories and usage.</summary>
     /// <param name="cancellation">Ends it.</param>
@@ -192,6 +206,7 @@ public sealed partial class S3Gateway
         string requestId = RandomText.Hex(16);
         DateTimeOffset began = _time.GetUtcNow();
         var outcome = new RequestOutcome();
+        using Activity? span = Tracing.IsTurn() ? Tracing.Begin("S3", context.Request.Headers.TraceParent) : null;
         Introduce(context.Response, requestId);
         context.Features.Set<IUserNames>(_users);
         try
@@ -207,7 +222,14 @@ public sealed partial class S3Gateway
             outcome.Error = await ReportAsync(context, error, requestId);
         }
 
-        _meter.Add(context, outcome);
+        if (span is not null)
+        {
+            span.DisplayName = $"S3 {outcome.Access?.Action.ToString() ?? context.Request.Method}";
+            span.SetTag("storage.bucket", outcome.Bucket?.Name)
+                .SetTag("http.response.status_code", context.Response.StatusCode);
+        }
+
+        _meter.Add(context, outcome, began);
         _log.Add(context, outcome, began);
         _notifier.Add(context, outcome);
     }
@@ -243,14 +265,18 @@ public sealed partial class S3Gateway
             return;
         }
 
-        AuthenticatedRequest authenticated = SignatureV2.Signs(context.Request)
-            ? await _oldSignatures.AuthenticateAsync(context.Request, cancellation)
+        // Only code of this process can set a feature: see OperatorBuckets.
+        Caller? inside = context.Features.Get<Caller>();
+        AuthenticatedRequest authenticated =
+            inside is not null ? s_unsigned
+            : SignatureV2.Signs(context.Request) ? await _oldSignatures.AuthenticateAsync(context.Request, cancellation)
             : await _signatures.AuthenticateAsync(context.Request, form: null, cancellation);
-        Caller caller = await _callers.FindCallerAsync(
-            authenticated.AccessKey,
-            SignatureV4.TokenOf(context.Request),
-            cancellation
-        );
+        Caller caller = inside
+            ?? await _callers.FindCallerAsync(
+                authenticated.AccessKey,
+                SignatureV4.TokenOf(context.Request),
+                cancellation
+            );
         HeaderText.TakeFromQuery(context.Request);
 
         S3Scope scope =
@@ -474,8 +500,7 @@ public sealed partial class S3Gateway
             _ => "text/plain",
         };
         context.Request.ContentLength = content.Length;
-        var unsigned = new AuthenticatedRequest("", PayloadMode.Unsigned, "", [], "", "", "");
-        using var body = new PayloadReader(new MemoryStream(content), unsigned, content.Length, "", null);
+        using var body = new PayloadReader(new MemoryStream(content), s_unsigned, content.Length, "", null);
         var call = new S3Call(S3Action.PutObject, context, Caller.Anonymous, body, _lists, new RequestOutcome());
         await ServeObjectAsync(call, await _store.FindNowAsync(bucketName, cancellation), key);
     }

@@ -12,16 +12,16 @@ public sealed partial class MonitorClusterTests
     private const string Looks =
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
-        + "Sessions AuthList TokenList";
+        + "Sessions AuthList TokenList SlowOps";
     private const string Volumes = "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd";
     private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge";
     private const string Changes =
         "OsdDown OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
         + "CrushSet ConfigSet BlocklistRemove OsdClearErrors CrushEdit HealthMute HealthUnmute Balance "
-        + "FinishUpgrade";
+        + "FinishUpgrade OsdIdentify";
     private const string Trusts =
         "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
-        + "TokenCreate TokenRemove";
+        + "TokenCreate TokenRemove AuthPassword LogNote";
 
     // A method that is added to admin.proto fails this until it stands in one of the lists.
     [Theory]

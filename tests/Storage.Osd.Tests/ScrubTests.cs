@@ -435,7 +435,7 @@ public sealed class ScrubTests
         cluster.RunFor(1);
     }
 
-    private static void Harm(OsdCluster cluster, int osd, string name, Damage damage)
+    internal static void Harm(OsdCluster cluster, int osd, string name, Damage damage)
     {
         var collection = new CollectionId(cluster.Group);
         ObjectId id = Placement.ObjectOf(name);

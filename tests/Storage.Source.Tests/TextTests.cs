@@ -13,7 +13,7 @@ public sealed partial class TextTests
     public void LinesAreNotWiderThan120Columns() =>
         Repository.ExpectNone(
             from file in Repository
-                .Files(".cs", ".md", ".proto", ".csproj", ".props", ".targets")
+                .Files(".cs", ".md", ".proto", ".csproj", ".props", ".targets", ".razor", ".css", ".js", ".yml")
                 .Concat(Repository.Scripts())
             from line in Repository.Read(file).Split('\n').Select((text, index) => (Text: text, Number: index + 1))
             where line.Text.Length > Columns && !line.Text.StartsWith('|') // a table's row cannot be wrapped

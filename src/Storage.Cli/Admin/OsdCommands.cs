@@ -20,6 +20,7 @@ internal static class OsdCommands
             Dump(),
             Usage(),
             OsdPerf.Build(),
+            OsdMaintenance.Identify(),
             DiskCommands.Add(),
             DiskCommands.Replace(),
             DiskCommands.Remove(),

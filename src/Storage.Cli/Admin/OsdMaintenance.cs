@@ -25,6 +25,28 @@ internal static class OsdMaintenance
             (admin, request, cancellation) => admin.OsdSafeToDestroyAsync(request, cancellationToken: cancellation)
         );
 
+    public static Verb Identify()
+    {
+        var osd = new Argument<string>("OSD") { Description = "An OSD that is up, as 3 or osd.3." };
+        return new Verb(
+            "identify",
+            "Names an OSD's disk, and reads it in a rhythm for a minute so that its activity light blinks.",
+            "storage osd identify 3"
+        )
+        {
+            osd,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                OsdIdsReply reply = await run.Admin.OsdIdentifyAsync(
+                    new OsdIdsRequest { Osds = { OsdCommands.ParseOsd(run.Get(osd)) } },
+                    cancellationToken: cancellation
+                );
+                run.Print(reply, reply.Message);
+            }
+        );
+    }
+
     public static Verb Purge()
     {
         var osd = new Argument<string>("OSD") { Description = "An OSD that is down, as 3 or osd.3." };

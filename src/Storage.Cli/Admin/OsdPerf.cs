@@ -17,6 +17,10 @@ internal static class OsdPerf
             Arity = ArgumentArity.ZeroOrMore,
             DefaultValueFactory = _ => [],
         };
+        var watch = new Option<bool>("--watch", "-w")
+        {
+            Description = "Live, of the last two seconds, in place of all since the OSDs' start.",
+        };
         return new Verb(
             "perf",
             "How long clients' operations and disk commits take on each OSD; counters too with --json.",
@@ -25,14 +29,35 @@ internal static class OsdPerf
         )
         {
             osds,
+            watch,
         }.Does(
             async (run, cancellation) =>
             {
+                if (run.Json && run.Get(watch))
+                {
+                    throw new OperatorException("--watch draws a table; scripts call --json twice and subtract.");
+                }
+
                 var request = new OsdIdsRequest();
                 request.Osds.AddRange(run.Get(osds).Select(OsdCommands.ParseOsd));
                 OsdMetricsReply reply = await run
                     .Admin.OsdMetricsAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);
+                if (run.Get(watch))
+                {
+                    await Terminal.RedrawAsync(
+                        run,
+                        TimeSpan.FromSeconds(2),
+                        async page =>
+                        {
+                            OsdMetricsReply before = reply;
+                            reply = await run.Admin.OsdMetricsAsync(request, cancellationToken: cancellation);
+                            Print(Since(before, reply.Clone()), page);
+                        },
+                        cancellation
+                    );
+                }
+
                 run.Print(reply, console => Print(reply, console));
             }
         );
@@ -79,7 +104,7 @@ internal static class OsdPerf
         foreach (LatencyBucket bucket in latency.Buckets)
         {
             rest -= bucket.Count;
-            if (rest <= 0)
+            if (rest <= 0 && bucket.Count > 0)
             {
                 return Time(bucket.UpToUs);
             }
@@ -92,4 +117,26 @@ internal static class OsdPerf
         microseconds < 1000
             ? string.Create(CultureInfo.InvariantCulture, $"{microseconds:0} us")
             : string.Create(CultureInfo.InvariantCulture, $"{microseconds / 1000:0.0} ms");
+
+    private static OsdMetricsReply Since(OsdMetricsReply before, OsdMetricsReply now)
+    {
+        Dictionary<(int, string), LatencyMetric> known = All(before).ToDictionary();
+        foreach (((int, string) key, LatencyMetric latency) in All(now))
+        {
+            if (known.GetValueOrDefault(key) is { } old && old.Count <= latency.Count)
+            {
+                latency.Count -= old.Count;
+                latency.SumUs -= old.SumUs;
+                foreach (LatencyBucket bucket in latency.Buckets)
+                {
+                    bucket.Count -= old.Buckets.FirstOrDefault(same => same.UpToUs == bucket.UpToUs)?.Count ?? 0;
+                }
+            }
+        }
+
+        return now;
+
+        static IEnumerable<((int, string), LatencyMetric)> All(OsdMetricsReply reply) =>
+            reply.Osds.SelectMany(osd => osd.Metrics.Latencies, (osd, latency) => ((osd.Osd, latency.Name), latency));
+    }
 }

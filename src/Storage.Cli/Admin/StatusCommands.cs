@@ -277,6 +277,11 @@ internal static class StatusCommands
             label = "";
         }
 
+        if (status.Proof is { } proof)
+        {
+            console.WriteLine($"    copies:  {proof.Describe(Amount.ShortTime)}");
+        }
+
         PrintProgress(console, status);
         IoRates io = status.ClientIo ?? new IoRates();
         bool recovers = recovery.BytesPerSecond > 0 || recovery.ObjectsPerSecond > 0;

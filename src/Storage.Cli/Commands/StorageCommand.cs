@@ -6,6 +6,7 @@ using Storage.Cli.Daemons;
 using Storage.Cli.Data;
 using Storage.Cli.Faults;
 using Storage.Cli.Local;
+using Storage.Cli.Monitoring;
 using Storage.Cli.Nodes;
 using Storage.Cli.Offline;
 
@@ -50,6 +51,11 @@ internal static class StorageCommand
             StatusCommands.Health(),
             StatusCommands.Log(),
             SpaceCommands.Build(),
+            ProveCommands.Build(),
+            OperationCommands.Build(),
+            UsageCommand.Build(),
+            MonitoringCommands.Monitoring(),
+            MonitoringCommands.Dashboard(),
             MonitorCommands.Build(),
             OsdCommands.Build(),
             PoolCommands.Build(),

@@ -22,7 +22,8 @@ internal static class ClusterRunVerb
                     return DaemonHost.RunAsync("cluster", settings, context => new ClusterProcess(
                         context,
                         cluster,
-                        settings.Logging
+                        settings.Logging,
+                        MonitorDaemonVerbs.Dashboard
                     ));
                 }
             );

@@ -17,6 +17,15 @@ internal static class DaemonOptions
 
     public static Option<string> LogFormatOption { get; } = NewLogFormat();
 
+    public static Option<string?> WebOption { get; } =
+        new("--web-listen")
+        {
+            Description =
+                "Where metrics, and a monitor's dashboard, are served; off for nowhere. Default: 5 above a "
+                + "monitor's admin port, on a node 100 above the daemon's port, else a free one.",
+            HelpName = "HOST:PORT",
+        };
+
     public static Option<string?> StopTimeoutOption { get; } =
         new("--stop-timeout")
         {
@@ -79,6 +88,9 @@ internal static class DaemonOptions
             new DaemonLogging(run.Get(LogLevelOption), run.Get(LogFormatOption) == "json"),
             StopLimit(run.Get(StopTimeoutOption)),
             new DaemonHome(run.Data is { Length: > 0 } ? Folder(run) : run.Cluster.Folder, fsid, InsecureNetwork(run))
+            {
+                WebListen = run.Get(WebOption),
+            }
         );
 
     private static TimeSpan StopLimit(string? text)
@@ -100,6 +112,7 @@ internal static class DaemonOptions
         verb.Add(StopTimeoutOption);
         verb.Add(FaultInjectionOption);
         verb.Add(InsecureNetworkOption);
+        verb.Add(WebOption);
         return verb;
     }
 

@@ -1,7 +1,10 @@
 using System.CommandLine;
 using System.Globalization;
+using Microsoft.AspNetCore.Http;
 using Storage.Cli.Commands;
 using Storage.Cluster;
+using Storage.Daemons.Web;
+using Storage.Dashboard;
 using Storage.Monitor;
 
 namespace Storage.Cli.Daemons;
@@ -83,10 +86,20 @@ internal static class MonitorDaemonVerbs
                         folder,
                         options,
                         settings.Logging,
-                        DaemonOptions.FaultFolder(run)
+                        DaemonOptions.FaultFolder(run),
+                        Dashboard
                     ));
                 }
             );
+
+    /// <summary>The dashboard asks for confirmations in the words of the commands' help.</summary>
+    public static RequestDelegate Dashboard(MonitorView view)
+    {
+        Command root = StorageCommand.Build();
+        return new DashboardSite(view, verb =>
+            verb.Aggregate(root, (group, word) => group.Subcommands.Single(one => one.Name == word)).Description!
+        ).ServeAsync;
+    }
 
     private static MonitorInfo ParseMonitor(string text, int index, bool insecureNetwork)
     {

@@ -19,6 +19,7 @@ internal static class S3Commands
             [
                 StorageCommand.Group("user", "Users of the S3 gateways.", Create(), List(), Info(), Remove()),
                 .. S3AccountCommands.Build(),
+                S3BucketCommands.Build(),
                 S3ImportCommand.Build(),
                 S3RemoteCommands.Build(),
                 S3DaemonVerbs.Mkfs(),

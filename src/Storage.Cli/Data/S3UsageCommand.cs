@@ -11,13 +11,13 @@ namespace Storage.Cli.Data;
 /// <summary><c>s3 usage</c>.</summary>
 internal static class S3UsageCommand
 {
+    public static Option<string?> Month { get; } =
+        new("--month") { Description = "The month, UTC; default this one.", HelpName = "YYYY-MM" };
+
+    public static DateOnly MonthOf(Invocation run) => Parse(run.Get(Month));
+
     public static Verb Build(Argument<string> user)
     {
-        var month = new Option<string?>("--month")
-        {
-            Description = "The month, UTC; default this one.",
-            HelpName = "YYYY-MM",
-        };
         return new Verb(
             "usage",
             "What a user's buckets hold now, and their requests, traffic and GiB-hours of a month.",
@@ -26,11 +26,11 @@ internal static class S3UsageCommand
         )
         {
             user,
-            month,
+            Month,
         }.Does((run, cancellation) => S3AccountCommands.RunAsync(run, cancellation, async admin =>
                 {
                     IReadOnlyDictionary<string, S3Activity> done = await admin
-                        .ReadActivityAsync(run.Get(user), Parse(run.Get(month)), cancellation)
+                        .ReadActivityAsync(run.Get(user), MonthOf(run), cancellation)
                         .ConfigureAwait(false);
                     IReadOnlyList<S3Usage> held = await admin
                         .CountAsync(run.Get(user), cancellation)

@@ -4,6 +4,7 @@ using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
 using Storage.Cli.Nodes;
 using Storage.Daemons.Local;
+using Storage.Daemons.Web;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Local;
@@ -53,6 +54,9 @@ internal static class LocalCommands
                     ("s3_secret_key", keys?.SecretKey),
                     ("s3_region", cluster.S3Region),
                     ("admin", cluster.Monitors.Count > 0 ? $"{admin}://{cluster.Monitors[0].AdminAddress}" : null),
+                    ("dashboard", DashboardAccess.UrlOf(cluster)),
+                    ("dashboard_user", DashboardAccess.FirstUser),
+                    ("dashboard_password", DashboardAccess.Kept(cluster)),
                     .. cluster.HasIdentity ? [("certificates", cluster.Folder)] : Array.Empty<(string, string?)>(),
                 ];
                 if (run.Json)
@@ -74,7 +78,7 @@ internal static class LocalCommands
                 {
                     foreach ((string name, string? value) in entries)
                     {
-                        run.Out.WriteLine($"{name, -14} {value ?? "-"}");
+                        run.Out.WriteLine($"{name, -18} {value ?? "-"}");
                     }
                 }
 
@@ -119,6 +123,12 @@ internal static class LocalCommands
                                 writer.WriteString("data", process.Folder);
                                 writer.WriteString("address", process.Daemon.Address);
                                 writer.WriteString("log", process.LogFile);
+                                writer.WriteString(
+                                    "metrics",
+                                    WebPort.Last(process.Folder) is { } web
+                                        ? $"{DashboardAccess.SchemeOf(cluster)}://{web}/metrics"
+                                        : null
+                                );
                                 writer.WriteEndObject();
                             }
 

@@ -211,7 +211,7 @@ internal static class AuthCommands
                         one.Name,
                         string.Join(", ", one.Allow),
                         one.Keys.Count,
-                        Amount.LocalTime(one.ExpiresUnixMs),
+                        one.ExpiresUnixMs == 0 ? "(a password)" : Amount.LocalTime(one.ExpiresUnixMs),
                         string.Join(", ", one.Addresses)
                     );
                 }

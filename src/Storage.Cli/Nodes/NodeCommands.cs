@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Daemons.Nodes;
+using Storage.Daemons.Web;
 using Storage.Rpc.Admin;
 using Storage.Security;
 using static Storage.Cli.Nodes.NodeOptions;
@@ -36,6 +37,17 @@ internal static class NodeCommands
                     );
                     ClusterFile cluster = ClusterFile.Find(request.Folder);
                     TellRecoveryFile(recovery);
+                    using AdminClient admin = cluster.ConnectAdmin();
+                    string password = await DashboardAccess.SetAsync(
+                        admin,
+                        DashboardAccess.FirstUser,
+                        "operator",
+                        cancellation
+                    );
+                    Report(
+                        $"The dashboard is at {DashboardAccess.UrlOf(cluster)}: user "
+                            + $"{DashboardAccess.FirstUser}, password {password}"
+                    );
                     OfferDisks();
                     JoinToken token = await Enrolment.CreateTokenAsync(
                         cluster,
@@ -51,6 +63,7 @@ internal static class NodeCommands
                             ["fsid"] = cluster.Fsid,
                             ["token"] = token.ToString(),
                             ["recovery_file"] = recovery,
+                            ["dashboard_password"] = password,
                         },
                         $"storage join {token}"
                     );

@@ -61,6 +61,9 @@ public sealed record ClusterSecurity
     /// <summary>Whether everybody has to prove who he is.</summary>
     public bool IsEnforced => Mode >= NetworkMode.Secure;
 
+    /// <summary>Whether anybody has one. A cluster in plain text has only users of its dashboard.</summary>
+    public bool HasCertificates => Entities.Values.Any(entity => !entity.HasPassword);
+
     /// <summary>Adds or replaces an entity.</summary>
     /// <param name="entity">Its record.</param>
     /// <returns>The changed copy.</returns>

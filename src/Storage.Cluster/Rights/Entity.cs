@@ -12,6 +12,9 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
     /// <summary>What the names of nodes begin with.</summary>
     public const string NodePrefix = "node.";
 
+    /// <summary>How names of the dashboard's users begin.</summary>
+    public const string UserPrefix = "user.";
+
     private const byte FormatVersion = 1;
 
     /// <summary>How long each of its certificates is valid.</summary>
@@ -19,6 +22,9 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
 
     /// <summary>When its newest certificate ends, milliseconds since 1970 UTC.</summary>
     public long Expires { get; init; }
+
+    /// <summary>A user of the dashboard: its key is the hash of a password, and it never had a certificate.</summary>
+    public bool HasPassword => Expires == 0 && Name.StartsWith(UserPrefix, StringComparison.Ordinal);
 
     /// <summary>Of a node: its IP address, then other addresses and DNS names under which clients reach it.</summary>
     public IReadOnlyList<string> Addresses { get; init; } = [];

@@ -107,6 +107,13 @@ internal static class Amount
             .ToLocalTime()
             .ToString("yyyy-MM-dd HH:mm:ss", CultureInfo.InvariantCulture);
 
+    /// <summary>Local time to the minute, with the date unless it is today.</summary>
+    public static string ShortTime(long unixMilliseconds)
+    {
+        DateTime time = DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds).LocalDateTime;
+        return time.ToString(time.Date == DateTime.Today ? "HH:mm" : "yyyy-MM-dd HH:mm", CultureInfo.InvariantCulture);
+    }
+
     private static OperatorException Malformed(string text) =>
         new($"'{text}' is no size; write for example 4GiB, 512M or 1048576.");
 }

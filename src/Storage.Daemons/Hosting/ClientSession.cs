@@ -6,6 +6,7 @@ using Storage.Daemons.Faults;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
+using Storage.Reactor.Metrics;
 using Storage.Security;
 
 namespace Storage.Daemons.Hosting;
@@ -94,6 +95,27 @@ internal sealed class ClientSession : IAsyncDisposable
         session.Keeper.Start();
         await joining.AwaitAsync(thread, () => inner.Map is not null).ConfigureAwait(false);
         return session;
+    }
+
+    /// <summary>A client in a daemon that is none, under the daemon's identity.</summary>
+    public static async Task<ClientSession> OpenInsideAsync(DaemonContext context, ClusterFile cluster)
+    {
+        var thread = new LoopThread("client", context.Fail);
+        ObjectClient inner = await StartAsync(thread, cluster.MonitorAddresses, null, self => new TcpTransport(
+            thread.Loop,
+            self,
+            cluster.Fsid,
+            new TcpTransportOptions { Identity = context.Home.Identity }
+        ));
+        return new ClientSession(thread, inner, ownsThread: true);
+    }
+
+    /// <summary>Adds how a gateway fares with the OSDs; on the loop.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        page.Gauge("storage_gateway_queue_operations", "Operations that wait for an OSD").Add(Inner.OperationsPending);
+        page.Gauge("storage_gateway_longest_wait_seconds", "Of any operation, within about the last half minute")
+            .Add(Inner.LongestWait.TotalSeconds);
     }
 
     private static async Task<ObjectClient> StartAsync(

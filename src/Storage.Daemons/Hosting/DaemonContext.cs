@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Daemons.Faults;
+using Storage.Daemons.Web;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
@@ -29,7 +30,17 @@ internal sealed record DaemonContext(string Name, ILoggerFactory Logging, Daemon
     private LogLimit? _connections;
 
     /// <summary>What it says of itself to its peers.</summary>
-    public DaemonLabel Label => new(Name, Home.Node?.Name ?? Environment.MachineName, ProgramBuild.Own);
+    public DaemonLabel Label =>
+        new(Name, Home.Node?.Name ?? Environment.MachineName, ProgramBuild.Own) { Metrics = Web?.Address };
+
+    /// <summary>Its own folder; null if it has none.</summary>
+    public string? Folder => IsPart ? Path.Combine(Home.Folder, Name) : Home.Own;
+
+    /// <summary>Taken before it greets anybody.</summary>
+    public WebPort? Web { get; set; }
+
+    /// <summary>Its last life did not end in order.</summary>
+    public bool HasCrashed { get; init; }
 
     /// <summary>Makes its way to others; on its loop.</summary>
     public TcpTransport NewTransport(

@@ -36,6 +36,9 @@ internal sealed class DaemonHome
     /// <summary>Null unless the machine has joined as a node.</summary>
     public NodeFile? Node { get; }
 
+    /// <summary>HOST:PORT of its web server, or <c>off</c>; null for the usual place.</summary>
+    public string? WebListen { get; init; }
+
     public bool MayLeaveLoopback => _isInsecure || Identity.Current is not null;
 
     /// <summary>The monitors as the machine knows them.</summary>

@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
+using Storage.Monitoring;
 
 namespace Storage.Daemons.Hosting;
 
@@ -25,7 +26,10 @@ internal static class DaemonHost
     public static async Task<int> RunAsync(string name, DaemonSettings settings, Func<DaemonContext, IDaemon> create)
     {
         using ILoggerFactory logging = LoggerFactory.Create(settings.Logging.Apply);
-        var context = new DaemonContext(name, logging, settings.Home);
+        var context = new DaemonContext(name, logging, settings.Home)
+        {
+            HasCrashed = settings.Home.Own is { } own && ProgramBuild.WasLeft(own),
+        };
         AppDomain.CurrentDomain.UnhandledException += (_, e) =>
             context.Log.LogCritical(e.ExceptionObject as Exception, "{Daemon}: an exception nobody caught", name);
         using var signals = new StopSignals(settings.StopLimit, reason =>
@@ -39,8 +43,10 @@ internal static class DaemonHost
         });
         var systemd = new SystemdNotifier();
         IDaemon daemon;
+        IDisposable? traces;
         try
         {
+            traces = name.Split('.')[0] is "mon" or "osd" ? null : TraceExport.Start(name);
             daemon = create(context);
             await daemon.StartAsync(CancellationToken.None).ConfigureAwait(false);
         }
@@ -54,7 +60,7 @@ internal static class DaemonHost
         }
 
         context.Log.LogInformation("{Daemon} started, process {Process}", name, Environment.ProcessId);
-        NoteBuild(context);
+        NoteBuild(context, ProgramBuild.Note);
         Notify(systemd, ServiceState.Ready);
         if (daemon is IHandsOver giver)
         {
@@ -68,6 +74,8 @@ internal static class DaemonHost
         context.Log.LogInformation("{Daemon} stops", name);
         Notify(systemd, ServiceState.Stopping);
         await daemon.DisposeAsync().ConfigureAwait(false);
+        traces?.Dispose();
+        NoteBuild(context, ProgramBuild.Forget);
         context.Log.LogInformation("{Daemon} stopped", name);
         return 0;
     }
@@ -96,18 +104,19 @@ internal static class DaemonHost
 
             context.Log.LogInformation("{Daemon} hands its clients over to the new program", context.Name);
             byte[] message = await daemon.HandOverAsync().ConfigureAwait(false);
+            NoteBuild(context, ProgramBuild.Forget);
             logging.Dispose(); // writes out what is queued
             NextProgram.Start(message);
         }
     }
 
-    private static void NoteBuild(DaemonContext context)
+    private static void NoteBuild(DaemonContext context, Action<string> note)
     {
         try
         {
             if (context.Home.Own is { } folder)
             {
-                ProgramBuild.Note(folder);
+                note(folder);
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -27,4 +27,13 @@ internal static class ProgramBuild
         Path.Combine(folder, FileName) is var path && File.Exists(path) && File.ReadAllText(path) == NoteOf(pid);
 
     private static string NoteOf(int pid) => $"{pid} {Own}\n";
+
+    /// <summary>Whether the last process of a folder ended without <see cref="Forget"/>. Releases before 1.3 always
+    /// did.</summary>
+    public static bool WasLeft(string folder) =>
+        Path.Combine(folder, FileName) is var path
+        && File.Exists(path)
+        && !File.ReadAllText(path).Contains(" 1.2.", StringComparison.Ordinal);
+
+    public static void Forget(string folder) => File.Delete(Path.Combine(folder, FileName));
 }

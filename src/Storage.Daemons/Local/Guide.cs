@@ -1,6 +1,7 @@
 using System.Globalization;
 using Storage.Cluster;
 using Storage.Daemons.Configuration;
+using Storage.Daemons.Web;
 
 namespace Storage.Daemons.Local;
 
@@ -22,6 +23,7 @@ internal static class Guide
                 {hosts.Length} hosts are up{string.Concat(warnings.Select(warning => $"; {warning}"))}. Things to try:
 
                   {storage} osd tree
+                  {storage} endpoints    # the password for the dashboard, {DashboardAccess.UrlOf(cluster)}
                   {storage} fault cut host2 --from-all
                   cluster/hosts exec{data} host2 storage disk ls
                   nbdinfo 'nbds://{nbd}/{DemoVolume}?tls-certificates={cluster.Folder}'
@@ -41,6 +43,7 @@ internal static class Guide
 
                   {storage} status
                   {storage} osd tree
+                  {storage} endpoints    # the password for the dashboard, {DashboardAccess.UrlOf(cluster)}
                   qemu-img convert -n -O raw disk.img nbd://{nbd}/{DemoVolume}
                   nbdinfo nbd://{nbd}/{DemoVolume}
                   qemu-system-x86_64 -m 1G -drive {GuestDrive(AddressRules.Parse(nbd), DemoVolume)}
@@ -55,7 +58,7 @@ internal static class Guide
     }
 
     // A guest waits for a gateway that is away, and pauses if that takes longer, instead of losing its disk.
-    private static string GuestDrive(NodeAddress gateway, string volume) =>
+    public static string GuestDrive(NodeAddress gateway, string volume) =>
         "if=virtio,format=raw,werror=stop,rerror=stop,file.driver=nbd,file.server.type=inet"
         + $",file.server.host={gateway.Host},file.server.port={gateway.Port}"
         + $",file.export={volume},file.reconnect-delay=300";

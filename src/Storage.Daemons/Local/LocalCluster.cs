@@ -5,6 +5,7 @@ using Storage.Block;
 using Storage.Cluster;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Hosting;
+using Storage.Daemons.Web;
 using Storage.Rpc.Admin;
 using Storage.S3;
 using Storage.S3.Backend;
@@ -171,6 +172,7 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
             .ConfigureAwait(false);
 
         S3Credentials keys = await CreateDemoAsync(cluster, cancellation).ConfigureAwait(false);
+        await CreateOperatorAsync(cluster, admin, cancellation).ConfigureAwait(false);
         var health = new HealthReply();
         long since = Stopwatch.GetTimestamp();
         await WaitAsync("health", processes, cancellation, async () =>
@@ -199,6 +201,28 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
             log.Write(
                 Guide.Write(cluster, keys, asNew, [.. health.Checks.Select(check => check.Summary)], log.Elapsed)
             );
+        }
+    }
+
+    private async Task CreateOperatorAsync(ClusterFile cluster, AdminClient admin, CancellationToken cancellation)
+    {
+        try
+        {
+            if (DashboardAccess.Kept(cluster) is null)
+            {
+                string password = await DashboardAccess.SetAsync(
+                    admin,
+                    DashboardAccess.FirstUser,
+                    "operator",
+                    cancellation
+                );
+                DashboardAccess.Keep(cluster, password);
+                log.Step($"dashboard user {DashboardAccess.FirstUser}, password {password}");
+            }
+        }
+        catch (RpcException e) when (e.StatusCode is StatusCode.FailedPrecondition or StatusCode.Unimplemented)
+        {
+            log.Step($"the dashboard has no user yet: {e.Status.Detail}");
         }
     }
 

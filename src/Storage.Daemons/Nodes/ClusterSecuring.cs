@@ -31,7 +31,7 @@ internal sealed class ClusterSecuring(
         string? wrong =
             map.Level < FormatLevel.Identities
                 ? "the cluster still writes the formats of an older release: run 'storage upgrade finish' first."
-            : !map.Security.Entities.IsEmpty && !_identity.HoldsAuthority
+            : map.Security.HasCertificates && !_identity.HoldsAuthority
                 ? "the cluster has an authority already: give the --token that the first machine printed."
             : !HasMonitor ? "begin on a machine that runs a monitor."
             : null;

@@ -16,6 +16,8 @@ internal sealed record Disk(string Path, string Number)
 
     public long Bytes => 512 * long.Parse(Fact("size") ?? "0", CultureInfo.InvariantCulture);
 
+    public string KernelName => System.IO.Path.GetFileName(Facts);
+
     public string Model => Fact("device/model") ?? Fact("dm/name") ?? "";
 
     public string Serial => Fact("device/serial") ?? Fact("serial") ?? Fact("device/wwid") ?? "";

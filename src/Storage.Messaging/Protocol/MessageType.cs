@@ -80,6 +80,9 @@ public enum MessageType : ushort
     /// <summary>OSD → client: slow down until the next <see cref="OperationReply"/>; reserved.</summary>
     OperationBackoff = 0x202,
 
+    /// <summary>OSD → client, before the answer to an operation that has asked for it.</summary>
+    OperationTrace = 0x203,
+
     /// <summary>OSD ↔ OSD: first number of those that Storage.Osd defines, up to 0x3FF.</summary>
     OsdPeerFirst = 0x300,
 

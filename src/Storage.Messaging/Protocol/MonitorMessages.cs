@@ -276,6 +276,9 @@ public sealed record PgStatistics(
     /// <summary>When the last deep scrub ended, in milliseconds since the Unix epoch.</summary>
     public long LastDeepScrub { get; init; }
 
+    /// <summary>Whether its copies are known to be equal. Stands at the end of the whole report.</summary>
+    public PgProof Proof { get; init; }
+
     internal void Encode(WireWriter writer)
     {
         writer.WriteInt64(Group.Pool);
@@ -393,6 +396,15 @@ public sealed record OsdStatistics(
     /// none.</summary>
     public TimeSpan CommitLatency { get; init; }
 
+    /// <summary>Clients' operations since the OSD's start, by pool.</summary>
+    public IReadOnlyDictionary<long, Traffic> Traffic { get; init; } = new Dictionary<long, Traffic>();
+
+    /// <summary>Objects whose copying it has begun since its start.</summary>
+    public long RecoveryObjects { get; init; }
+
+    /// <summary>Its disk, for people.</summary>
+    public string Device { get; init; } = "";
+
     /// <summary>Per pool with compressed data on this OSD: the data as it was written, and what it takes, in
     /// bytes.</summary>
     public IReadOnlyList<(long Pool, long OriginalBytes, long StoredBytes)> Compression { get; init; } = [];
@@ -441,6 +453,20 @@ public sealed record OsdStatistics(
 
         writer.WriteByte(Level);
         writer.WriteInt64(CommitLatency.Ticks);
+        writer.WriteInt32(Traffic.Count);
+        foreach ((long pool, Traffic traffic) in Traffic)
+        {
+            writer.WriteInt64(pool);
+            traffic.Encode(writer);
+        }
+
+        foreach (PgStatistics group in Groups)
+        {
+            group.Proof.Encode(writer);
+        }
+
+        writer.WriteInt64(RecoveryObjects);
+        writer.WriteString(Device);
     }
 
     /// <summary>Reads the message.</summary>
@@ -509,6 +535,34 @@ public sealed record OsdStatistics(
             Pools = pools,
             Level = level,
             CommitLatency = commits,
+        }.WithLevelFour(ref reader);
+    }
+
+    private OsdStatistics WithLevelFour(ref WireReader reader)
+    {
+        if (reader.Remaining == 0)
+        {
+            return this;
+        }
+
+        var traffic = new Dictionary<long, Traffic>();
+        for (int i = reader.ReadCount(sizeof(long) + Messaging.Traffic.Length); i > 0; i--)
+        {
+            traffic[reader.ReadInt64()] = Messaging.Traffic.Decode(ref reader);
+        }
+
+        var groups = new PgStatistics[Groups.Count];
+        for (int i = 0; i < groups.Length; i++)
+        {
+            groups[i] = Groups[i] with { Proof = PgProof.Decode(ref reader) };
+        }
+
+        return this with
+        {
+            Traffic = traffic,
+            Groups = groups,
+            RecoveryObjects = reader.ReadInt64(),
+            Device = reader.ReadString(),
         };
     }
 }

@@ -22,7 +22,11 @@ public readonly ref struct OperationRequest
     private const byte FormatVersion = 2;
     private const int MostSnapshots = 4096;
     private const OperationFlags KnownFlags =
-        OperationFlags.Write | OperationFlags.FullTry | OperationFlags.Snapshots | OperationFlags.LockOwner;
+        OperationFlags.Write
+        | OperationFlags.FullTry
+        | OperationFlags.Snapshots
+        | OperationFlags.LockOwner
+        | OperationFlags.Trace;
 
     /// <summary>The most steps in one operation.</summary>
     public const int MostSteps = 16_384;
@@ -204,6 +208,9 @@ public enum OperationFlags : ushort
 
     /// <summary>The operation rests on a lock and names the lock's owner.</summary>
     LockOwner = 8,
+
+    /// <summary>An <see cref="OperationTrace"/> is to come before the answer.</summary>
+    Trace = 16,
 }
 
 /// <summary>

@@ -28,4 +28,10 @@ public enum PgCommand : byte
 
     /// <summary>Tell what the OSD has counted and measured, as JSON.</summary>
     ListMetrics = 17,
+
+    /// <summary>Of the OSD: list clients' operations that are as many milliseconds old as the argument says.</summary>
+    ListOperations = 18,
+
+    /// <summary>Of the OSD: let the disk's light blink for as many seconds as the argument says.</summary>
+    Identify = 19,
 }

@@ -1,3 +1,4 @@
+using System.Net;
 using Storage.Cluster;
 using Storage.Wire;
 
@@ -15,6 +16,7 @@ internal readonly record struct Hello(PeerIdentity Identity, Guid Fsid, DaemonLa
     private const byte WithLevel = 2;
     private const byte WithLabel = 3;
     private const int LongestWord = 64;
+    private const int LongestName = 48; // so that all fits into LongestBody
 
     /// <summary>Writes the greeting.</summary>
     /// <param name="writer">Where to.</param>
@@ -39,10 +41,12 @@ internal readonly record struct Hello(PeerIdentity Identity, Guid Fsid, DaemonLa
 
         if (!isOld && Label is { } label)
         {
-            writer.WriteString(Word(label.Name));
+            writer.WriteString(Word(label.Name, LongestName));
             writer.WriteString(Word(label.Host));
             writer.WriteString(Word(label.Build));
             writer.WriteBoolean(label.IsExposed);
+            writer.WriteBytes(label.Metrics?.Address.GetAddressBytes());
+            writer.WriteUInt16((ushort)(label.Metrics?.Port ?? 0));
         }
     }
 
@@ -73,12 +77,22 @@ internal readonly record struct Hello(PeerIdentity Identity, Guid Fsid, DaemonLa
                     Word(reader.ReadString()),
                     Word(reader.ReadString()),
                     reader.ReadBoolean()
-                );
+                )
+                {
+                    Metrics = reader.Remaining > 0 ? ReadAddress(ref reader) : null,
+                };
         return level > 0
             ? new Hello(new PeerIdentity(kind, id, instance) { Level = level }, fsid, label)
             : throw new MalformedDataException("hello names no format level");
     }
 
-    private static string Word(string text) =>
-        string.Concat(text.Take(LongestWord).Select(c => c is > ' ' and <= '~' ? c : '?'));
+    private static string Word(string text, int longest = LongestWord) =>
+        string.Concat(text.Take(longest).Select(c => c is > ' ' and <= '~' ? c : '?'));
+
+    private static IPEndPoint? ReadAddress(ref WireReader reader)
+    {
+        ReadOnlySpan<byte> address = reader.ReadBytes();
+        ushort port = reader.ReadUInt16();
+        return address.Length is 4 or 16 ? new IPEndPoint(new IPAddress(address), port) : null;
+    }
 }

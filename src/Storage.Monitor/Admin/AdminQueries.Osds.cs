@@ -99,6 +99,7 @@ internal sealed partial class AdminQueries
                 UpThru = osd.UpThru.Value,
                 DownAt = osd.DownAt.Value,
                 LostAt = osd.LostAt.Value,
+                Stopped = !osd.IsUp && osd.HasStopped,
                 Address = osd.Address.ToString(),
                 UsedBytes = (ulong)(report?.UsedBytes ?? 0),
                 TotalBytes = (ulong)(report?.TotalBytes ?? 0),
@@ -106,6 +107,12 @@ internal sealed partial class AdminQueries
                 Pgs = all,
                 PrimaryPgs = primary,
                 CommitLatencyMs = report?.CommitLatency.TotalMilliseconds ?? 0,
+                Totals = ToProto(
+                    report?.Traffic.Values.Aggregate(default(Traffic), (sum, more) => sum.Plus(more)) ?? default
+                ),
+                RecoveryObjects = (ulong)(report?.RecoveryObjects ?? 0),
+                SlowOperations = (uint)(osd.IsUp ? report?.SlowOperations ?? 0 : 0),
+                Device = report?.Device ?? "",
             };
             foreach ((string type, string name) in leader.Domains.LocationOf(osd.Id))
             {
@@ -216,10 +223,23 @@ internal sealed partial class AdminQueries
                     CompressionLevel = (uint)pool.CompressionLevel,
                     CompressedOriginalBytes = (ulong)original,
                     CompressedBytes = (ulong)stored,
+                    Totals = ToProto(leader.Statistics.TrafficOf(pool.Id)),
+                    PgStates = { CountStates(byPool[pool.Id]) },
                 }
             );
         }
 
         return request.Name.Length > 0 && reply.Pools.Count == 0 ? throw NoPool(request.Name) : reply;
     }
+
+    private static IoTotals ToProto(Traffic traffic) =>
+        new()
+        {
+            Reads = traffic.Reads,
+            Writes = traffic.Writes,
+            ReadBytes = traffic.ReadBytes,
+            WriteBytes = traffic.WriteBytes,
+            ReadSeconds = traffic.ReadTime.TotalSeconds,
+            WriteSeconds = traffic.WriteTime.TotalSeconds,
+        };
 }

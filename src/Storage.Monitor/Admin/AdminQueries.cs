@@ -101,6 +101,7 @@ internal sealed partial class AdminQueries(
             Usage = Usage(map, views),
             ClientIo = ToProto(rates),
             Recovery = Recovery(map, views, rates),
+            Proof = Proofs.Sum(views),
         };
         reply.Checks.Add(findings.Select(finding => ToProto(finding, detail: false)));
         reply.Quorum.Monitors.Add(view.Monitors);
@@ -123,15 +124,16 @@ internal sealed partial class AdminQueries(
             reply.Progress.Add(progress);
         }
 
-        reply.PgStates.Add(
-            views
-                .GroupBy(pg => pg.State, StringComparer.Ordinal)
-                .OrderByDescending(group => group.Count())
-                .ThenBy(group => group.Key, StringComparer.Ordinal)
-                .Select(group => new PgStateCount { State = group.Key, Count = (ulong)group.Count() })
-        );
+        reply.PgStates.Add(CountStates(views));
         return reply;
     }
+
+    private static IEnumerable<PgStateCount> CountStates(IEnumerable<PgView> views) =>
+        views
+            .GroupBy(pg => pg.State, StringComparer.Ordinal)
+            .OrderByDescending(group => group.Count())
+            .ThenBy(group => group.Key, StringComparer.Ordinal)
+            .Select(group => new PgStateCount { State = group.Key, Count = (ulong)group.Count() });
 
     private UsageSummary Usage(ClusterMap map, PgView[] views)
     {
@@ -266,6 +268,7 @@ internal sealed partial class AdminQueries(
             State = view.State,
             Primary = view.Mapping.Primary.Value,
             ReportedEpoch = view.ReportEpoch.Value,
+            Proof = Proofs.Of(view),
         };
         info.Up.Add(view.Mapping.Up.Select(osd => osd.Value));
         info.Acting.Add(view.Mapping.Acting.Select(osd => osd.Value));

@@ -47,7 +47,7 @@ public sealed class MonitorAdminServer : IAsyncDisposable
             kestrel.Listen(new IPEndPoint(ParseHost(address), address.Port), listen =>
             {
                 listen.Protocols = HttpProtocols.Http2;
-                tls?.Guard(listen, gate);
+                tls?.Guard(listen, () => gate.AllowsPlain);
             });
         });
         _application = builder.Build();

@@ -138,6 +138,13 @@ public static class KnownSettings
             "1 to 1000000"
         ),
         Setting.Variable("STORAGE_SHARED_MEMORY", "daemons of one machine talk through it", "1", "", "0 or 1"),
+        Setting.Variable(
+            "STORAGE_TRACE_EVERY",
+            "a gateway traces one of so many, if OTEL_EXPORTER_OTLP_ENDPOINT is set",
+            "1000",
+            "requests",
+            "0 for none, and up"
+        ),
         Setting.Variable("STORAGE_UNIX_SOCKETS", "daemons of one machine do without TCP", "1", "", "0 or 1"),
     ];
 

@@ -69,6 +69,7 @@ public sealed class ClusterStatistics
     private static readonly TimeSpan RateLifetime = TimeSpan.FromSeconds(10);
     private readonly Dictionary<int, OsdReport> _osds = [];
     private readonly Dictionary<PgId, PgReport> _groups = [];
+    private readonly Dictionary<long, Traffic> _pools = [];
     private ClusterMap? _expiredFor;
 
     /// <summary>Forgets everything.</summary>
@@ -76,6 +77,7 @@ public sealed class ClusterStatistics
     {
         _osds.Clear();
         _groups.Clear();
+        _pools.Clear();
         _expiredFor = null;
     }
 
@@ -106,8 +108,18 @@ public sealed class ClusterStatistics
             );
         }
 
+        // By differences: a sum of the OSDs' own counts would fall whenever one of them restarts.
+        foreach ((long pool, Traffic traffic) in statistics.Traffic)
+        {
+            _pools[pool] = TrafficOf(pool)
+                .Plus(traffic.Since(before?.Statistics.Traffic.GetValueOrDefault(pool) ?? traffic));
+        }
+
         RecordGroups(statistics, map, now);
     }
+
+    /// <summary>Clients' operations in a pool since this monitor leads.</summary>
+    public Traffic TrafficOf(long pool) => _pools.GetValueOrDefault(pool);
 
     /// <summary>Drops what the map has no longer.</summary>
     /// <param name="map">The newest map.</param>

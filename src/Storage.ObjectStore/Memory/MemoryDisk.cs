@@ -29,15 +29,20 @@ public sealed class MemoryDisk
     /// <summary>Whether an object of a name, or a snapshot of it, has a block here that cannot be read, in any
     /// collection.</summary>
     /// <param name="name">The objects' name.</param>
+    /// <param name="only">Where to look; null for everywhere.</param>
     /// <returns>True if one was damaged and not replaced since.</returns>
-    public bool HasDamage(string name)
+    public bool HasDamage(string name, CollectionId? only = null)
     {
         for (int i = 0; i < Collections.Count; i++)
         {
             SortedMap<ObjectId, MemoryObject, NaturalOrder<ObjectId>> objects = Collections.ValueAt(i).Objects;
             for (int j = 0; j < objects.Count; j++)
             {
-                if (objects.KeyAt(j).Name == name && objects.ValueAt(j).HasDamage)
+                if (
+                    objects.KeyAt(j).Name == name
+                    && objects.ValueAt(j).HasDamage
+                    && (only is null || only == Collections.KeyAt(i))
+                )
                 {
                     return true;
                 }

@@ -116,6 +116,11 @@ internal sealed partial class ClientGate(
     {
         if (state.IsRunning)
         {
+            if (operation.Durable is not null)
+            {
+                SendTrace(operation);
+            }
+
             WireWriter body = state.Body();
             new OperationReply
             {
@@ -147,7 +152,9 @@ internal sealed partial class ClientGate(
                 operation.Data.Length > 0 ? state.Counters.WriteLatency
                 : data.IsEmpty ? state.Counters.MetadataLatency
                 : state.Counters.ReadLatency;
-            latencies.Add(state.Now - operation.Arrived);
+            TimeSpan took = state.Now - operation.Arrived;
+            latencies.Add(took);
+            state.Counters.Count(operation, data, took);
         }
 
         work.OnClientAnswered(operation.Arrived);
@@ -226,6 +233,18 @@ internal sealed partial class ClientGate(
     {
         maps.Send(operation.Connection, operation.MapEpoch);
         Complete(operation, ResultCode.WrongPrimary, PgVersion.Zero, 0, default, default);
+    }
+
+    private void SendTrace(ClientOperation operation)
+    {
+        WireWriter body = state.Body();
+        new OperationTrace(
+            operation.Id.Sequence,
+            operation.Queued,
+            state.Now - operation.Arrived,
+            operation.Durable!
+        ).Encode(body);
+        operation.Connection.Send(MessageType.OperationTrace, body.WrittenSpan);
     }
 
     private void End(ClientOperation operation)

@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text.Json.Nodes;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.ObjectStore;
@@ -11,6 +12,8 @@ namespace Storage.Osd;
 internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
 {
     private const int MostPooled = 1024;
+    private const int MostListed = 50;
+    private const string WaitsForMap = "waits for a newer map";
 
     private readonly Stack<ClientOperation> _pool = new();
     private readonly LinkedItems<ClientOperation> _operations = new();
@@ -61,15 +64,58 @@ internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
     private string Describe(ClientOperation operation)
     {
         double seconds = (state.Now - operation.Arrived).TotalSeconds;
-        PgId? id = state.Map?.FindPool(operation.Pool) is { } pool
-            ? ClusterMap.GroupOf(pool, operation.Object.Hash)
-            : null;
-        string where = (id is { } known ? groups.Find(known)?.Report.DescribeWait(operation) : null)
-            ?? "waits for a newer map";
+        PgId? id = GroupOf(operation);
+        string where = ReportOf(id)?.DescribeWait(operation) ?? WaitsForMap;
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{(operation.IsWrite ? "write" : "read")} of {operation.Object.Name} by client.{operation.Id.Client:x} "
                 + $"for {seconds:0} s in {(id is null ? $"pool {operation.Pool}" : $"pg {id}")}: {where}"
         );
     }
+
+    /// <summary>The oldest of those that are at least so old, as the JSON form of <c>SlowOpsReply</c> in
+    /// admin.proto.</summary>
+    public string ListOlderThan(TimeSpan age)
+    {
+        var listed = new JsonArray();
+        int count = 0;
+        for (
+            ClientOperation? one = _operations.First;
+            one is not null && state.Now - one.Arrived >= age;
+            one = one.Next
+        )
+        {
+            if (count++ < MostListed)
+            {
+                listed.Add(ToJson(one));
+            }
+        }
+
+        return new JsonObject { ["operations"] = listed, ["total"] = count }.ToJsonString();
+    }
+
+    private JsonObject ToJson(ClientOperation operation)
+    {
+        PgId? id = GroupOf(operation);
+        (string stage, OsdId[] disks) = ReportOf(id)?.StageOf(operation) ?? ("map", []);
+        return new JsonObject
+        {
+            ["osd"] = state.Id.Value,
+            ["seconds"] = (state.Now - operation.Arrived).TotalSeconds,
+            ["write"] = operation.IsWrite,
+            ["object"] = operation.Object.Name,
+            ["pgid"] = id?.ToString(),
+            ["client"] = operation.Connection.Label is { } label
+                ? $"{label.Name} on {label.Host}"
+                : operation.Connection.Peer.ToString(),
+            ["stage"] = stage,
+            ["waits_for"] = new JsonArray([.. disks.Select(osd => (JsonNode)osd.Value)]),
+            ["why"] = ReportOf(id)?.DescribeWait(operation) ?? WaitsForMap,
+        };
+    }
+
+    private PgId? GroupOf(ClientOperation operation) =>
+        state.Map?.FindPool(operation.Pool) is { } pool ? ClusterMap.GroupOf(pool, operation.Object.Hash) : null;
+
+    private GroupReport? ReportOf(PgId? id) => id is { } known ? groups.Find(known)?.Report : null;
 }

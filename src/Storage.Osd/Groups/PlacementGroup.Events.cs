@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
+using Storage.Wire;
 
 namespace Storage.Osd;
 
@@ -44,7 +45,13 @@ internal sealed partial class PlacementGroup
         _recovery.Continue();
     }
 
-    void IPeeringEvents.OnClean() => _trimming.Continue();
+    void IPeeringEvents.OnMemberStarted(ref WireReader rest) => _receipts.Learn(ref rest);
+
+    void IPeeringEvents.OnClean()
+    {
+        _receipts.OnClean();
+        _trimming.Continue();
+    }
 
     void IScrubEvents.OnRangeOpened()
     {
@@ -55,6 +62,12 @@ internal sealed partial class PlacementGroup
     {
         _recovery.Continue();
         _peering.CheckClean();
+    }
+
+    void IRecoveryEvents.OnCopying(ObjectId id, ReceiptCause cause)
+    {
+        _host.Counters.RecoveryObjects++;
+        _receipts.Doubt(id, cause);
     }
 
     void IRecoveryEvents.OnMissing(ObjectId id) => _recovery.Add(id);

@@ -79,6 +79,7 @@ internal sealed partial class PlacementGroup
         }
 
         _log.Load();
+        _receipts.LoadDoubt();
         _receiver.DropParts();
     }
 
@@ -96,6 +97,9 @@ internal sealed partial class PlacementGroup
                 break;
             case 'M':
                 _faults.LoadMissing(ObjectId.Decode(ref keyReader), valueReader.ReadPgVersion());
+                break;
+            case 'R':
+                _receipts.LoadReceipts(ref valueReader);
                 break;
             case 'S':
                 _faults.LoadFinding(ScrubFinding.Decode(ref valueReader));

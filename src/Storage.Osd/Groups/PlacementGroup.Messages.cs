@@ -45,6 +45,7 @@ internal sealed partial class PlacementGroup
                 _lease.HandleReply(from, ref reader);
                 break;
             case OsdMessageType.Push:
+                Doubt(reader, _state.Info.IsComplete ? ReceiptCause.Recovery : ReceiptCause.Backfill);
                 _receiver.HandlePush(from, ref reader, data);
                 break;
             case OsdMessageType.PushReply:
@@ -99,6 +100,7 @@ internal sealed partial class PlacementGroup
                 _recoveries.Mender.HandleBlocksReply(from, ref reader, data);
                 break;
             case OsdMessageType.Mend:
+                Doubt(reader, ReceiptCause.Repair);
                 _recoveries.Mender.Copies.HandleMend(from, ref reader, data);
                 break;
             default:
@@ -106,6 +108,8 @@ internal sealed partial class PlacementGroup
                 break;
         }
     }
+
+    private void Doubt(WireReader message, ReceiptCause cause) => _receipts.Doubt(ObjectId.Decode(ref message), cause);
 
     private void HandleScrubMessage(OsdId from, MessageType type, ref WireReader reader)
     {

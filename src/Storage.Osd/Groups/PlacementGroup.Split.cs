@@ -111,6 +111,7 @@ internal sealed partial class PlacementGroup
         }
 
         child._faults.UpdateScrubErrors();
+        child._receipts.Inherit(_receipts, transaction);
 
         child._store.PersistInfo();
         child._store.PersistHistory();

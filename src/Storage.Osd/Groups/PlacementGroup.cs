@@ -53,6 +53,7 @@ internal sealed partial class PlacementGroup
     private readonly LogRecords _log;
     private readonly ObjectFaults _faults;
     private readonly StoreReads _reads;
+    private readonly ReceiptBook _receipts;
     private readonly ObjectCounts _counts;
     private readonly SnapshotClones _snapshots;
     private readonly SnapshotTrimming _trimming;
@@ -90,9 +91,22 @@ internal sealed partial class PlacementGroup
         _snapshots = new SnapshotClones(host, _state, _store);
         _counts = new ObjectCounts(host, _state, _store, _snapshots);
         _replication = new Replication(host, _state, _store, _log, _counts, this);
-        _findings = new ScrubFindings(host, _state, _store, _faults);
-        _scrubMember = new ScrubMember(host, _state, _store, _faults, _reads);
-        _scrubber = new Scrubber(host, _state, _store, _faults, _findings, _counts, this, _replication, _reads);
+        _receipts = new ReceiptBook(host, _state);
+        _findings = new ScrubFindings(host, _state, _store, _faults, _receipts);
+        var diskReads = new StoreReads(host, _state) { WantsDisk = true };
+        _scrubMember = new ScrubMember(host, _state, _store, _faults, diskReads);
+        _scrubber = new Scrubber(
+            host,
+            _state,
+            _store,
+            _faults,
+            _findings,
+            _counts,
+            this,
+            _replication,
+            diskReads,
+            _receipts
+        );
         _recoveries = new RecoveryOperations(host, _state, _store, _faults, _findings, this, _reads);
         _sender = _recoveries.Sender;
         _receiver = _recoveries.Receiver;
@@ -118,7 +132,7 @@ internal sealed partial class PlacementGroup
         _merger = new LogMerger(host, _state, _store, _log, _faults, _snapshots, _receiver);
         _replicaWrites = new ReplicaWrites(host, _state, _store, _faults, _log, _counts, _merger);
         _survivors = new Survivors(host, _state);
-        _peeringMember = new PeeringMember(host, _state, _store, _faults, _merger, _lease);
+        _peeringMember = new PeeringMember(host, _state, _store, _faults, _merger, _lease, _receipts);
         _peering = new Peering(host, _state, _store, _merger, _survivors, _peeringMember, _lease, _findings, this);
         _operations = new OperationQueue(host, _state, _snapshots, _scrubber, _recovery, gate, _lease, CarryOut)
         {
@@ -146,7 +160,8 @@ internal sealed partial class PlacementGroup
             _backfiller,
             _peering,
             _replication,
-            _operations
+            _operations,
+            _receipts
         );
     }
 
@@ -159,6 +174,8 @@ internal sealed partial class PlacementGroup
 
     /// <summary>Scrubs that this OSD leads.</summary>
     public Scrubber Scrubber => _scrubber;
+
+    public ReceiptBook Receipts => _receipts;
 
     /// <summary>What operators see.</summary>
     public GroupReport Report => _report;
@@ -216,7 +233,8 @@ internal sealed partial class PlacementGroup
 
     private void CarryOut(ClientOperation operation)
     {
-        _host.Counters.QueueLatency.Add(_host.Now - operation.Arrived);
+        operation.Queued = _host.Now - operation.Arrived;
+        _host.Counters.QueueLatency.Add(operation.Queued);
         if (operation.IsWrite)
         {
             _clientWrites.Run(operation);

@@ -59,7 +59,7 @@ internal sealed class GroupHost(
 
     // ---- The disk and the groups on it.
 
-    public bool Submit(IStoreCompletion completion, Transaction transaction, ulong token)
+    public bool Submit(IStoreCompletion? completion, Transaction transaction, ulong token)
     {
         if (!state.IsRunning)
         {

@@ -5,7 +5,13 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>Carries out what operators order or ask through a monitor.</summary>
-internal sealed class MonitorOrders(OsdState state, HostedGroups groups, ScrubTurns scrubs, StatisticsReports reports)
+internal sealed class MonitorOrders(
+    OsdState state,
+    HostedGroups groups,
+    ScrubTurns scrubs,
+    StatisticsReports reports,
+    OperationsUnderWay operations
+)
 {
     /// <summary>Answers a question about a PG.</summary>
     public void AnswerQuery(IConnection connection, ReadOnlySpan<byte> body)
@@ -44,6 +50,19 @@ internal sealed class MonitorOrders(OsdState state, HostedGroups groups, ScrubTu
             ClearErrors();
             text = $"{state.Id} counts its read errors from now on";
             return true;
+        }
+
+        if (command == PgCommand.ListOperations)
+        {
+            text = operations.ListOlderThan(TimeSpan.FromMilliseconds(argument));
+            return true;
+        }
+
+        if (command == PgCommand.Identify)
+        {
+            state.Options.Blink?.Invoke(TimeSpan.FromSeconds(argument));
+            text = state.Options.Blink is null ? $"{state.Id} has no disk that could blink" : state.Options.Device;
+            return state.Options.Blink is not null;
         }
 
         if (command == PgCommand.ListMetrics)

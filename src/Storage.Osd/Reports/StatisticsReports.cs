@@ -85,6 +85,9 @@ internal sealed class StatisticsReports(
             Pools = PoolFigures(),
             Level = state.Options.Level,
             CommitLatency = NewCommits(),
+            Traffic = counters.Pools,
+            Device = state.Options.Device,
+            RecoveryObjects = counters.RecoveryObjects,
         }.Encode(body);
         monitor.Send(MessageType.OsdStatistics, body.WrittenSpan);
     }

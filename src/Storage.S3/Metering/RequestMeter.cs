@@ -1,6 +1,8 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
+using Storage.Client;
 using Storage.Messaging;
+using Storage.Reactor.Metrics;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
 
@@ -16,22 +18,52 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
     private readonly string _writer = RandomText.Hex(16);
     private readonly Lock _lock = new();
 
-    // Only who writes them uses these two.
+    // Only who writes them uses these three.
+    private UsageLedger? _hours;
     private readonly Dictionary<Account, S3Activity> _sums = [];
     private readonly HashSet<Account> _unwritten = [];
 
-    private Dictionary<Account, S3Activity> _fresh = [];
+    private Dictionary<UsageKey, S3Activity> _fresh = [];
+    private readonly RequestMetrics _metrics = new();
 
     /// <summary>Counts a request that was answered. Those that were denied, or failed by our fault, are free.</summary>
-    internal void Add(HttpContext context, RequestOutcome outcome)
+    internal void Add(HttpContext context, RequestOutcome outcome, DateTimeOffset began)
     {
-        if (outcome is not { Access: { } access, Bucket: { } bucket } || context.Response.StatusCode is 403 or >= 500)
+        DateTimeOffset now = time.GetUtcNow();
+        S3Activity one =
+            outcome.Access is { } access && context.Response.StatusCode is not (403 or >= 500)
+                ? Classify(context, outcome, access.Action)
+                : default;
+        lock (_lock)
         {
-            return;
+            _metrics.Add(outcome, context.Response.StatusCode, now > began ? now - began : default, one);
+            if (one != default && outcome.Bucket is { } bucket)
+            {
+                var key = new UsageKey(UsageKey.HourOf(now), UsageKey.Bucket, bucket.Owner, bucket.Name);
+                _fresh[key] = _fresh.GetValueOrDefault(key).Plus(one);
+            }
         }
+    }
 
+    internal void WriteMetrics(MetricPage page, bool asCeph)
+    {
+        lock (_lock)
+        {
+            if (asCeph)
+            {
+                _metrics.WriteAsCeph(page);
+            }
+            else
+            {
+                _metrics.Write(page);
+            }
+        }
+    }
+
+    private static S3Activity Classify(HttpContext context, RequestOutcome outcome, S3Action action)
+    {
         bool isDone = context.Response.StatusCode < 300;
-        S3Activity one = access.Action switch
+        return action switch
         {
             S3Action.GetObject => new(Reads: 1, BytesOut: isDone ? context.Response.ContentLength ?? 0 : 0),
             S3Action.PutObject or S3Action.UploadPart => new(Writes: 1, BytesIn: outcome.BytesIn),
@@ -48,11 +80,6 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
                 _ => new(Writes: 1),
             },
         };
-        var account = new Account(bucket.Owner, bucket.Name, UsageBook.MonthOf(time.GetUtcNow()));
-        lock (_lock)
-        {
-            _fresh[account] = _fresh.GetValueOrDefault(account).Plus(one);
-        }
     }
 
     /// <summary>Writes again and again, and once more when it is told to end.</summary>
@@ -77,14 +104,21 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
     /// <summary>Writes the sums that have changed; not beside another call.</summary>
     internal async ValueTask WriteAsync(CancellationToken cancellation)
     {
-        Dictionary<Account, S3Activity> fresh;
+        Dictionary<UsageKey, S3Activity> fresh;
         lock (_lock)
         {
             (fresh, _fresh) = (_fresh, []);
         }
 
-        foreach ((Account account, S3Activity more) in fresh)
+        _hours ??= new UsageLedger(pool.Client, _writer);
+        foreach ((UsageKey key, S3Activity more) in fresh)
         {
+            var account = new Account(key.Owner, key.Name, UsageBook.MonthOf(UsageKey.StartOf(key.Hour)));
+            _hours.Add(
+                await pool.GetIdAsync(cancellation),
+                key,
+                new UsageCounts(more.Reads, more.Writes, more.Lists, more.Deletes, more.BytesIn, more.BytesOut)
+            );
             _sums[account] = _sums.GetValueOrDefault(account).Plus(more);
             _unwritten.Add(account);
         }
@@ -101,6 +135,7 @@ internal sealed partial class RequestMeter(Pool pool, TimeProvider time, ILogger
             _unwritten.Remove(account);
         }
 
+        await _hours.WriteAsync(cancellation);
         DateOnly open = UsageBook.MonthOf(time.GetUtcNow().AddDays(-1)); // a clock may be set back
         foreach (Account past in _sums.Keys.Where(account => account.Month < open).ToArray())
         {

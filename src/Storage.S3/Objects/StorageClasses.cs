@@ -47,12 +47,8 @@ internal sealed class StorageClasses(Pool data)
         }
 
         ClusterMap? map = data.Client.Map;
-        string text = map?.Configuration.GetValueOrDefault("s3/" + Setting)
-            ?? map?.Configuration.GetValueOrDefault("global/" + Setting)
-            ?? "";
-        foreach (string pair in text.Split(',', StringSplitOptions.TrimEntries))
+        foreach (string[] parts in Pairs(map))
         {
-            string[] parts = pair.Split('=', StringSplitOptions.TrimEntries);
             if (parts.Length == 2 && parts[0] == name && map!.FindPool(parts[1]) is { } pool)
             {
                 return new StorageClass(name, pool.Id);
@@ -70,4 +66,14 @@ internal sealed class StorageClasses(Pool data)
             call.Response.Headers[Header] = name;
         }
     }
+
+    /// <summary>Each class with its pool's name, as the operator has written them.</summary>
+    internal static IEnumerable<string[]> Pairs(ClusterMap? map) =>
+        (
+            map?.Configuration.GetValueOrDefault("s3/" + Setting)
+            ?? map?.Configuration.GetValueOrDefault("global/" + Setting)
+            ?? ""
+        )
+            .Split(',')
+            .Select(pair => pair.Split('=', StringSplitOptions.TrimEntries));
 }

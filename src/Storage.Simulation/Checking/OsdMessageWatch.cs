@@ -160,6 +160,11 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             CheckTold(peer, type, body);
         }
 
+        if (type == OsdMessageType.PushReply)
+        {
+            cluster.Receipts.OnPushReply(node.Id, body);
+        }
+
         _promises.OnSending(peer, type, body);
 
         if (type != MessageType.OperationReply)

@@ -333,6 +333,7 @@ internal sealed class OsdNode : SimulatedNode
         }
 
         Cluster.Damaged.Add((Id, id.Name));
+        Cluster.Receipts.OnDamaged(Id, id.Name);
         Note($"{id} at {offset} is {(damage == BlockDamage.Flipped ? "corrupt" : "unreadable")}");
         return true;
     }

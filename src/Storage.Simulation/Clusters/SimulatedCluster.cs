@@ -61,6 +61,7 @@ internal sealed class SimulatedCluster
         _groupWatch = new GroupWatch(this);
         Past = new PastWatch(this);
         Downs = new DownWatch(this);
+        Receipts = new ReceiptWatch(this);
         _workWatch = new WorkWatch(this);
         _flagWatch = new FlagWatch(this);
         Operator = new Processes.NodeLoop(Loop, trace, "operator", DrawClock());
@@ -152,6 +153,8 @@ internal sealed class SimulatedCluster
 
     /// <summary>Why OSDs are marked down.</summary>
     public DownWatch Downs { get; }
+
+    public ReceiptWatch Receipts { get; }
 
     /// <summary>The clients that run.</summary>
     public Dictionary<SimulatedNode, Client.ObjectClient> ObjectClients { get; } = [];
@@ -296,6 +299,7 @@ internal sealed class SimulatedCluster
         Past.Check();
         _workWatch.Check();
         _flagWatch.Check();
+        Receipts.Check();
     }
 
     /// <summary>Runs the loop until a condition holds.</summary>

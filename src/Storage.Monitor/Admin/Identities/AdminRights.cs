@@ -41,6 +41,8 @@ internal static class AdminRights
             "AuthorityGet" => rights.IsAdmin && who != Principal.Anybody,
             "AuthCreate"
             or "AuthCaps"
+            or "AuthPassword"
+            or "LogNote"
             or "AuthRemove"
             or "NetworkSet"
             or "TokenCreate"

@@ -38,14 +38,15 @@ public sealed record AdminTls(IdentityFolder Identity, ServerCertificate? Certif
         return Task.CompletedTask;
     }
 
-    internal void Guard(ListenOptions listen, AdminGate gate)
+    /// <summary>Makes a port take TLS, and plain text while a function allows that.</summary>
+    public void Guard(ListenOptions listen, Func<bool> allowsPlain)
     {
         ConnectionDelegate plain = null!;
         listen.Use(tls =>
             async connection =>
             {
                 byte? first = await PeekAsync(connection.Transport.Input);
-                if (first == TlsHandshake ? Identity.Current is not null : first is not null && gate.AllowsPlain)
+                if (first == TlsHandshake ? Identity.Current is not null : first is not null && allowsPlain())
                 {
                     await (first == TlsHandshake ? tls : plain)(connection);
                 }

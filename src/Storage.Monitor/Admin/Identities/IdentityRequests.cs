@@ -55,7 +55,7 @@ internal static class IdentityRequests
                 return request.Refuse(e.Reason, e.Message);
             }
 
-            if (made.Next.Mode == NetworkMode.Plain)
+            if (made.Next.Mode == NetworkMode.Plain && (!made.Next.Tokens.IsEmpty || made.Next.HasCertificates))
             {
                 return request.Refuse(
                     RefusalReason.NotAllowedNow,

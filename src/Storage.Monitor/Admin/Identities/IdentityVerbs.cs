@@ -31,6 +31,9 @@ internal sealed class IdentityVerbs(MapLeader leader)
         verbs.Change<AuthNameRequest>("AuthRemove", (request, reply) =>
             leader.Change(reply, draft => Remove(draft, request))
         );
+        verbs.Change<AuthPasswordRequest>("AuthPassword", (request, reply) =>
+            leader.Change(reply, draft => SetPassword(draft, request))
+        );
         verbs.Change<NetworkSetRequest>("NetworkSet", (request, reply) =>
             leader.Change(reply, draft => SetMode(draft, request))
         );
@@ -73,6 +76,28 @@ internal sealed class IdentityVerbs(MapLeader leader)
         return (draft.Certify(entity), $"identity {entity.Name} created: {entity.Rights}");
     }
 
+    private static (ClusterSecurity, string) SetPassword(MapDraft draft, AuthPasswordRequest request)
+    {
+        string name = CheckName(Entity.UserPrefix + CheckName(request.Name));
+        Entity? known = draft.Security.Entities.GetValueOrDefault(name);
+        Capabilities rights = request.Role switch
+        {
+            _ when draft.Base.Level < FormatLevel.Receipts => throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                "the cluster still writes the formats of an older release: run 'storage upgrade finish' first"
+            ),
+            _ when known is { HasPassword: false } => throw Invalid($"{name} has a certificate; choose another name"),
+            "" when known is not null => known.Rights,
+            "" or "viewer" => Capabilities.Parse("cluster r"),
+            "operator" => Capabilities.Parse("admin"),
+            _ => throw Invalid("a role is operator or viewer"),
+        };
+        return (
+            draft.Security.With(new Entity(name, rights, [CheckFingerprint(request.Fingerprint)])),
+            $"{name} has a new password, and: {rights}"
+        );
+    }
+
     private static (ClusterSecurity, string) Renew(MapDraft draft, AuthKeyRequest request)
     {
         Entity before = Find(draft.Security, request.Name);
@@ -89,6 +114,11 @@ internal sealed class IdentityVerbs(MapLeader leader)
     {
         Entity entity = At(Find(draft.Security, request.Name), request.Addresses);
         string key = FingerprintOf(request.PublicKey);
+        if (entity.HasPassword)
+        {
+            throw Invalid($"{entity.Name} has a password; 'storage dashboard user' gives it a new one");
+        }
+
         if (entity.Keys.Count > 1 && entity.Keys[0] != key)
         {
             throw new RefusedException(
@@ -158,7 +188,7 @@ internal sealed class IdentityVerbs(MapLeader leader)
             _ when draft.Base.Level < FormatLevel.Identities => throw NotNow(
                 "the cluster still writes the formats of an older release: run 'storage upgrade finish' first"
             ),
-            NetworkMode.Mixed when now.Entities.IsEmpty && !now.IsEnforced => now with
+            NetworkMode.Mixed when !now.HasCertificates && !now.IsEnforced => now with
             {
                 Mode = NetworkMode.Mixed,
                 Authority = CheckFingerprint(request.Authority),
@@ -167,7 +197,7 @@ internal sealed class IdentityVerbs(MapLeader leader)
             NetworkMode.Plain or NetworkMode.Mixed => throw NotNow(
                 "the cluster has an authority already; other machines need a token of it (storage token create)"
             ),
-            _ when now.Entities.IsEmpty => throw NotNow(
+            _ when !now.HasCertificates => throw NotNow(
                 "nobody has an identity yet: run 'storage cluster secure' first"
             ),
             var mode => now with { Mode = mode.Value },

@@ -68,7 +68,7 @@ internal sealed class BlockReader
         int within = (int)(offset % BlockSize);
         int blocks = (within + length + BlockSize - 1) / BlockSize;
         operation.Begin(_buffers.Rent(blocks * BlockSize), within, length, completion, token, _reads.Begin());
-        operation.MayCache = blocks <= LargestCachedRead && _cache.Budget > 0;
+        operation.MayCache = blocks <= LargestCachedRead && _cache.Budget > 0 && !completion.WantsDisk;
         return operation;
     }
 

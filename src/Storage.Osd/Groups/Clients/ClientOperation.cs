@@ -59,6 +59,12 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
 
     public TimeSpan Arrived { get; private set; }
 
+    /// <summary>How long it has waited until it was carried out.</summary>
+    public TimeSpan Queued { get; set; }
+
+    /// <summary>See <see cref="OperationTrace.Durable"/>; null unless it is traced.</summary>
+    public List<(OsdId Osd, TimeSpan At)>? Durable { get; private set; }
+
     // The daemon's list of operations under way, by arrival.
     public ClientOperation? Previous { get; set; }
 
@@ -94,6 +100,8 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
         _snapshotsLength = request.Snapshots.Length;
         StepCount = request.StepCount;
         Arrived = now;
+        Queued = TimeSpan.Zero;
+        Durable = (Flags & OperationFlags.Trace) == 0 ? null : [];
         if (_steps.Length < request.Steps.Length)
         {
             _steps = new byte[Math.Max(request.Steps.Length, _steps.Length * 2)];

@@ -16,7 +16,7 @@ internal interface IPlacementGroupHost
     /// <summary>Hands a transaction to the store; <see cref="IStoreCompletion.OnCommitted"/> follows when it is
     /// durable.</summary>
     /// <returns>False if the disk is full; nothing was applied.</returns>
-    bool Submit(IStoreCompletion completion, Transaction transaction, ulong token);
+    bool Submit(IStoreCompletion? completion, Transaction transaction, ulong token);
 
     /// <summary>Calls <see cref="PlacementGroup.Tick"/> after a delay, besides the regular ticks.</summary>
     void Wake(PlacementGroup group, TimeSpan delay);

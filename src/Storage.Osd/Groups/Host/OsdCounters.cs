@@ -1,3 +1,6 @@
+using System.Runtime.InteropServices;
+using Storage.Messaging;
+using Storage.Reactor;
 using Storage.Reactor.Metrics;
 
 namespace Storage.Osd;
@@ -10,6 +13,7 @@ internal sealed class OsdCounters
     public long Reads;
     public long Writes;
     public long RecoveryBytes;
+    public long RecoveryObjects;
     public long ReadErrors;
     public long RepairedErrors;
     public long TrimmedClones;
@@ -58,4 +62,31 @@ internal sealed class OsdCounters
 
     /// <summary>Transactions of PGs from their submission until they were durable here.</summary>
     public LatencyBuckets CommitLatency { get; }
+
+    /// <summary>Clients' operations, by pool.</summary>
+    public Dictionary<long, Traffic> Pools { get; } = [];
+
+    public void Count(ClientOperation answered, ReadOnlySpan<BufferSegment> answer, TimeSpan took)
+    {
+        long bytes = answered.Data.Length;
+        foreach (BufferSegment piece in answer)
+        {
+            bytes += piece.Length;
+        }
+
+        ref Traffic sum = ref CollectionsMarshal.GetValueRefOrAddDefault(Pools, answered.Pool, out _);
+        sum = answered.IsWrite
+            ? sum with
+            {
+                Writes = sum.Writes + 1,
+                WriteBytes = sum.WriteBytes + bytes,
+                WriteTime = sum.WriteTime + took,
+            }
+            : sum with
+            {
+                Reads = sum.Reads + 1,
+                ReadBytes = sum.ReadBytes + bytes,
+                ReadTime = sum.ReadTime + took,
+            };
+    }
 }

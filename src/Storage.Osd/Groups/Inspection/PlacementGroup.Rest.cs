@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.ObjectStore;
 
 namespace Storage.Osd;
@@ -95,6 +96,7 @@ internal sealed partial class PlacementGroup
             ("scrubs", _scrubber.IsBusy || _scrubMember.IsBusy ? 1 : 0),
             ("slots for scrub", _scrubMember.IsReserved ? 1 : 0),
             ("objects being repaired", _findings.Repairing),
+            ("no receipt that holds", _state.IsPrimary && _receipts.Proof.State != ProofState.Verified ? 1 : 0),
             ("objects being trimmed", _trimming.Trimming),
             ("earlier intervals remembered", _state.Phase == GroupPhase.Active ? _state.History.Past.Count : 0),
         ];

@@ -1,3 +1,5 @@
+using Storage.Wire;
+
 namespace Storage.Osd;
 
 /// <summary>What peering means for the group's other duties.</summary>
@@ -18,4 +20,7 @@ internal interface IPeeringEvents
 
     /// <summary>All copies are whole.</summary>
     void OnClean();
+
+    /// <summary>A member has started the interval; the rest of its answer is for other duties.</summary>
+    void OnMemberStarted(ref WireReader rest);
 }

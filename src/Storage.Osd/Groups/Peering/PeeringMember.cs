@@ -11,13 +11,15 @@ namespace Storage.Osd;
 /// <param name="faults">Knows what is missing here.</param>
 /// <param name="merger">Takes the primary's log over.</param>
 /// <param name="lease">What was promised to primaries.</param>
+/// <param name="receipts">Go along with its messages.</param>
 internal sealed class PeeringMember(
     IGroupMessages host,
     GroupState state,
     GroupStore store,
     ObjectFaults faults,
     LogMerger merger,
-    ReadLease lease
+    ReadLease lease,
+    ReceiptBook receipts
 )
 {
     private static readonly TimeSpan s_strayRetry = TimeSpan.FromSeconds(5);
@@ -179,6 +181,7 @@ internal sealed class PeeringMember(
             body.WriteVersion(faults.BaseVersionOf(id));
         }
 
+        receipts.Tell(body);
         host.Answer(primary, OsdMessageType.ActivateReply, body);
     }
 

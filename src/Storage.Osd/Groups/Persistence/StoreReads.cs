@@ -23,6 +23,8 @@ internal sealed class StoreReads(IGroupEnvironment host, GroupState state) : IRe
     private readonly Dictionary<ulong, (IReadOwner Owner, int Index)> _reads = [];
     private ulong _last;
 
+    public bool WantsDisk { get; init; }
+
     /// <summary>Begins a read; it may end within this call.</summary>
     public void Start(IReadOwner owner, int index, ObjectId id, long offset, int length)
     {

@@ -26,4 +26,7 @@ internal interface IRecoveryEvents
 
     /// <summary>A lane has found nothing to do.</summary>
     void OnIdle();
+
+    /// <summary>An object is about to be copied.</summary>
+    void OnCopying(ObjectId id, ReceiptCause cause);
 }

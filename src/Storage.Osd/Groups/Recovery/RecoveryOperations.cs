@@ -96,6 +96,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         {
             RecoveryOperation pull = Occupy(new RecoveryOperation(id, need), lane);
             _operations.Add(id, pull);
+            _events.OnCopying(id, _state.Damaged.Contains(id) ? ReceiptCause.Repair : ReceiptCause.Recovery);
             PullNext(pull);
             return;
         }
@@ -104,6 +105,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         if (push.Version != PgVersion.Zero && AddTargets(push))
         {
             _operations.Add(id, Occupy(push, lane));
+            _events.OnCopying(id, ReceiptCause.Recovery);
             SendToTargets(push);
         }
     }
@@ -209,6 +211,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         RecoveryOperation fetch = Occupy(new RecoveryOperation(id, version) { IsLeftOver = true }, null);
         fetch.Source = source;
         _operations.Add(id, fetch);
+        _events.OnCopying(id, ReceiptCause.Repair);
         SendPull(fetch);
     }
 
@@ -219,6 +222,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         lane.Current = recovery;
         recovery.Targets.Add(peer.Osd);
         _operations.Add(id, recovery);
+        _events.OnCopying(id, ReceiptCause.Backfill);
         backfill.OnPushing();
         _state.Begun.Backfills++;
         StartSending(peer.Osd, recovery);

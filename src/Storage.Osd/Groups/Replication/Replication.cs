@@ -32,6 +32,7 @@ internal sealed class Replication : IEntryWriter
 
     // Every version up to here is durable on this disk.
     private PgVersion _durableHere;
+    private PgVersion _lastTraced;
 
     public Replication(
         IPlacementGroupHost host,
@@ -160,6 +161,7 @@ internal sealed class Replication : IEntryWriter
         _counts.OnWrite(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
         _log.Trim(write.Counts.TrimTo);
         _inFlight.Enqueue(write);
+        _lastTraced = write.Operation?.Durable is null ? _lastTraced : version;
         _state.LostInFlight += write.Entry.IsLost ? 1 : 0;
         ref ObjectWrites writes = ref System.Runtime.InteropServices.CollectionsMarshal.GetValueRefOrAddDefault(
             _writing,
@@ -351,6 +353,7 @@ internal sealed class Replication : IEntryWriter
     /// <summary>A write is on this OSD's disk.</summary>
     public void OnDurableHere(PgVersion version)
     {
+        Trace(_state.Self, _durableHere, version);
         _durableHere = version;
         AdvanceCommitted();
     }
@@ -369,6 +372,7 @@ internal sealed class Replication : IEntryWriter
                 version <= _state.Info.LastUpdate,
                 "a member has a write durable that its primary never made"
             );
+            Trace(from, peer.Durable, version);
             peer.Durable = version;
             AdvanceCommitted();
         }
@@ -560,25 +564,47 @@ internal sealed class Replication : IEntryWriter
     }
 
     /// <summary>Says what an operation waits for, if it is a write on its way.</summary>
-    public string? Describe(ClientOperation operation)
+    public string? Describe(ClientOperation operation) =>
+        FindLate(operation) switch
+        {
+            null => null,
+            [] => "waits for the writes before it",
+            var late => $"waits for {string.Join(", ", late)} to make it durable",
+        };
+
+    /// <summary>The members that do not have an operation's write yet; null if it is none in flight.</summary>
+    public OsdId[]? FindLate(ClientOperation operation)
     {
         foreach (InFlightWrite write in _inFlight)
         {
             if (ReferenceEquals(write.Operation, operation) || write.Retries.Contains(operation))
             {
-                string[] late =
+                return
                 [
-                    .. write.Entry.Version > _durableHere ? [_state.Self.ToString()] : Array.Empty<string>(),
+                    .. write.Entry.Version > _durableHere ? [_state.Self] : Array.Empty<OsdId>(),
                     .. _state
                         .Peers.Values.Where(peer => peer.IsActivated && peer.Durable < write.Entry.Version)
-                        .Select(peer => peer.Osd.ToString()),
+                        .Select(peer => peer.Osd),
                 ];
-                return late.Length == 0
-                    ? "waits for the writes before it"
-                    : $"waits for {string.Join(", ", late)} to make it durable";
             }
         }
 
         return null;
+    }
+
+    private void Trace(OsdId member, PgVersion before, PgVersion now)
+    {
+        if (_lastTraced <= before)
+        {
+            return;
+        }
+
+        foreach (InFlightWrite write in _inFlight)
+        {
+            if (write.Entry.Version > before && write.Entry.Version <= now)
+            {
+                write.Operation?.Durable?.Add((member, _host.Now - write.Operation.Arrived));
+            }
+        }
     }
 }

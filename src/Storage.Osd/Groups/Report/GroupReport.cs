@@ -22,6 +22,7 @@ internal sealed class GroupReport
     private readonly Peering _peering;
     private readonly Replication _replication;
     private readonly OperationQueue _operations;
+    private readonly ReceiptBook _receipts;
 
     public GroupReport(
         IPlacementGroupHost host,
@@ -34,9 +35,11 @@ internal sealed class GroupReport
         Backfiller backfiller,
         Peering peering,
         Replication replication,
-        OperationQueue operations
+        OperationQueue operations,
+        ReceiptBook receipts
     )
     {
+        _receipts = receipts;
         _host = host;
         _state = state;
         _store = store;
@@ -79,7 +82,7 @@ internal sealed class GroupReport
                 Add("remapped");
             }
 
-            if (_scrubber.Current is { } scrub)
+            if (_scrubber.Current is { IsVerification: false } scrub)
             {
                 Add(scrub.Deep ? "scrubbing+deep" : "scrubbing");
                 if (scrub.Wish.Repair)
@@ -175,6 +178,7 @@ internal sealed class GroupReport
             SnapshotsToTrim = (long)_trimming.Left.Count,
             LastScrub = _state.Info.LastScrub,
             LastDeepScrub = _state.Info.LastDeepScrub,
+            Proof = _receipts.Proof,
         };
     }
 
@@ -212,6 +216,7 @@ internal sealed class GroupReport
             WriteOsds(json, "blocked_by", [.. _peering.Survivors.BlockedBy]);
             WriteBlockers(json);
             WriteMissing(json);
+            WriteReceipts(json);
             json.WriteStartArray("past_intervals");
             foreach (PastInterval interval in _state.History.Past)
             {
@@ -339,6 +344,17 @@ internal sealed class GroupReport
         json.WriteEndObject();
     }
 
+    private void WriteReceipts(Utf8JsonWriter json)
+    {
+        json.WriteStartArray("receipts");
+        for (int i = 0; i < _receipts.All.Count; i++)
+        {
+            _receipts.All[i].WriteJson(json, i == 0 ? null : _receipts.All[i - 1]);
+        }
+
+        json.WriteEndArray();
+    }
+
     private static void WriteInfo(Utf8JsonWriter json, string name, PgInfo info)
     {
         json.WriteStartObject(name);
@@ -416,4 +432,10 @@ internal sealed class GroupReport
     /// <returns>A clause, as in <c>waits for osd.2 to make it durable</c>.</returns>
     public string DescribeWait(ClientOperation operation) =>
         _operations.Describe(operation, StateWords) ?? _replication.Describe(operation) ?? "waits for its disk";
+
+    /// <summary>How far an operation is, in a word, and the OSDs whose disks it waits for.</summary>
+    public (string Stage, OsdId[] Disks) StageOf(ClientOperation operation) =>
+        _operations.Describe(operation, "") is not null ? ("queued", [])
+        : _replication.FindLate(operation) is { } late ? ("commit", late)
+        : ("read", [_state.Self]);
 }

@@ -41,6 +41,21 @@ internal sealed class Scrub(ScrubWish wish, bool deep, bool requested, OsdId[] m
     public int Uncertain;
     public int AutoRepairs;
 
+    /// <summary>It runs because objects were copied, not for the schedule or an operator.</summary>
+    public bool IsVerification { get; init; }
+
+    /// <summary>The places that are left of those which it is about; null if it is about all objects.</summary>
+    public Queue<uint>? Places { get; init; }
+
+    /// <summary>Unix milliseconds.</summary>
+    public long Began { get; init; }
+
+    /// <summary><see cref="Doubts.Changes"/> when it began.</summary>
+    public long DoubtsBefore { get; init; }
+
+    public long ComparedObjects;
+    public long ComparedBytes;
+
     /// <summary>Whether writes to the range wait.</summary>
     public bool IsClosed => Step is ScrubStep.Draining or ScrubStep.Gathering or ScrubStep.Marking;
 
@@ -54,5 +69,30 @@ internal sealed class Scrub(ScrubWish wish, bool deep, bool requested, OsdId[] m
             Objects += objects;
             Bytes += bytes;
         }
+    }
+
+    /// <summary>Moves the cursor on to the next place of interest, and returns where that ends; null for the PG's
+    /// end.</summary>
+    public ObjectId? SkipToPlace()
+    {
+        if (Places is null || !Places.TryPeek(out uint place))
+        {
+            return null;
+        }
+
+        Cursor = Cursor?.SortHash == place ? Cursor : ObjectId.FirstAt(place);
+        return place == uint.MaxValue ? null : ObjectId.FirstAt(place + 1);
+    }
+
+    /// <summary>The range is done; false if it was the last.</summary>
+    public bool Advance()
+    {
+        if (Places is { Count: > 0 } && End?.SortHash != Places.Peek())
+        {
+            Places.Dequeue();
+        }
+
+        Cursor = End;
+        return End is not null && Places is not { Count: 0 };
     }
 }

@@ -11,7 +11,14 @@ namespace Storage.Osd;
 /// <param name="state">The group's.</param>
 /// <param name="store">Writes it down.</param>
 /// <param name="faults">Holds the findings.</param>
-internal sealed class ScrubFindings(IGroupMessages host, GroupState state, GroupStore store, ObjectFaults faults)
+/// <param name="receipts">Go along with its messages.</param>
+internal sealed class ScrubFindings(
+    IGroupMessages host,
+    GroupState state,
+    GroupStore store,
+    ObjectFaults faults,
+    ReceiptBook receipts
+)
 {
     // Those whose bad copies have been marked.
     private readonly HashSet<ObjectId> _repairing = [];
@@ -96,6 +103,7 @@ internal sealed class ScrubFindings(IGroupMessages host, GroupState state, Group
                     finding.Encode(body);
                 }
 
+                receipts.Tell(body);
                 host.Send(osd, OsdMessageType.ScrubState, body);
             }
         }
@@ -114,6 +122,8 @@ internal sealed class ScrubFindings(IGroupMessages host, GroupState state, Group
             {
                 faults.SetFinding(ScrubFinding.Decode(ref reader));
             }
+
+            receipts.Follow(ref reader);
 
             Persist();
         }

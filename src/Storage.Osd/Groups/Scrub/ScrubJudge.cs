@@ -95,6 +95,8 @@ internal sealed class ScrubJudge(IGroupEnvironment host, GroupState state)
         {
             if ((entry.Flags & ScrubEntryFlags.Tombstone) == 0)
             {
+                scrub.ComparedObjects += sign;
+                scrub.ComparedBytes += sign * entry.Size;
                 scrub.Objects += sign;
                 scrub.Bytes += sign * entry.Size;
             }

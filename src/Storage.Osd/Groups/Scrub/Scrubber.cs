@@ -27,6 +27,9 @@ internal sealed class Scrubber
     private readonly ScrubSchedule _schedule;
     private readonly ScrubJudge _judge;
     private readonly ScrubMapBuilder _builder;
+    private readonly ReceiptBook _receipts;
+    private TimeSpan _verifyAt = GroupState.Never;
+    private int _failedVerifications;
     private ScrubWish _wish = ScrubWish.None;
     private ulong _lastSequence;
     private TimeSpan _retryAt = GroupState.Never;
@@ -40,9 +43,11 @@ internal sealed class Scrubber
         ObjectCounts counts,
         IScrubEvents events,
         IEntryWriter writer,
-        StoreReads reads
+        StoreReads reads,
+        ReceiptBook receipts
     )
     {
+        _receipts = receipts;
         _host = host;
         _state = state;
         _store = store;
@@ -68,6 +73,9 @@ internal sealed class Scrubber
     /// <summary>A scrub was asked for and has not begun.</summary>
     public bool IsWanted => _wish.IsSome;
 
+    private bool IsVerificationDue =>
+        _receipts.WantsComparison && _host.Now >= _verifyAt && (_state.Map.Flags & ClusterFlags.NoDeepScrub) == 0;
+
     /// <summary>Asks for a scrub beyond the schedule; it begins once the PG is clean and members are free.</summary>
     public void Request(ScrubWish wish)
     {
@@ -92,9 +100,9 @@ internal sealed class Scrubber
             return false;
         }
 
-        if (_wish.IsSome)
+        if (_wish.IsSome || IsVerificationDue)
         {
-            urgency = 0;
+            urgency = _wish.IsSome ? 0 : 1;
             return true;
         }
 
@@ -114,9 +122,18 @@ internal sealed class Scrubber
         ScrubWish wish = _wish;
         _wish = ScrubWish.None;
         bool deep = wish.Deep || wish.Repair || (!wish.IsSome && _schedule.IsDeepDue(nowUnixMilliseconds));
+        bool verifies = !deep && !wish.IsSome && IsVerificationDue;
+        deep |= verifies;
         _state.Begun.DeepScrubs += deep && !wish.IsSome ? 1 : 0;
         _state.Begun.Scrubs += deep || wish.IsSome ? 0 : 1;
-        Current = new Scrub(wish, deep, wish.IsSome, [.. _state.Acting.Order()]) { Since = _host.Now };
+        Current = new Scrub(wish, deep, wish.IsSome, [.. _state.Acting.Order()])
+        {
+            Since = _host.Now,
+            Began = nowUnixMilliseconds,
+            IsVerification = verifies,
+            Places = verifies ? _receipts.Places : null,
+            DoubtsBefore = _receipts.Changes,
+        };
         _host.StateChanged();
         AskNextMember(Current);
     }
@@ -205,9 +222,10 @@ internal sealed class Scrubber
             return;
         }
 
+        ObjectId? end = scrub.SkipToPlace();
         _builder.ListRange(
             scrub.Cursor,
-            null,
+            end,
             _host.Options.ScrubChunkObjects,
             scrub.Deep ? _host.Options.ScrubChunkBytes : long.MaxValue,
             out scrub.End
@@ -315,19 +333,18 @@ internal sealed class Scrubber
     private void FinishRange(Scrub scrub)
     {
         scrub.Preemptions = 0;
-        if (scrub.End is null)
+        if (!scrub.Advance())
         {
             Finish(scrub); // before the writes that waited, which no count would take in
             _events.OnRangeOpened();
             return;
         }
 
-        scrub.Cursor = scrub.End;
         Pause(scrub, _host.Options.ScrubPause);
         _events.OnRangeOpened();
     }
 
-    private void Finish(Scrub scrub)
+    private void RecordWhole(Scrub scrub)
     {
         if (scrub.Uncertain == 0 && _state.Info.CountsEstimated)
         {
@@ -348,6 +365,25 @@ internal sealed class Scrubber
         _state.Info.LastScrub = _host.UnixMilliseconds;
         _state.Info.LastDeepScrub = scrub.Deep ? _state.Info.LastScrub : _state.Info.LastDeepScrub;
         _host.Counters.Scrubs++;
+    }
+
+    private void Finish(Scrub scrub)
+    {
+        if (scrub.Places is null)
+        {
+            RecordWhole(scrub);
+        }
+
+        if (_receipts.OnCompared(scrub))
+        {
+            _failedVerifications = 0;
+        }
+        else if (scrub.IsVerification)
+        {
+            // A disk that spoils each repair is not read without end.
+            _verifyAt = _host.Now + TimeSpan.FromSeconds(1 << Math.Min(_failedVerifications++, 12));
+        }
+
         if (scrub.Found > 0 && !scrub.Deep && _host.Options.ScrubAutoRepair)
         {
             Request(new ScrubWish(false, true, false, OsdId.None)); // it repairs what is certain
@@ -477,6 +513,7 @@ internal sealed class Scrubber
         {
             scrub.Found++;
             scrub.Uncertain += finding.IsCertain ? 0 : 1;
+            _receipts.Doubt(finding.Object, ReceiptCause.Repair);
             _faults.SetFinding(finding);
         }
 

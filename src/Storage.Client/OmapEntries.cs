@@ -1,8 +1,7 @@
 using System.Text;
-using Storage.Client;
 using Storage.Messaging;
 
-namespace Storage.Block;
+namespace Storage.Client;
 
 /// <summary>Reads small directories that are kept in an object's omap.</summary>
 internal static class OmapEntries

@@ -1,0 +1,121 @@
+using System.Text.Json.Nodes;
+using Grpc.Core;
+using Storage.Cluster;
+using Storage.Rpc.Admin;
+
+namespace Storage.Cli.Monitoring;
+
+/// <summary>The receipts of some PGs, and how to get new ones.</summary>
+internal sealed class GroupProofs(AdminClient admin, HashSet<string> groups)
+{
+    private const int AtOnce = 64;
+    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(500);
+
+    // Reports of primaries take a moment, and a repair that has begun shows as damage.
+    private const int LooksAtTrouble = 10;
+
+    public async Task<PgInfo[]> ListAsync(CancellationToken cancellation) =>
+        [
+            .. (await admin.PgListAsync(new PgListRequest(), cancellationToken: cancellation))
+                .Pgs.Where(group => groups.Contains(group.Pgid))
+                .Select(group => group.Proof is null ? throw TooOld() : group),
+        ];
+
+    /// <summary>Has each PG compared anew, and waits until it has a receipt for that, or cannot get one.</summary>
+    public async Task RenewAsync(Action<double> progress, CancellationToken cancellation)
+    {
+        MapGetReply map = await admin.MapGetAsync(
+            new MapGetRequest { Level = FormatLevel.Newest },
+            cancellationToken: cancellation
+        );
+        if (ClusterMap.Decode(map.Map.Span).Level < FormatLevel.Receipts)
+        {
+            throw TooOld();
+        }
+
+        Dictionary<string, Renewal> open = (await ListAsync(cancellation)).ToDictionary(
+            group => group.Pgid,
+            group => new Renewal(group.Proof.SinceUnixMs)
+        );
+        while (open.Count > 0)
+        {
+            PgInfo[] next =
+            [
+                .. (await ListAsync(cancellation)).Where(group => open.ContainsKey(group.Pgid)).Take(AtOnce),
+            ];
+            if (next.Length == 0)
+            {
+                throw new OperatorException("the pool was removed meanwhile.");
+            }
+
+            foreach (PgInfo group in next)
+            {
+                if (await IsOverAsync(group, open[group.Pgid], cancellation))
+                {
+                    open.Remove(group.Pgid);
+                }
+            }
+
+            progress(1 - ((double)open.Count / groups.Count));
+            await Task.Delay(s_look, cancellation);
+        }
+    }
+
+    private static OperatorException TooOld() =>
+        new("receipts begin when the upgrade is over: run 'storage upgrade finish'.");
+
+    private async Task<bool> IsOverAsync(PgInfo group, Renewal renewal, CancellationToken cancellation)
+    {
+        if (!group.State.StartsWith("active+clean", StringComparison.Ordinal))
+        {
+            return ++renewal.Troubled > LooksAtTrouble;
+        }
+
+        try
+        {
+            PgQueryReply state = await admin.PgListInconsistentAsync(
+                new PgQueryRequest { Pgid = group.Pgid },
+                cancellationToken: cancellation
+            );
+            bool isPending = (bool)JsonNode.Parse(state.Json)!["scrub_pending"]!,
+                wasPending = renewal.IsPending;
+            renewal.IsPending = isPending;
+            if (renewal.WasOrdered && (isPending || wasPending))
+            {
+                return false;
+            }
+
+            if (renewal.WasOrdered && group.ScrubErrors > 0)
+            {
+                return ++renewal.Troubled > LooksAtTrouble;
+            }
+
+            if (renewal.WasOrdered && group.Proof.Unknown.Length == 0 && group.Proof.SinceUnixMs != renewal.Before)
+            {
+                return true;
+            }
+
+            // Also again: an order dies with its primary.
+            await admin.PgScrubAsync(
+                new PgScrubRequest { Pgids = { group.Pgid }, Kind = ScrubKind.Deep },
+                cancellationToken: cancellation
+            );
+            renewal.WasOrdered = renewal.IsPending = true;
+            return false;
+        }
+        catch (RpcException e)
+            when (e.StatusCode is StatusCode.FailedPrecondition or StatusCode.Unavailable
+                && ++renewal.Troubled <= LooksAtTrouble
+            )
+        {
+            return false; // its primary changes
+        }
+    }
+
+    private sealed record Renewal(long Before)
+    {
+        public bool WasOrdered { get; set; }
+        public bool IsPending { get; set; }
+        public int Troubled { get; set; }
+    }
+}

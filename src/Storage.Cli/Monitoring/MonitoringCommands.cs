@@ -1,0 +1,107 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Storage.Cli.Commands;
+using Storage.Daemons.Web;
+using Storage.Monitoring;
+
+namespace Storage.Cli.Monitoring;
+
+/// <summary><c>monitoring</c> and <c>dashboard</c>.</summary>
+internal static class MonitoringCommands
+{
+    public static Command Monitoring() => StorageCommand.Group("monitoring", "Prometheus and Grafana.", Export());
+
+    public static Command Dashboard() =>
+        StorageCommand.Group("dashboard", "The monitors' web pages; 'endpoints' tells where they are.", User());
+
+    private static Verb Export()
+    {
+        var folder = new Argument<string>("DIR")
+        {
+            Description = "Where the files go; those of the same names are replaced.",
+        };
+        var identity = new Option<string?>("--identity")
+        {
+            Description = "Of a secure cluster: the folder of Prometheus's identity; default DIR/prometheus.",
+            HelpName = "DIR",
+        };
+        return new Verb(
+            "export",
+            "Writes Prometheus's configuration, alert rules, and three dashboards for Grafana.",
+            "storage monitoring export monitoring"
+        )
+        {
+            folder,
+            identity,
+        }.Does(
+            (run, _) =>
+            {
+                string[] monitors = [.. DashboardAccess.AddressesOf(run.Cluster).Order()];
+                string to = run.Get(folder);
+                string? scraper =
+                    run.Get(identity) is { } given ? Path.GetFullPath(given)
+                    : run.Cluster.HasIdentity ? "prometheus"
+                    : null;
+                (string Name, string Text)[] files =
+                [
+                    (
+                        "prometheus.yml",
+                        PrometheusFiles.Configuration(monitors.Length > 0 ? monitors : ["MONITOR:PORT"], scraper)
+                    ),
+                    ("alerts.yml", PrometheusFiles.Rules()),
+                    .. GrafanaBoards.All.Select(one => ("grafana/" + one.Name, one.Board + "\n")),
+                ];
+                Directory.CreateDirectory(Path.Combine(to, "grafana"));
+                Array.ForEach(files, file => File.WriteAllText(Path.Combine(to, file.Name), file.Text));
+                string before =
+                    monitors.Length == 0 ? "  write the monitors' addresses (their --web-listen) into prometheus.yml\n"
+                    : scraper is null || Directory.Exists(Path.Combine(to, scraper)) ? ""
+                    : "  storage auth create prometheus --allow 'cluster r' --valid 365d --out "
+                        + $"{Path.Combine(to, scraper)}\n";
+                run.Print(
+                    new JsonArray([.. files.Select(file => (JsonNode)Path.Combine(to, file.Name))]),
+                    $"{files.Length} files written. Next:\n{before}  prometheus --config.file "
+                        + $"{Path.Combine(to, "prometheus.yml")}\n  in Grafana, import the files of "
+                        + $"{Path.Combine(to, "grafana")}"
+                );
+                return Task.CompletedTask;
+            }
+        );
+    }
+
+    private static Verb User()
+    {
+        var name = new Argument<string>("NAME")
+        {
+            Description = "The user; to 'auth ls' and 'auth rm' it is user.NAME.",
+        };
+        var role = new Option<string?>("--role")
+        {
+            Description = "An operator may do everything; a viewer, the default for a new user, only looks.",
+        };
+        role.AcceptOnlyFromAmong("operator", "viewer");
+        return new Verb(
+            "user",
+            "Makes a user, or gives one a new password, and prints that once.",
+            "storage dashboard user alice --role operator"
+        )
+        {
+            name,
+            role,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string user = run.Get(name),
+                    password = await DashboardAccess.SetAsync(run.Admin, user, run.Get(role) ?? "", cancellation);
+                run.Print(
+                    new JsonObject { ["user"] = user, ["password"] = password },
+                    $"user {user}, password {password}"
+                );
+                if (user == DashboardAccess.FirstUser && DashboardAccess.Kept(run.Cluster) is not null)
+                {
+                    DashboardAccess.Keep(run.Cluster, password);
+                }
+            }
+        );
+    }
+}

@@ -1,0 +1,164 @@
+using System.Globalization;
+using System.Text;
+using Storage.Messaging;
+using Storage.Wire;
+
+namespace Storage.Client;
+
+/// <summary>A volume or a bucket in one hour.</summary>
+/// <param name="Hour">Hours since 1970, UTC.</param>
+/// <param name="Kind"><see cref="Volume"/> or <see cref="Bucket"/>.</param>
+/// <param name="Owner">A volume's POOL or POOL/NAMESPACE; a bucket's user.</param>
+/// <param name="Name">As commands take it.</param>
+internal readonly record struct UsageKey(long Hour, string Kind, string Owner, string Name)
+{
+    public const string Volume = "volume";
+    public const string Bucket = "bucket";
+
+    public static long HourOf(DateTimeOffset time) => time.ToUnixTimeSeconds() / 3600;
+
+    public static DateTimeOffset StartOf(long hour) => DateTimeOffset.FromUnixTimeSeconds(hour * 3600);
+}
+
+/// <summary>
+/// Where gateways write down the requests of the last hours: one object's omap in each pool. Each life of a gateway
+/// writes its own sums under its own keys, so a write that is repeated counts nothing twice. Not thread-safe.
+/// <code>
+/// key   = hour (8 digits), kind, owner, name, writer; with tabs between
+/// value = version u8 (1), the six counts i64
+/// </code>
+/// </summary>
+internal sealed class UsageLedger(IObjectClient client, string writer)
+{
+    public const string ObjectName = "usage_ledger";
+
+    private const byte FormatVersion = 1;
+    private const int WrittenAtOnce = 500;
+
+    private readonly Dictionary<(long Pool, UsageKey Key), UsageCounts> _sums = [];
+    private readonly HashSet<(long Pool, UsageKey Key)> _unwritten = [];
+    private long _newestHour;
+
+    /// <summary>What all gateways have written in a pool, added up.</summary>
+    public static async Task<IEnumerable<KeyValuePair<UsageKey, UsageCounts>>> ReadAsync(
+        IObjectClient client,
+        long pool,
+        CancellationToken cancellation
+    ) =>
+        (await client.ReadOmapAsync(pool, ObjectName, "read what was used", cancellation)).AggregateBy(
+            entry => DecodeKey(entry.Key),
+            default(UsageCounts),
+            (sum, entry) => sum.Plus(Decode(entry.Value))
+        );
+
+    /// <summary>Removes all hours before one.</summary>
+    public static async Task ForgetAsync(IObjectClient client, long pool, long hour, CancellationToken cancellation)
+    {
+        ObjectOperation removal = new ObjectOperation().Add(
+            OperationCode.RemoveOmapRange,
+            key: "0"u8,
+            value: Encoding.UTF8.GetBytes($"{hour:D8}")
+        );
+        using OperationResult result = await client.ExecuteAsync(
+            pool,
+            ObjectName,
+            removal,
+            new OperationContext(EvenIfFull: true),
+            cancellation
+        );
+        result.ThrowIfFailed("remove old usage");
+    }
+
+    public void Add(long pool, UsageKey key, UsageCounts more)
+    {
+        // A clock that is set back must not begin a sum again that was written and forgotten.
+        _newestHour = Math.Max(_newestHour, key.Hour);
+        key = key with { Hour = Math.Max(key.Hour, _newestHour - 1) };
+        _sums[(pool, key)] = _sums.GetValueOrDefault((pool, key)).Plus(more);
+        _unwritten.Add((pool, key));
+    }
+
+    /// <summary>Writes what has changed. What cannot be written is kept for the next time.</summary>
+    /// <exception cref="ObjectOperationException">Something was not written.</exception>
+    public async Task WriteAsync(CancellationToken cancellation)
+    {
+        ResultCode failure = ResultCode.Ok;
+        foreach (
+            (long Pool, UsageKey Key)[] some in _unwritten
+                .GroupBy(entry => entry.Pool)
+                .SelectMany(pool => pool.Chunk(WrittenAtOnce))
+                .ToArray()
+        )
+        {
+            var operation = new ObjectOperation();
+            foreach ((long pool, UsageKey key) in some)
+            {
+                operation.Add(
+                    OperationCode.SetOmap,
+                    key: Encoding.UTF8.GetBytes($"{key.Hour:D8}\t{key.Kind}\t{key.Owner}\t{key.Name}\t{writer}"),
+                    value: Encode(_sums[(pool, key)])
+                );
+            }
+
+            using OperationResult result = await client.ExecuteAsync(
+                some[0].Pool,
+                ObjectName,
+                operation,
+                new OperationContext(EvenIfFull: true),
+                cancellation
+            );
+            if (result.Result is ResultCode.Ok or ResultCode.NoSuchPool)
+            {
+                _unwritten.ExceptWith(some);
+            }
+            else
+            {
+                failure = result.Result;
+            }
+        }
+
+        foreach (
+            (long, UsageKey) past in _sums
+                .Keys.Where(entry => entry.Key.Hour < _newestHour - 1)
+                .Except(_unwritten)
+                .ToArray()
+        )
+        {
+            _sums.Remove(past);
+        }
+
+        if (failure != ResultCode.Ok)
+        {
+            throw new ObjectOperationException(failure, $"cannot write {ObjectName}: {failure}");
+        }
+    }
+
+    private static UsageKey DecodeKey(string key) =>
+        key.Split('\t')
+            is [{ Length: 8 } digits, (UsageKey.Volume or UsageKey.Bucket) and var kind, var owner, var name, _]
+        && long.TryParse(digits, NumberStyles.None, null, out long hour)
+            ? new UsageKey(hour, kind, owner, name)
+            : throw new MalformedDataException($"{ObjectName} has the key '{key}'");
+
+    private static byte[] Encode(UsageCounts counts)
+    {
+        var packed = new WireWriter(64);
+        packed.WriteByte(FormatVersion);
+        Array.ForEach(counts.All, packed.WriteInt64);
+        return packed.ToArray();
+    }
+
+    private static UsageCounts Decode(byte[] packed)
+    {
+        var reader = new WireReader(packed);
+        reader.ReadVersion(FormatVersion, "usage");
+        return new UsageCounts(
+            reader.ReadInt64(),
+            reader.ReadInt64(),
+            reader.ReadInt64(),
+            reader.ReadInt64(),
+            reader.ReadInt64(),
+            reader.ReadInt64()
+        );
+    }
+}

@@ -1,0 +1,175 @@
+using System.Diagnostics;
+using System.Net;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Storage.Cluster;
+using Storage.Daemons.Hosting;
+using Storage.Monitor.Admin;
+using Storage.Reactor.Metrics;
+using Storage.Security;
+
+namespace Storage.Daemons.Web;
+
+/// <summary>A daemon's web server: <c>/metrics</c> and <c>/metrics/ceph</c>, in a secure cluster for identities with
+/// <c>cluster r</c>. It is built when its first caller comes, so that it costs nothing where nobody looks.</summary>
+/// <param name="context">The daemon.</param>
+/// <param name="map">Its newest map; asked on any thread.</param>
+internal sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IAsyncDisposable
+{
+    private const int MostConnections = 256;
+
+    private readonly long _started = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+    private Task<WebApplication?> _server = Task.FromResult<WebApplication?>(null);
+    private volatile bool _isEnding;
+
+    public required Func<MetricPage, HttpContext, Task> Metrics { get; init; }
+
+    public Func<MetricPage, HttpContext, Task> CephMetrics { get; init; } = static (_, _) => Task.CompletedTask;
+
+    /// <summary>Answers all other paths.</summary>
+    public RequestDelegate Rest { get; init; } =
+        static call => AnswerAsync(call, 404, "there are /metrics and /metrics/ceph");
+
+    private bool AllowsPlain => context.Home.Identity.AllowsPlain && map()?.Security.IsEnforced != true;
+
+    /// <summary>Whom a caller's certificate names; null without one that is valid now.</summary>
+    public static Principal? CallerOf(HttpContext call) =>
+        call.Connection.ClientCertificate is { } shown
+        && PeerCertificate.Of(shown) is var peer
+        && peer.JudgeTime(DateTimeOffset.UtcNow) is null
+            ? peer.Principal
+            : null;
+
+    public static Task AnswerAsync(HttpContext call, int status, string line)
+    {
+        call.Response.StatusCode = status;
+        call.Response.ContentType = "text/plain; charset=utf-8";
+        return call.Response.WriteAsync(line + "\n");
+    }
+
+    public DaemonWeb Start()
+    {
+        if (context.Web is { } port)
+        {
+            _server = Task.Factory.StartNew(
+                () => AwaitCaller(port),
+                default,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default
+            );
+        }
+
+        return this;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        _isEnding = true;
+        if (!_server.IsCompleted)
+        {
+            context.Web?.Socket.Dispose();
+        }
+
+        if (await _server is { } server)
+        {
+            await server.DisposeAsync();
+        }
+    }
+
+    private WebApplication? AwaitCaller(WebPort port)
+    {
+        try
+        {
+            port.Socket.Poll(Timeout.InfiniteTimeSpan, System.Net.Sockets.SelectMode.SelectRead);
+            WebApplication? server = _isEnding ? null : Build(port);
+            server?.Start();
+            return server;
+        }
+        catch (Exception e)
+        {
+            // The daemon's own work goes on.
+            port.Socket.Dispose();
+            if (!_isEnding)
+            {
+                context.Warn($"nothing is served on {port.Address}: {e}");
+            }
+
+            return null;
+        }
+    }
+
+    private WebApplication Build(WebPort port)
+    {
+        DaemonHome home = context.Home;
+        var tls = new AdminTls(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null);
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
+        builder.Services.AddSingleton(context.Logging);
+        builder.WebHost.UseKestrelCore().UseSockets(sockets => sockets.CreateBoundListenSocket = _ => port.Socket);
+        builder.WebHost.ConfigureKestrel(kestrel =>
+        {
+            kestrel.AddServerHeader = false;
+            kestrel.Limits.MaxConcurrentConnections = MostConnections;
+            kestrel.Limits.MaxRequestBodySize = 64 << 10;
+            kestrel.Listen((IPEndPoint)port.Socket.LocalEndPoint!, listen =>
+            {
+                listen.Protocols = HttpProtocols.Http1;
+                tls.Guard(listen, () => AllowsPlain);
+            });
+        });
+        WebApplication server = builder.Build();
+        server.Run(ServeAsync);
+        return server;
+    }
+
+    private async Task ServeAsync(HttpContext call)
+    {
+        bool mayScrape =
+            AllowsPlain || (map() is { } known && CallerOf(call)?.RightsIn(known) is { Cluster: not Access.None });
+        if (!mayScrape && (!call.Request.IsHttps || call.Request.Path.StartsWithSegments("/metrics")))
+        {
+            await AnswerAsync(call, 401, "show the certificate of an identity that has 'cluster r'");
+            return;
+        }
+
+        var page = new MetricPage();
+        switch (call.Request.Path.Value)
+        {
+            case "/metrics":
+                WriteProcess(page);
+                await Metrics(page, call);
+                break;
+            case "/metrics/ceph":
+                await CephMetrics(page, call);
+                break;
+            default:
+                await Rest(call);
+                return;
+        }
+
+        call.Response.ContentType = MetricPage.ContentType;
+        await call.Response.WriteAsync(page.ToString());
+    }
+
+    private void WriteProcess(MetricPage page)
+    {
+        page.Gauge("storage_daemon_info", "Its program").Add(1, ("name", context.Name), ("version", ProgramBuild.Own));
+        page.Gauge("storage_daemon_start_timestamp_seconds", "When it started").Add(_started / 1000.0);
+        page.Gauge("storage_daemon_crashed", "Whether its last life ended without a stop in order")
+            .Add(context.HasCrashed);
+        page.Gauge("storage_daemon_map_epoch", "Its newest map").Add(map()?.Epoch.Value ?? 0);
+        page.Counter("storage_daemon_cpu_seconds_total", "Of its process")
+            .Add(Environment.CpuUsage.TotalTime.TotalSeconds);
+        page.Gauge("storage_daemon_memory_bytes", "Resident, of its process").Add(Environment.WorkingSet);
+        page.Counter("storage_daemon_gc_pause_seconds_total", "Stood still for the garbage collector")
+            .Add(GC.GetTotalPauseDuration().TotalSeconds);
+        if (context.Home.Identity.Current is { } identity)
+        {
+            page.Gauge("storage_certificate_expiry_timestamp_seconds", "When its certificate ends")
+                .Add(identity.Own.Ends.ToUnixTimeSeconds());
+        }
+    }
+}

@@ -1,0 +1,74 @@
+using Storage.Daemons.Nodes;
+using Storage.ObjectStore;
+using Storage.ObjectStore.Device;
+using Storage.ObjectStore.Disk;
+using Storage.Reactor;
+using Storage.Reactor.Metrics;
+
+namespace Storage.Daemons.Web;
+
+/// <summary>What people see of an OSD's disk: its name, its figures and its light. Used on the OSD's loop.</summary>
+internal sealed class OsdDiskSigns(ReactorLoop loop, IBlockDevice device) : BlockCompletion
+{
+    private const int ReadBytes = 64 << 10;
+    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(10);
+
+    private PageBuffer? _buffer;
+    private TimeSpan _until;
+
+    public static string Describe(string folder)
+    {
+        string link = Path.Combine(folder, DiskObjectStore.BlockFileName),
+            path = new FileInfo(link).LinkTarget ?? link;
+        return Disk.At(path) is { } disk ? $"/dev/{disk.KernelName} {disk.Model} {disk.Serial}".TrimEnd() : path;
+    }
+
+    public static void Write(MetricPage page, DiskObjectStore store)
+    {
+        StoreUsage usage = store.Usage;
+        page.Gauge("storage_disk_size_bytes", "Room for data").Add(usage.TotalBytes);
+        page.Gauge("storage_disk_used_bytes", "Data").Add(usage.UsedBytes);
+        page.Gauge("storage_disk_freeing_bytes", "Free again after the next checkpoint").Add(usage.ReturningBytes);
+        page.Gauge("storage_disk_journal_bytes", "What a start would replay").Add(store.JournalBytesInUse);
+        page.Counter("storage_disk_checkpoints_total", "Times that the journal was emptied").Add(store.Checkpoints);
+        page.Gauge("storage_disk_cache_bytes", "In memory")
+            .Add(store.DataCacheBytes, ("kind", "data"))
+            .Add(store.MetadataBytes, ("kind", "metadata"));
+        page.Counter("storage_disk_cache_lookups_total", "Blocks looked for in memory")
+            .Add(store.DataCacheLookups.Hits, ("result", "hit"))
+            .Add(store.DataCacheLookups.Misses, ("result", "miss"));
+    }
+
+    /// <summary>Reads during the first half of each second: that takes no enclosure and no root. Zero ends
+    /// it.</summary>
+    public void Blink(TimeSpan length)
+    {
+        _until = loop.Now + length;
+        if (_buffer is null)
+        {
+            _buffer = BufferPool.Shared.Rent(ReadBytes);
+            Continue();
+        }
+    }
+
+    // A disk that fails these reads is the one that is looked for.
+    public override void OnDone(int result) =>
+        loop.Schedule(s_pause, static signs => ((OsdDiskSigns)signs!).Continue(), this);
+
+    private void Continue()
+    {
+        if (loop.Now >= _until)
+        {
+            _buffer!.Release();
+            _buffer = null;
+        }
+        else if (loop.Now.Milliseconds < 500)
+        {
+            device.Read(0, _buffer!.Slice(0, ReadBytes), this);
+        }
+        else
+        {
+            OnDone(0);
+        }
+    }
+}

@@ -1,0 +1,73 @@
+// Keeps a page live, remembers the theme, and uploads files. All else works without a script.
+"use strict";
+
+const root = document.documentElement;
+root.dataset.theme = localStorage.theme ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light");
+
+// A form that is about something else now is replaced, so that what was typed into it cannot hit the wrong thing.
+const subject = (node) =>
+  node.nodeName === "FORM" ? [...node.querySelectorAll("[type=hidden]")].map((field) => field.value).join() : "";
+
+// Changes only what differs, so that focus, selection and typed text stay.
+function update(old, fresh) {
+  if (old.nodeName !== fresh.nodeName || subject(old) !== subject(fresh)) {
+    old.replaceWith(fresh);
+  } else if (old.nodeType !== Node.ELEMENT_NODE) {
+    if (old.nodeValue !== fresh.nodeValue) old.nodeValue = fresh.nodeValue;
+  } else if (old.nodeName !== "OUTPUT" && !old.isEqualNode(fresh)) {
+    for (const name of old.getAttributeNames()) {
+      if (name !== "open" && !fresh.hasAttribute(name)) old.removeAttribute(name);
+    }
+    for (const { name, value } of fresh.attributes) {
+      if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+    }
+    const had = [...old.childNodes], wanted = [...fresh.childNodes];
+    wanted.forEach((child, i) => (had[i] ? update(had[i], child) : old.append(child)));
+    had.slice(wanted.length).forEach((child) => child.remove());
+  }
+}
+
+let shownAt = new Date();
+
+async function refresh() {
+  try {
+    const answer = await fetch(location.href, { signal: AbortSignal.timeout(8000) });
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    update(document.querySelector("main"), page.querySelector("main"));
+    document.title = page.title;
+    shownAt = new Date();
+  } catch {
+    const stale = document.getElementById("stale");
+    stale.textContent = `This monitor does not answer; try another. The page is of ${shownAt.toLocaleTimeString()}.`;
+    stale.hidden = false;
+  }
+}
+
+addEventListener("DOMContentLoaded", async () => {
+  document.getElementById("theme")?.addEventListener("click", () => {
+    localStorage.theme = root.dataset.theme = root.dataset.theme === "dark" ? "light" : "dark";
+  });
+  for (let seconds; (seconds = Number(document.querySelector("main").dataset.every)); ) {
+    await new Promise((done) => setTimeout(done, seconds * 1000));
+    if (!document.hidden && document.getElementById("live").checked) await refresh();
+  }
+});
+
+addEventListener("submit", (event) => {
+  const form = event.target;
+  if (!form.dataset.upload) return;
+  event.preventDefault();
+  const file = form.elements.file.files[0], state = form.querySelector("output");
+  const name = form.elements.name?.value.trim() ?? (form.dataset.prefix ?? "") + file.name;
+  const listed = [...document.querySelectorAll("td a")].some((link) => link.textContent === name);
+  if (listed && !form.elements.name && !confirm(`Replace ${name}?`)) return;
+  const address = new URL(form.dataset.upload, location), request = new XMLHttpRequest();
+  address.searchParams.set("name", name);
+  request.upload.onprogress = (sent) => (state.value = `${Math.floor((100 * sent.loaded) / sent.total)} %`);
+  request.onloadend = () => {
+    state.value = request.status === 200 ? "Uploaded" : `Failed: ${request.responseText || "the connection broke"}`;
+    refresh();
+  };
+  request.open("PUT", address);
+  request.send(file);
+});

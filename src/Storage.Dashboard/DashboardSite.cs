@@ -1,0 +1,199 @@
+using Microsoft.AspNetCore.Components.Web;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.WebUtilities;
+using Microsoft.Extensions.DependencyInjection;
+using Storage.Daemons;
+using Storage.Daemons.Web;
+using Storage.Dashboard.Pages;
+
+namespace Storage.Dashboard;
+
+/// <summary>
+/// The dashboard. Each page is rendered here, whole, and a browser that wants it live asks again: a monitor holds
+/// nothing for an open tab. Changes are commands (<see cref="Change"/>).
+/// </summary>
+/// <param name="view">The monitor.</param>
+/// <param name="describe">What a command's help says that it does.</param>
+internal sealed class DashboardSite(MonitorView view, Func<string[], string> describe)
+{
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
+    private static readonly Dictionary<string, Type> s_pages = new()
+    {
+        ["/"] = typeof(Overview),
+        ["/machines"] = typeof(Machines),
+        ["/osd"] = typeof(OsdPage),
+        ["/pgs"] = typeof(Groups),
+        ["/pg"] = typeof(GroupPage),
+        ["/volumes"] = typeof(Volumes),
+        ["/volume"] = typeof(VolumePage),
+        ["/buckets"] = typeof(Buckets),
+        ["/bucket"] = typeof(BucketPage),
+        ["/users"] = typeof(Users),
+        ["/s3-users"] = typeof(S3Users),
+        ["/settings"] = typeof(Settings),
+        ["/log"] = typeof(Log),
+        ["/alerts"] = typeof(Alerts),
+        ["/faults"] = typeof(FaultsPage),
+    };
+
+    private readonly Logins _logins = new(view);
+    private readonly Jobs _jobs = new(view);
+
+    public async Task ServeAsync(HttpContext call)
+    {
+        Protect(call.Response);
+        using var patience = CancellationTokenSource.CreateLinkedTokenSource(call.RequestAborted);
+        patience.CancelAfter(s_patience);
+        var visit = new Visit(call, view, null) { Patience = patience.Token };
+        try
+        {
+            visit = visit with { User = _logins.Find(call) };
+            await RouteAsync(visit = visit with { Job = _jobs.Find(visit["job"], visit.User) });
+        }
+        catch (Exception e)
+            when (e is OperationCanceledException or InvalidDataException || Failures.Describe(e) is not null)
+        {
+            await RefuseAsync(visit, e);
+        }
+    }
+
+    private static void Protect(HttpResponse response)
+    {
+        response.Headers.ContentSecurityPolicy =
+            "default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
+        response.Headers.XContentTypeOptions = "nosniff";
+        response.Headers.CacheControl = "no-store";
+        response.Headers["Cross-Origin-Resource-Policy"] = "same-origin";
+    }
+
+    // SameSite is not enough: a bucket's web pages come from another port of the same host.
+    private static bool IsForeign(HttpRequest request) =>
+        request.Headers.Origin is [{ } origin]
+        && origin != $"http://{request.Host}"
+        && origin != $"https://{request.Host}";
+
+    private static async Task RefuseAsync(Visit visit, Exception failure)
+    {
+        HttpContext call = visit.Call;
+        if (call.Response.HasStarted || call.RequestAborted.IsCancellationRequested)
+        {
+            call.Abort(); // only so does a browser know that a download is not whole
+            return;
+        }
+
+        call.Response.Clear();
+        Protect(call.Response);
+        (int status, string text) = failure switch
+        {
+            OperationCanceledException => (
+                503,
+                "The cluster does not answer: the monitors have no quorum, or a PG that this page needs is not active."
+            ),
+            UnauthorizedAccessException => (403, failure.Message),
+            FileNotFoundException => (404, failure.Message),
+            _ => (400, Failures.Describe(failure) ?? failure.Message),
+        };
+        await (
+            HttpMethods.IsPut(call.Request.Method)
+                ? DaemonWeb.AnswerAsync(call, status, text)
+                : RenderAsync(visit with { Message = text }, typeof(Problem), status)
+        );
+    }
+
+    private static async Task RenderAsync(Visit visit, Type page, int status = 200)
+    {
+        await using ServiceProvider services = new ServiceCollection().AddSingleton(visit).BuildServiceProvider();
+        await using var renderer = new HtmlRenderer(services, visit.View.Context.Logging);
+        string html = await renderer.Dispatcher.InvokeAsync(async () =>
+            (await renderer.RenderComponentAsync(page)).ToHtmlString()
+        );
+        visit.Call.Response.StatusCode = status;
+        visit.Call.Response.ContentType = "text/html; charset=utf-8";
+        await visit.Call.Response.WriteAsync(html);
+    }
+
+    private static async Task SendAssetAsync(HttpContext call, string type)
+    {
+        await using Stream asset = typeof(DashboardSite).Assembly.GetManifestResourceStream(call.Request.Path)!;
+        call.Response.ContentType = type;
+        await asset.CopyToAsync(call.Response.Body);
+    }
+
+    private static string BackOf(IFormCollection form) =>
+        form["back"].ToString() is var back
+        && s_pages.ContainsKey(back.Split('?')[0])
+        && back.All(c => c is > ' ' and <= '~')
+            ? back
+            : "/";
+
+    private Task RouteAsync(Visit visit) =>
+        (visit.Call.Request.Method, visit.Call.Request.Path.Value) switch
+        {
+            _ when IsForeign(visit.Call.Request) => throw new UnauthorizedAccessException(
+                "the request comes from another site's page."
+            ),
+            ("GET", "/site.css") => SendAssetAsync(visit.Call, "text/css"),
+            ("GET", "/site.js") => SendAssetAsync(visit.Call, "text/javascript"),
+            ("GET", "/icon.svg") => SendAssetAsync(visit.Call, "image/svg+xml"),
+            ("POST", "/login") => LogInAsync(visit),
+            ("PUT", _) when visit.User is null => throw new UnauthorizedAccessException("log in again."),
+            var request when visit.User is null => RenderAsync(
+                visit,
+                typeof(Login),
+                request is ("GET", "/") ? 200 : 401
+            ),
+            ("POST", "/logout") => LogOutAsync(visit),
+            ("POST", "/change") => ChangeAsync(visit),
+            ("GET", "/object") => new Transfers(visit, _jobs).SendObjectAsync(),
+            ("PUT", "/object") => new Transfers(visit, _jobs).TakeObjectAsync(),
+            ("GET", "/image") => new Transfers(visit, _jobs).SendImageAsync(),
+            ("PUT", "/image") => new Transfers(visit, _jobs).TakeImageAsync(),
+            ("GET", { } path) when s_pages.TryGetValue(path, out Type? page) => RenderAsync(visit, page),
+            _ => throw new FileNotFoundException("there is no such page."),
+        };
+
+    private async Task LogInAsync(Visit visit)
+    {
+        IFormCollection form = await visit.Call.Request.ReadFormAsync();
+        if (_logins.TryBegin(visit.Call, form["user"].ToString(), form["password"].ToString()))
+        {
+            visit.Call.Response.Redirect(BackOf(form));
+            return;
+        }
+
+        view.Context.WarnOfConnection($"a login from {visit.Call.Connection.RemoteIpAddress} has failed");
+        await RenderAsync(
+            visit with
+            {
+                User = null,
+                Message = "The user or the password is wrong.",
+            },
+            typeof(Login),
+            401
+        );
+    }
+
+    private Task LogOutAsync(Visit visit)
+    {
+        _logins.End(visit.Call);
+        visit.Call.Response.Redirect("/");
+        return Task.CompletedTask;
+    }
+
+    private async Task ChangeAsync(Visit visit)
+    {
+        visit.RequireOperator();
+        IFormCollection form = await visit.Call.Request.ReadFormAsync();
+        var job = new Job(visit.User!, Change.Of(form, view.TakesFaults), BackOf(form));
+        if (job.Change.WantsConfirmation)
+        {
+            await RenderAsync(visit with { Job = job, Message = describe(job.Change.Verb) }, typeof(Confirmation));
+            return;
+        }
+
+        // Most are over at once; of the others the page shows what they print.
+        await _jobs.StartAsync(job, null, null, visit.Patience, CancellationToken.None);
+        await Task.WhenAny(job.Ended, Task.Delay(TimeSpan.FromSeconds(2)));
+        visit.Call.Response.Redirect(QueryHelpers.AddQueryString(job.Back, "job", job.Id));
+    }
+}

@@ -1,0 +1,42 @@
+using Microsoft.AspNetCore.Http;
+using Storage.Daemons.Configuration;
+using Storage.Rpc.Admin;
+
+namespace Storage.Dashboard;
+
+/// <summary>How pages write values.</summary>
+internal static class Show
+{
+    public static string Link(string path, params (string Name, object Value)[] query) =>
+        path + QueryString.Create(query.Select(pair => KeyValuePair.Create(pair.Name, pair.Value.ToString())));
+
+    public static string Time(long unixMilliseconds) =>
+        $"{DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds):yyyy-MM-dd HH:mm:ss} UTC";
+
+    public static string Latency(double seconds) => $"{seconds * 1000:0.##} ms";
+
+    public static string Rate(double count) => $"{Amount.Count(count)}/s";
+
+    public static string Speed(double bytes) => $"{Amount.Bytes(Math.Round(bytes))}/s";
+
+    public static string Share(double part) => $"{part * 100:0.#} %";
+
+    public static double FillOf(OsdInfo osd) => osd.UsedBytes / Math.Max(1.0, osd.TotalBytes);
+
+    public static string StateOf(OsdInfo osd) => $"{(osd.Up ? "up" : "down")}, {(osd.In ? "in" : "out")}";
+
+    /// <summary>A class of the style sheet.</summary>
+    public static string ToneOf(HealthStatus health) =>
+        health switch
+        {
+            HealthStatus.Ok => "good",
+            HealthStatus.Warn => "warn",
+            _ => "bad",
+        };
+
+    /// <summary>A word for a shell.</summary>
+    public static string Quote(string word) =>
+        word.Length > 0 && word.All(c => char.IsAsciiLetterOrDigit(c) || "-_./@=:,".Contains(c))
+            ? word
+            : $"'{word.Replace("'", @"'\''")}'";
+}

@@ -1,0 +1,44 @@
+using Microsoft.AspNetCore.Http;
+using Storage.Daemons;
+using Storage.Daemons.Configuration;
+using Storage.Daemons.Web;
+
+namespace Storage.Dashboard;
+
+/// <summary>One request, as pages see it.</summary>
+/// <param name="Call">The request.</param>
+/// <param name="View">The monitor that answers it.</param>
+/// <param name="User">Null if nobody has logged in.</param>
+internal sealed record Visit(HttpContext Call, MonitorView View, Visitor? User)
+{
+    /// <summary>Ends when a page has waited too long for the cluster.</summary>
+    public CancellationToken Patience { get; init; }
+
+    /// <summary>The command whose outcome is shown.</summary>
+    public Job? Job { get; init; }
+
+    /// <summary>What has gone wrong, or what is to be confirmed.</summary>
+    public string Message { get; init; } = "";
+
+    public bool IsOperator => User is { IsOperator: true };
+
+    /// <summary>This page's address, without what is meant for one look.</summary>
+    public string Here => Call.Request.Path + QueryString.Create(Call.Request.Query.Where(pair => pair.Key != "job"));
+
+    /// <summary>This machine's daemons, if it has a list of them.</summary>
+    public ClusterFile Cluster => ClusterFile.TryRead(View.Context.Home.Folder) ?? View.Cluster;
+
+    public string this[string parameter] => Call.Request.Query[parameter].ToString();
+
+    /// <summary>Where the nearest gateway of a kind is.</summary>
+    public string Gateway(string role, int port) =>
+        Cluster.Daemons.FirstOrDefault(daemon => daemon.Role == role)?.Address ?? $"GATEWAY:{port}";
+
+    public void RequireOperator()
+    {
+        if (!IsOperator)
+        {
+            throw new UnauthorizedAccessException("this is for operators; you are a viewer.");
+        }
+    }
+}

@@ -1,0 +1,44 @@
+using Storage.Messaging;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Status;
+
+/// <summary>What the PGs' receipts say. A report counts only for the members that it names, and while it is
+/// fresh.</summary>
+internal static class Proofs
+{
+    public static Proof Of(PgView view)
+    {
+        PgProof told = view.Report?.Proof ?? default;
+        return new Proof
+        {
+            Unknown = WhatIsUnknown(view),
+            SinceUnixMs = told.Since,
+            TimeUnixMs = told.Time,
+            Epoch = told.Epoch.Value,
+        };
+    }
+
+    public static ProofSummary Sum(IEnumerable<PgView> views)
+    {
+        var sum = new ProofSummary();
+        foreach (Proof proof in views.Select(Of))
+        {
+            sum.Add(proof);
+        }
+
+        return sum;
+    }
+
+    private static string WhatIsUnknown(PgView view) =>
+        view.Report is not { } report || view.Is("stale") || !report.Acting.SequenceEqual(view.Mapping.Acting)
+            ? "not reported"
+            : report.Proof.State switch
+            {
+                ProofState.Verified => "",
+                ProofState.Comparing => Proof.Comparing,
+                ProofState.CopiesMissing => "copies are missing",
+                ProofState.Unequal => "copies differ",
+                _ => Proof.NeverCompared,
+            };
+}

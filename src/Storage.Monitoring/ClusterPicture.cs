@@ -1,0 +1,33 @@
+using Grpc.Core;
+using Storage.Rpc.Admin;
+using static Storage.Rpc.Admin.Monitor;
+
+namespace Storage.Monitoring;
+
+/// <summary>What the leading monitor has said of the cluster at one time.</summary>
+internal sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo> Osds, IReadOnlyList<PoolInfo> Pools)
+{
+    /// <exception cref="RpcException">There is no leader, or one of a release that tells less.</exception>
+    public static async Task<ClusterPicture> TakeAsync(MonitorClient admin, CancellationToken cancellation)
+    {
+        StatusReply status = await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+        return status.Proof is null
+            ? throw new RpcException(
+                new Status(StatusCode.Unimplemented, $"mon.{status.Quorum.Leader} leads, and is of an older release")
+            )
+            : new ClusterPicture(
+                status,
+                (await admin.OsdDumpAsync(new OsdDumpRequest(), cancellationToken: cancellation)).Osds,
+                (await admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation)).Pools
+            );
+    }
+
+    public static string HostOf(OsdInfo osd) => osd.Location.GetValueOrDefault("host", "");
+
+    /// <summary>PGs of a pool that have a word in their state.</summary>
+    public static long Count(PoolInfo pool, string word) =>
+        pool.PgStates.Where(some => some.State.Split('+').Contains(word)).Sum(some => (long)some.Count);
+
+    /// <summary>A health check that is raised and not muted.</summary>
+    public HealthCheck? Check(string code) => Status.Checks.FirstOrDefault(check => check.Code == code && !check.Muted);
+}

@@ -1,0 +1,116 @@
+# Each rule names a cause, and keeps quiet where another one has named it. 'storage health mute' silences those that
+# come from health checks.
+groups:
+  - name: storage
+    interval: 5s
+    rules:
+      - alert: StorageUnreachable
+        expr: absent(up{job="storage", role="mon"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus finds no monitor
+          description: Look at the monitors' machines, and at the certificate by which Prometheus scrapes.
+      - alert: StorageNoQuorum
+        expr: count by (cluster) (up{job="storage", role="mon"}) unless on (cluster) storage_health_status
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: No monitor leads, so nothing is known of the cluster
+          description: Start a majority of the monitors; 'storage mon status' names those that answer.
+      - alert: StorageMonitorDown
+        expr: >
+          max by (cluster, mon) (storage_mon_in_quorum) == 0 and on (cluster) storage_health_check{code="MON_DOWN"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.mon }} is not in the quorum"
+          description: Look at the daemon and its network; replace it if its disk is lost.
+      - alert: StorageOsdDown
+        expr: >
+          max by (cluster, osd) (storage_osd_in - storage_osd_up - storage_osd_stopped) == 1
+          and on (cluster) storage_health_check{code="OSD_DOWN"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.osd }} has failed, or is cut off"
+          description: Look at the daemon and its node; if the disk is dead, run 'storage osd replace'.
+      - alert: StorageGatewayDown
+        expr: up{job="storage", role=~"nbd|s3"} == 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.daemon }} on {{ $labels.host }} does not answer"
+          description: Start it. One that was retired is forgotten after a day.
+      - alert: StorageDaemonCrashed
+        expr: changes(storage_daemon_start_timestamp_seconds[10m]) > 0 and storage_daemon_crashed == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.daemon }} on {{ $labels.host }} is back after a crash"
+          description: Its log tells why it ended; if it does not, the kernel's does.
+      - alert: StorageDataUnavailable
+        expr: sum by (cluster, pool) (storage_pool_pgs_in_state{state=~"peered|down|incomplete|stale"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "PGs of pool {{ $labels.pool }} have too few copies to serve"
+          description: "'storage health --detail' names them, 'storage pg query' the OSDs that they wait for."
+      - alert: StorageClientsWait
+        expr: >
+          storage_gateway_longest_wait_seconds > 6
+          unless on (cluster) storage_pool_pgs_in_state{state=~"peered|down|incomplete|stale"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.daemon }} on {{ $labels.host }} has waited {{ $value | humanizeDuration }} for an OSD"
+          description: "'storage ops slow' tells why; if it lists nothing, the gateway does not reach that OSD."
+      - alert: StorageDiskSlow
+        expr: >
+          (histogram_quantile(0.5, irate(storage_osd_commit_seconds_bucket[1m])) > 0.05)
+          > on (cluster) group_left
+          4 * quantile by (cluster) (0.5, histogram_quantile(0.5, irate(storage_osd_commit_seconds_bucket[1m])) > 0)
+        for: 5s
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.daemon }} takes {{ $value | humanizeDuration }}, far longer than others"
+          description: All writes to its PGs wait for it. Compare with 'storage osd perf'; 'storage osd out' ends that.
+      - alert: StorageDiskDamage
+        expr: increase(storage_osd_read_errors_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.daemon }} has found damaged data on its disk"
+          description: It is repaired from other copies. If this comes again, replace the disk.
+      - alert: StorageDataDamaged
+        expr: max by (cluster) (storage_health_check{code=~"PG_DAMAGED|OBJECT_UNFOUND"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: There is damage that the cluster does not repair by itself
+          description: "'storage health --detail' names the PGs and the next step."
+      - alert: StorageFull
+        expr: max by (cluster) (storage_health_check{code=~"OSD_FULL|POOL_FULL"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A disk or a quota is full, and writes that need space fail
+          description: Delete data, add OSDs or raise the quota; 'storage df' and 'storage osd df' tell where.
+      - alert: StorageFillsUp
+        expr: predict_linear(max by (cluster, pool) (storage_pool_available_bytes)[1d:10m], 5 * 86400) < 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "At the last day's pace, pool {{ $labels.pool }} is full within five days"
+          description: Add OSDs, or delete data.
+      - alert: StorageNotVerified
+        expr: >
+          max by (cluster) (storage_pgs_unverified) > 0
+          or time() - max by (cluster) (storage_verified_since_timestamp_seconds) > 14 * 86400
+        for: 12h
+        labels: {severity: warning}
+        annotations:
+          summary: Not all copies are known to be equal
+          description: "'storage prove pool NAME' tells what is not known; --now compares at once."
+      - alert: StorageHealth
+        expr: >
+          max by (cluster, code)
+          (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.code }} has been raised for five minutes"
+          description: "'storage health --detail' tells what to do."

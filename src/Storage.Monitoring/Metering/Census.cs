@@ -1,0 +1,109 @@
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Reactor.Metrics;
+using Storage.S3.Users;
+
+namespace Storage.Monitoring;
+
+/// <summary>What all volumes and buckets take at one time. Taking it lists every pool of volumes and reads every
+/// bucket's index.</summary>
+internal sealed record Census(
+    DateTimeOffset Time,
+    IReadOnlyList<VolumeUsage> Volumes,
+    IReadOnlyList<(OwnedBucket Bucket, S3Usage Holds)> Buckets
+)
+{
+    private const double Gib = 1 << 30;
+
+    public static async Task<Census> TakeAsync(VolumeStore store, OperatorBuckets s3, CancellationToken cancellation)
+    {
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
+        var volumes = new List<VolumeUsage>();
+        foreach (PoolInfo pool in map.Pools.Where(VolumeName.MayHoldVolumes))
+        {
+            volumes.AddRange(
+                (await store.MeasureAsync(pool.Name, null, cancellation)).Where(one => one.Volume is { MovedTo: null })
+            );
+        }
+
+        var buckets = new List<(OwnedBucket, S3Usage)>();
+        foreach (OwnedBucket bucket in await s3.ListAsync(cancellation))
+        {
+            try
+            {
+                buckets.Add((bucket, await s3.CountAsync(bucket.Name, cancellation)));
+            }
+            catch (FileNotFoundException)
+            {
+                // Removed since it was listed.
+            }
+        }
+
+        return new Census(store.Time.GetUtcNow(), volumes, buckets);
+    }
+
+    /// <summary>The space of an hour, as far as that has passed, if everything had its present size since it was
+    /// made.</summary>
+    public IEnumerable<UsageRecord> SpaceIn(long hour, DateTimeOffset now)
+    {
+        return Volumes
+            .Select(one =>
+                Of(
+                    UsageKey.Volume,
+                    one.Volume!.Name.Tenant,
+                    one.Volume.Name.ToString(),
+                    DateTimeOffset.FromUnixTimeMilliseconds(one.Volume.CreatedUnixMilliseconds),
+                    one.Volume.UsableSize,
+                    one.TotalBytes - one.RemovedBytes
+                )
+            )
+            .Concat(
+                Buckets.Select(one =>
+                    Of(
+                        UsageKey.Bucket,
+                        one.Bucket.Owner,
+                        one.Bucket.Name,
+                        one.Bucket.Created,
+                        one.Holds.Bytes,
+                        one.Holds.Bytes
+                    )
+                )
+            )
+            .OfType<UsageRecord>();
+
+        UsageRecord? Of(string kind, string owner, string name, DateTimeOffset created, long allocated, long used) =>
+            Within(now) - Within(created) is > 0 and var hours
+                ? new UsageRecord(
+                    new UsageKey(hour, kind, owner, name),
+                    default,
+                    allocated / Gib * hours,
+                    used / Gib * hours
+                )
+                : null;
+        double Within(DateTimeOffset time) => Math.Clamp((time - UsageKey.StartOf(hour)).TotalHours, 0, 1);
+    }
+
+    public void Write(MetricPage page)
+    {
+        page.Gauge("storage_census_timestamp_seconds", "When volumes and buckets were measured")
+            .Add(Time.ToUnixTimeSeconds());
+        foreach (VolumeUsage usage in Volumes)
+        {
+            (string, string)[] of = usage.Volume!.Name.Labels("volume");
+            page.Gauge("storage_volume_size_bytes", "What its guest sees").Add(usage.Volume.UsableSize, of);
+            page.Gauge("storage_volume_used_bytes", "One copy: live data, snapshots, and what waits to be freed")
+                .Add(usage.Bytes, [.. of, ("kind", "live")])
+                .Add(usage.Snapshots.Sum(one => one.Bytes), [.. of, ("kind", "snapshots")])
+                .Add(usage.RemovedBytes, [.. of, ("kind", "freeing")]);
+        }
+
+        foreach ((OwnedBucket bucket, S3Usage holds) in Buckets)
+        {
+            page.Gauge("storage_bucket_used_bytes", "One copy, with older versions")
+                .Add(holds.Bytes, ("bucket", bucket.Name), ("user", bucket.Owner));
+            page.Gauge("storage_bucket_objects", "With older versions")
+                .Add(holds.Objects, ("bucket", bucket.Name), ("user", bucket.Owner));
+        }
+    }
+}

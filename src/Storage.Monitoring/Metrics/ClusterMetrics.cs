@@ -1,0 +1,94 @@
+using Storage.Monitor.Status;
+using Storage.Reactor.Metrics;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitoring;
+
+/// <summary>Metrics of the cluster as a whole.</summary>
+internal static class ClusterMetrics
+{
+    public static void Write(MetricPage page, ClusterPicture cluster)
+    {
+        StatusReply status = cluster.Status;
+        page.Gauge("storage_map_epoch", "The map that all of the cluster's figures are of").Add(status.Epoch);
+        page.Gauge("storage_health_status", "0 ok, 1 warning, 2 error").Add((int)status.Health - 1);
+        foreach (string code in HealthReport.Codes)
+        {
+            page.Gauge("storage_health_check", "0 not raised or muted, 1 warning, 2 error")
+                .Add((int)(cluster.Check(code)?.Severity ?? HealthStatus.Ok) - 1, ("code", code));
+        }
+
+        foreach (string name in status.Quorum.Monitors)
+        {
+            page.Gauge("storage_mon_in_quorum", "Whether the leader hears it")
+                .Add(status.Quorum.InQuorum.Contains(name), ("mon", "mon." + name));
+        }
+
+        page.Gauge("storage_cluster_size_bytes", "Disks of the OSDs that are up").Add(status.Usage.TotalBytes);
+        page.Gauge("storage_cluster_used_bytes", "All copies").Add(status.Usage.UsedBytes);
+        page.Gauge("storage_cluster_available_bytes", "Room for copies until disks are full")
+            .Add(status.Usage.AvailableBytes);
+        page.Gauge("storage_objects_degraded", "Copies that are missing").Add(status.Recovery.DegradedObjects);
+        page.Gauge("storage_objects_misplaced", "Copies that have to move").Add(status.Recovery.MisplacedObjects);
+        page.Gauge("storage_objects_unfound", "Objects without a known copy").Add(status.Recovery.UnfoundObjects);
+        page.Gauge("storage_pgs_unverified", "PGs whose copies are not known to be equal")
+            .Add(status.Pgs - status.Proof.VerifiedPgs);
+        if (status.Proof.VerifiedPgs > 0)
+        {
+            page.Gauge("storage_verified_since_timestamp_seconds", "All copies of the other PGs were compared since")
+                .Add(status.Proof.SinceUnixMs / 1000);
+        }
+
+        foreach (OsdInfo osd in cluster.Osds)
+        {
+            Write(page, osd);
+        }
+
+        foreach (PoolInfo pool in cluster.Pools)
+        {
+            Write(page, pool);
+        }
+    }
+
+    private static void Write(MetricPage page, OsdInfo osd)
+    {
+        (string, string) of = ("osd", $"osd.{osd.Id}");
+        page.Gauge("storage_osd_info", "Where it is")
+            .Add(1, of, ("osd_host", ClusterPicture.HostOf(osd)), ("class", osd.DeviceClass), ("device", osd.Device));
+        page.Gauge("storage_osd_up", "Whether it serves").Add(osd.Up, of);
+        page.Gauge("storage_osd_in", "Whether data is placed on it").Add(osd.In, of);
+        page.Gauge("storage_osd_stopped", "Whether it was stopped in order").Add(osd.Stopped, of);
+    }
+
+    private static void Write(MetricPage page, PoolInfo pool)
+    {
+        (string, string) of = ("pool", pool.Name),
+            read = ("op", "read"),
+            write = ("op", "write");
+        IoTotals io = pool.Totals;
+        page.Counter("storage_pool_operations_total", "Clients' operations")
+            .Add(io.Reads, of, read)
+            .Add(io.Writes, of, write);
+        page.Counter("storage_pool_bytes_total", "Their data")
+            .Add(io.ReadBytes, of, read)
+            .Add(io.WriteBytes, of, write);
+        page.Counter("storage_pool_operation_seconds_total", "Their time")
+            .Add(io.ReadSeconds, of, read)
+            .Add(io.WriteSeconds, of, write);
+        page.Gauge("storage_pool_pgs", "Its PGs").Add(pool.PgNum, of);
+        foreach (string word in PgStates.Words)
+        {
+            page.Gauge("storage_pool_pgs_in_state", "A PG has several")
+                .Add(ClusterPicture.Count(pool, word), of, ("state", word));
+        }
+
+        // After an election a gap is truer than a pool that seems to have shrunk.
+        if (pool.UnreportedPgs == 0)
+        {
+            page.Gauge("storage_pool_objects", "Its objects").Add(pool.Objects, of);
+            page.Gauge("storage_pool_stored_bytes", "Clients' data, once").Add(pool.StoredBytes, of);
+            page.Gauge("storage_pool_used_bytes", "All copies on the disks").Add(pool.UsedBytes, of);
+            page.Gauge("storage_pool_available_bytes", "What clients can still write").Add(pool.AvailableBytes, of);
+        }
+    }
+}

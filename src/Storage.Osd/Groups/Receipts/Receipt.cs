@@ -1,0 +1,111 @@
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text;
+using System.Text.Json;
+using Storage.Cluster;
+using Storage.Osd.Protocol;
+using Storage.Wire;
+
+namespace Storage.Osd;
+
+/// <summary>Why copies were compared; of several causes the last in this order is named.</summary>
+internal enum ReceiptCause : byte
+{
+    Scrub,
+    Creation,
+    Recovery,
+    Backfill,
+    Repair,
+}
+
+/// <summary>Says that a PG's copies were read and found equal.</summary>
+/// <param name="Group">The PG; after a split, older receipts name its parent.</param>
+/// <param name="Number">From 1.</param>
+/// <param name="Cause">Why.</param>
+/// <param name="Objects">How many were compared: all, or those that were copied since the receipt before.</param>
+/// <param name="Bytes">Their lengths.</param>
+/// <param name="Copies">Whose, in ascending order.</param>
+/// <param name="Epoch">The primary's map.</param>
+/// <param name="Since">When the last comparison of all objects began, Unix milliseconds.</param>
+/// <param name="Time">When this one ended.</param>
+/// <param name="Previous">The hash of the receipt before; empty for the first.</param>
+internal sealed record Receipt(
+    PgId Group,
+    long Number,
+    ReceiptCause Cause,
+    long Objects,
+    long Bytes,
+    OsdId[] Copies,
+    Epoch Epoch,
+    long Since,
+    long Time,
+    string Previous
+)
+{
+    private const byte FormatVersion = 1;
+
+    /// <summary>All that it says, in the line that is hashed.</summary>
+    public string Text =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"pg={Group} number={Number} cause={CauseName} objects={Objects} bytes={Bytes} "
+                + $"copies={string.Join(',', Copies)} epoch={Epoch.Value} since={Since} time={Time} previous={Previous}"
+        );
+
+    /// <summary>SHA-256 of <see cref="Text"/>.</summary>
+    public string Hash => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Text)));
+
+    private string CauseName => Cause.ToString().ToLowerInvariant();
+
+    public static Receipt Decode(ref WireReader reader)
+    {
+        WireReader record = GrowingRecord.Read(ref reader, FormatVersion, "receipt", out _);
+        return new Receipt(
+            new PgId(record.ReadInt64(), record.ReadUInt32()),
+            record.ReadInt64(),
+            (ReceiptCause)record.ReadByte(),
+            record.ReadInt64(),
+            record.ReadInt64(),
+            record.ReadOsds(),
+            record.ReadEpoch(),
+            record.ReadInt64(),
+            record.ReadInt64(),
+            Convert.ToHexStringLower(record.ReadBytes())
+        );
+    }
+
+    public bool Follows(Receipt before) => Number == before.Number + 1 && Previous == before.Hash;
+
+    public void Encode(WireWriter writer)
+    {
+        int start = GrowingRecord.Begin(writer, FormatVersion, FormatVersion);
+        writer.WriteInt64(Group.Pool);
+        writer.WriteUInt32(Group.Seed);
+        writer.WriteInt64(Number);
+        writer.WriteByte((byte)Cause);
+        writer.WriteInt64(Objects);
+        writer.WriteInt64(Bytes);
+        writer.WriteOsds(Copies);
+        writer.WriteUInt32(Epoch.Value);
+        writer.WriteInt64(Since);
+        writer.WriteInt64(Time);
+        writer.WriteBytes(Convert.FromHexString(Previous));
+        GrowingRecord.End(writer, start);
+    }
+
+    public void WriteJson(Utf8JsonWriter json, Receipt? before)
+    {
+        json.WriteStartObject();
+        json.WriteNumber("number", Number);
+        json.WriteString("cause", CauseName);
+        json.WriteNumber("objects", Objects);
+        json.WriteNumber("bytes", Bytes);
+        json.WriteNumber("copies", Copies.Length);
+        json.WriteNumber("epoch", Epoch.Value);
+        json.WriteNumber("time_unix_ms", Time);
+        json.WriteString("text", Text);
+        json.WriteString("hash", Hash);
+        json.WriteBoolean("gap", before is not null && !Follows(before));
+        json.WriteEndObject();
+    }
+}

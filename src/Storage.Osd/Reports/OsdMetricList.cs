@@ -1,0 +1,36 @@
+using Storage.Reactor.Metrics;
+
+namespace Storage.Osd;
+
+/// <summary>What an OSD tells a scraper.</summary>
+internal static class OsdMetricList
+{
+    public static void Write(MetricPage page, OsdState state, int groups, OperationsUnderWay operations)
+    {
+        OsdCounters counted = state.Counters;
+        page.Counter("storage_osd_operations_total", "Clients' operations")
+            .Add(counted.Reads, ("op", "read"))
+            .Add(counted.Writes, ("op", "write"));
+        page.Counter("storage_osd_bytes_total", "Clients' data")
+            .Add(counted.ReadBytes, ("op", "read"))
+            .Add(counted.WriteBytes, ("op", "write"));
+        page.Histogram("storage_osd_operation_seconds", "From arrival to answer")
+            .Add(counted.ReadLatency, ("op", "read"))
+            .Add(counted.WriteLatency, ("op", "write"))
+            .Add(counted.MetadataLatency, ("op", "metadata"));
+        page.Histogram("storage_osd_queue_seconds", "Waits for a PG or an object").Add(counted.QueueLatency);
+        page.Histogram("storage_osd_commit_seconds", "Until this disk has a transaction").Add(counted.CommitLatency);
+        page.Gauge("storage_osd_queue_operations", "Operations under way").Add(operations.Count);
+        page.Gauge("storage_osd_hosted_pgs", "PGs on this disk").Add(groups);
+        page.Counter("storage_osd_recovery_bytes_total", "Data copied for recovery and backfill")
+            .Add(counted.RecoveryBytes);
+        page.Counter("storage_osd_recovery_objects_total", "Objects whose copying was begun")
+            .Add(counted.RecoveryObjects);
+        page.Counter("storage_osd_read_errors_total", "Objects found damaged on this disk").Add(counted.ReadErrors);
+        page.Counter("storage_osd_repairs_total", "Damaged objects that were repaired").Add(counted.RepairedErrors);
+        page.Counter("storage_osd_scrubs_total", "Scrubs led to their end").Add(counted.Scrubs);
+        page.Counter("storage_osd_scrub_bytes_total", "Data read to compare copies").Add(counted.ScrubbedBytes);
+        page.Counter("storage_osd_trimmed_clones_total", "Objects of removed snapshots that were freed")
+            .Add(counted.TrimmedClones);
+    }
+}

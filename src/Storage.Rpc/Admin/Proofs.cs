@@ -1,0 +1,35 @@
+namespace Storage.Rpc.Admin;
+
+public sealed partial class Proof
+{
+    /// <summary><see cref="Unknown"/> of a PG that is clean, and whose comparison runs or waits for its turn.</summary>
+    public const string Comparing = "being compared";
+
+    /// <summary><see cref="Unknown"/> of a PG that is clean and has no receipt.</summary>
+    public const string NeverCompared = "never compared";
+}
+
+public sealed partial class ProofSummary
+{
+    /// <summary>Takes in one more PG.</summary>
+    public void Add(Proof proof)
+    {
+        if (proof.Unknown.Length > 0)
+        {
+            UnknownPgs[proof.Unknown] = UnknownPgs.GetValueOrDefault(proof.Unknown) + 1;
+            return;
+        }
+
+        SinceUnixMs = VerifiedPgs++ == 0 ? proof.SinceUnixMs : Math.Min(SinceUnixMs, proof.SinceUnixMs);
+        TimeUnixMs = Math.Max(TimeUnixMs, proof.TimeUnixMs);
+        Epoch = Math.Max(Epoch, proof.Epoch);
+    }
+
+    /// <summary>One line for people.</summary>
+    /// <param name="time">Writes Unix milliseconds.</param>
+    public string Describe(Func<long, string> time) =>
+        UnknownPgs.Count > 0
+            ? $"not verified: {string.Join("; ", UnknownPgs.Select(some => $"{some.Value} pgs, {some.Key}"))}"
+        : VerifiedPgs == 0 ? "nothing to verify"
+        : $"verified {time(TimeUnixMs)} (epoch {Epoch}); all compared since {time(SinceUnixMs)}";
+}

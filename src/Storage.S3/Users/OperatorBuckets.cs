@@ -1,0 +1,190 @@
+using System.Xml.Linq;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Microsoft.Extensions.Logging;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.S3.Access;
+using Storage.S3.Backend;
+using Storage.S3.Buckets;
+using Storage.S3.Objects;
+using Storage.S3.Protocol;
+
+namespace Storage.S3.Users;
+
+/// <summary>A bucket and its owner's id.</summary>
+public sealed record OwnedBucket(string Name, string Owner, DateTimeOffset Created = default);
+
+/// <summary>An object, or without a size a folder.</summary>
+public sealed record ListedObject(string Key, long? Size, string Modified);
+
+/// <summary>
+/// Buckets for who holds the cluster's own rights, and so needs no key. Requests run through a gateway's code in the
+/// owner's name: locks, policies, quotas and versions apply. What is refused is an <see cref="IOException"/> with S3's
+/// message, a <see cref="FileNotFoundException"/> for status 404. Safe for concurrent use.
+/// </summary>
+public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILogger logger)
+{
+    private static readonly S3Options s_options = new() { MemoryBytes = 32 << 20 };
+
+    private readonly S3Gateway _gateway = new(client, s_options, time, logger);
+    private readonly Pool _index = Pool.OfIndex(client, s_options);
+
+    /// <summary>The users of S3.</summary>
+    public UserStore Users { get; } = new(client, s_options, time);
+
+    /// <summary>The pool of users and indexes; null if the cluster has no S3.</summary>
+    public long? IndexPool => client.Map?.FindPool(s_options.IndexPool)?.Id;
+
+    /// <summary>All pools in which a bucket may have something.</summary>
+    public IEnumerable<PoolInfo> Pools =>
+        client.Map!.Pools.Where(pool =>
+            pool.Application == "object"
+            || pool.Name == s_options.IndexPool
+            || pool.Name == s_options.DataPool
+            || StorageClasses.Pairs(client.Map).Any(pair => pair[^1] == pool.Name)
+        );
+
+    /// <summary>All buckets, by name.</summary>
+    public async Task<List<OwnedBucket>> ListAsync(CancellationToken cancellation)
+    {
+        var all = new List<OwnedBucket>();
+        foreach (S3User user in IndexPool is null ? [] : await Users.ListAsync(cancellation))
+        {
+            all.AddRange(
+                (await new OwnedBuckets(_index).ListAsync(user.FullId, cancellation)).Select(bucket => new OwnedBucket(
+                    bucket.Name,
+                    user.FullId,
+                    bucket.Created
+                ))
+            );
+        }
+
+        return [.. all.OrderBy(bucket => bucket.Name, StringComparer.Ordinal)];
+    }
+
+    /// <summary>Finds a bucket's owner.</summary>
+    public async Task<OwnedBucket> FindAsync(string name, CancellationToken cancellation) =>
+        new(name, (await ReadAsync(name, cancellation)).Owner);
+
+    /// <summary>Counts objects and bytes, older versions too, by reading the whole index.</summary>
+    public async Task<S3Usage> CountAsync(string name, CancellationToken cancellation) =>
+        await new UsageCounter(_index).CountAsync(await ReadAsync(name, cancellation), cancellation);
+
+    /// <summary>Makes a bucket, unless its owner has it.</summary>
+    public Task CreateAsync(OwnedBucket bucket, CancellationToken cancellation) =>
+        AskAsync(Request(HttpMethods.Put, bucket, "", cancellation));
+
+    /// <summary>Removes an object, or with an empty key an empty bucket.</summary>
+    public Task RemoveAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
+        AskAsync(Request(HttpMethods.Delete, bucket, key, cancellation));
+
+    /// <summary>Stores an object of up to 5 GiB.</summary>
+    public Task PutAsync(OwnedBucket bucket, string key, Stream content, long length, CancellationToken cancellation)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(key);
+        HttpContext call = Request(HttpMethods.Put, bucket, key, cancellation);
+        (call.Request.Body, call.Request.ContentLength) = (content, length);
+        return AskAsync(call);
+    }
+
+    /// <summary>Reads an object. If that fails halfway, the stream has got something else at its end.</summary>
+    /// <param name="bucket">Its bucket.</param>
+    /// <param name="key">Its key.</param>
+    /// <param name="open">Called once it is found; returns where it goes.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task GetAsync(OwnedBucket bucket, string key, Func<Stream> open, CancellationToken cancellation)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(key);
+        HttpContext head = Request(HttpMethods.Head, bucket, key, cancellation),
+            call = Request(HttpMethods.Get, bucket, key, cancellation);
+        await AskAsync(head);
+        call.Request.Headers.IfMatch = head.Response.Headers.ETag;
+        call.Response.Body = open();
+        await _gateway.HandleAsync(call);
+        await call.Response.CompleteAsync();
+        cancellation.ThrowIfCancellationRequested();
+        if (call.Response.StatusCode != StatusCodes.Status200OK)
+        {
+            throw new IOException($"'{key}' was not read to its end: status {call.Response.StatusCode}");
+        }
+    }
+
+    /// <summary>Up to 1000 folders and objects that begin with a prefix, and where to go on if there are
+    /// more.</summary>
+    public async Task<(List<ListedObject> Entries, string? Next)> BrowseAsync(
+        OwnedBucket bucket,
+        string prefix,
+        string after,
+        CancellationToken cancellation
+    )
+    {
+        HttpContext call = Request(HttpMethods.Get, bucket, "", cancellation);
+        call.Request.QueryString = new QueryString("?delimiter=%2F&encoding-type=url")
+            .Add("prefix", prefix)
+            .Add("marker", after);
+        XElement page = (await AskAsync(call))!;
+        XNamespace s3 = page.Name.Namespace;
+        List<ListedObject> entries =
+        [
+            .. page.Elements(s3 + "CommonPrefixes")
+                .Select(folder => new ListedObject(S3Uri.Decode(folder.Value), null, "")),
+            .. page.Elements(s3 + "Contents")
+                .Select(one => new ListedObject(
+                    S3Uri.Decode(one.Element(s3 + "Key")!.Value),
+                    (long)one.Element(s3 + "Size")!,
+                    one.Element(s3 + "LastModified")!.Value
+                )),
+        ];
+        return (entries, page.Element(s3 + "NextMarker") is { } next ? S3Uri.Decode(next.Value) : null);
+    }
+
+    private static DefaultHttpContext Request(
+        string method,
+        OwnedBucket bucket,
+        string key,
+        CancellationToken cancellation
+    )
+    {
+        if (bucket.Name.Length == 0 || bucket.Name.AsSpan().ContainsAny('/', ':'))
+        {
+            throw new IOException($"'{bucket.Name}' is no name of a bucket");
+        }
+
+        var call = new DefaultHttpContext { RequestAborted = cancellation };
+        call.Features.Set(new Caller(bucket.Owner));
+        IHttpRequestFeature request = call.Features.GetRequiredFeature<IHttpRequestFeature>();
+        request.Method = method;
+        request.Path = request.RawTarget = S3Uri.Encode($"/{bucket.Name}/{key}", keepSlash: true);
+        request.Headers.Host = "localhost";
+        request.Headers.ContentLength = 0;
+        if (method != HttpMethods.Put || key.Length > 0)
+        {
+            request.Headers["x-amz-expected-bucket-owner"] = bucket.Owner;
+        }
+
+        return call;
+    }
+
+    private async Task<BucketRecord> ReadAsync(string name, CancellationToken cancellation) =>
+        (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket
+        ?? throw new FileNotFoundException($"there is no bucket '{name}'");
+
+    private async Task<XElement?> AskAsync(HttpContext call)
+    {
+        using var answer = new MemoryStream();
+        call.Response.Body = answer;
+        await _gateway.HandleAsync(call);
+        await call.Response.CompleteAsync();
+        call.RequestAborted.ThrowIfCancellationRequested();
+        XElement? xml = answer.Length == 0 ? null : XElement.Load(new MemoryStream(answer.ToArray()));
+        string message = xml?.Element("Message")?.Value
+            ?? $"{S3Uri.DecodedPath(call.Request)}: status {call.Response.StatusCode}";
+        return call.Response.StatusCode switch
+        {
+            < 300 => xml,
+            404 => throw new FileNotFoundException(message),
+            _ => throw new IOException(message),
+        };
+    }
+}

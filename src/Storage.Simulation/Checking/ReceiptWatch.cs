@@ -1,0 +1,117 @@
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.ObjectStore;
+using Storage.Osd;
+using Storage.Osd.Protocol;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
+using Storage.Wire;
+
+namespace Storage.Simulation.Checking;
+
+/// <summary>No receipt that is not true: chains have no gap, no damage outlives a comparison of everything, and no PG
+/// is called verified by a receipt that is older than a copy on one of its members.</summary>
+internal sealed class ReceiptWatch(SimulatedCluster cluster)
+{
+    private readonly Dictionary<(PgId Group, Epoch Epoch, long Number), TimeSpan> _firstSeen = [];
+    private readonly Dictionary<(OsdId Osd, PgId Group), TimeSpan> _copied = [];
+    private readonly Dictionary<(OsdId Osd, string Name), TimeSpan> _damaged = [];
+
+    // When each primary was last seen without a scrub: the next one begins later.
+    private readonly Dictionary<(OsdId Osd, PgId Group), (Epoch Epoch, long Number, TimeSpan At)> _idle = [];
+
+    public void OnDamaged(OsdId osd, string name) => _damaged[(osd, name)] = cluster.Loop.Now;
+
+    public void OnPushReply(OsdId osd, ReadOnlySpan<byte> body)
+    {
+        var reader = new WireReader(body);
+        PgId group = GroupHeader.Decode(ref reader).Group;
+        ObjectId.Skim(ref reader);
+        reader.ReadPgVersion();
+        if (reader.ReadBoolean() && (PieceOutcome)reader.ReadByte() == PieceOutcome.Taken)
+        {
+            _copied[(osd, group)] = cluster.Loop.Now;
+        }
+    }
+
+    public void Check()
+    {
+        foreach (OsdNode osd in cluster.Osds)
+        {
+            for (uint seed = 0; seed < (osd.Map?.FindPool(cluster.Pool)?.PgCount ?? 0); seed++)
+            {
+                if (
+                    osd.FindGroup(new PgId(cluster.Pool, seed)) is
+                    { IsActive: true, Receipts.All: [.., var last] } group
+                )
+                {
+                    Check(osd, group, last);
+                }
+            }
+        }
+    }
+
+    private void Check(OsdNode osd, PlacementGroup group, Receipt last)
+    {
+        if (_firstSeen.TryAdd((last.Group, last.Epoch, last.Number), cluster.Loop.Now))
+        {
+            cluster.Coverage.Count("receipt." + last.Cause);
+            CheckNew(osd, group, last);
+        }
+
+        if (group.Scrubber.Current is null)
+        {
+            _idle[(osd.Id, group.Id)] = (last.Epoch, last.Number, cluster.Loop.Now);
+        }
+
+        foreach (OsdId member in group.Acting)
+        {
+            if (
+                _copied.GetValueOrDefault((member, group.Id)) > _firstSeen[(last.Group, last.Epoch, last.Number)]
+                && cluster.Osds[member.Value].FindGroup(group.Id)?.Interval == group.Interval
+                && group.Receipts.Proof.State == ProofState.Verified
+            )
+            {
+                throw Untrue(osd, last, $"{member} has taken a copy since");
+            }
+        }
+    }
+
+    private void CheckNew(OsdNode osd, PlacementGroup group, Receipt last)
+    {
+        if (group.Receipts.All is not [.., var before, _])
+        {
+            return;
+        }
+
+        if (!last.Follows(before))
+        {
+            throw Untrue(osd, last, $"the one before is '{before.Text}'");
+        }
+
+        if (
+            last.Since == before.Since
+            || last.Epoch < group.Interval
+            || !_idle.TryGetValue((osd.Id, group.Id), out var idle)
+            || (idle.Epoch, idle.Number) != (before.Epoch, before.Number)
+        )
+        {
+            return;
+        }
+
+        foreach (((OsdId holder, string name), TimeSpan at) in _damaged)
+        {
+            if (
+                at < idle.At
+                && last.Copies.Contains(holder)
+                && cluster.Osds[holder.Value].Disk.HasDamage(name, new CollectionId(group.Id))
+            )
+            {
+                throw Untrue(osd, last, $"{name} was damaged on {holder} before the comparison, and still is");
+            }
+        }
+    }
+
+    private static SimulationFailedException Untrue(OsdNode osd, Receipt receipt, string why) =>
+        new($"{osd.Name} shows the receipt '{receipt.Text}', and {why}");
+}

@@ -1,0 +1,206 @@
+using System.Diagnostics;
+using System.Text.Json;
+using Deque.AxeCore.Playwright;
+using Microsoft.Playwright;
+using Storage.EndToEnd.Tests.Kit;
+using Storage.Rpc.Admin;
+using Storage.Tests.Kit.Tools;
+using Xunit.Abstractions;
+
+namespace Storage.EndToEnd.Tests;
+
+[Collection(ClusterCollection.Name)]
+public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper output)
+{
+    private const string Markup = "-<img src=x onerror=alert(1)> ü+%41&\"'.html";
+
+    // Each with what it shows once osd.1 is dead.
+    private static readonly (string Path, string Shows)[] s_pages =
+    [
+        ("/", "1 osd down"),
+        ("/alerts", "OSD_DOWN"),
+        ("/machines", "osd.1 down, in"),
+        ("/osd?id=1", "down, in"),
+        ("/pgs", "undersized"),
+        ("/pg?id=1.0", "osd.1, for a copy"),
+        ("/volumes", "demo"),
+        ("/volume?name=demo", "reconnect-delay"),
+        ("/buckets", "found"),
+        ("/users", "user.admin"),
+        ("/s3-users", "demo"),
+        ("/settings", "osd_max_backfills"),
+        ("/log", "storage daemon kill osd.1"),
+        ("/faults", "stopped"),
+    ];
+
+    [FactWith("chromium")]
+    public async Task AnOperatorMakesTheTour()
+    {
+        await using Browser browser = await OpenAsync();
+        byte[] content = new byte[5 << 20];
+        new Random(1).NextBytes(content);
+        await browser.FollowAsync("Volumes");
+        await browser.PressAsync("Create", $"name '{Markup}'", ("Name", Markup));
+        await browser.UploadAsync("disk.img", content, ("Or make", "tour"));
+        await browser.FollowAsync("tour");
+        await browser.PressAsync("Take snapshot", "snapshot tour@one taken", ("Snapshot's name", "one"));
+        await browser.PressAsync("Clone one", "Done: storage volume clone", ("Name of the clone", "tour2"));
+        await browser.PressAsync("Resize", "volume tour has 1 GiB", ("New size", " 1 GiB "));
+        await browser.PressAsync("Move to trash", "it goes to the trash");
+        await browser.PressAsync("Do it", "stays in the trash");
+        await browser.PressAsync("Restore tour", "Done: storage volume trash restore");
+        await browser.FollowAsync("tour2");
+        Assert.Equal(content, await browser.DownloadAsync("Download as a raw image"));
+
+        await browser.FollowAsync("Buckets");
+        await browser.PressAsync("Create", "belongs to demo", ("Name", "tour"), ("Owner", "demo"));
+        await browser.FollowAsync("tour");
+        await browser.UploadAsync(Markup, content);
+        Assert.Equal(content, await browser.DownloadAsync(Markup));
+        await browser.PressAsync("Remove " + Markup, "for good");
+        await browser.PressAsync("Do it", "No objects");
+
+        await browser.Page.GotoAsync("/osd?id=2");
+        await browser.PressAsync("Identify", "osd.2/block; its activity light");
+        await browser.PressAsync("Mark out", "Are you sure?");
+        await browser.PressAsync("Do it", (await cluster.StorageAsync("osd", "out", "osd.2")).Expect(1).Error.Trim());
+        await browser.FollowAsync("Log");
+        await browser.SeeAsync("user.admin in the dashboard: uploads s3://tour/" + Markup);
+        Assert.Equal(0, await browser.Page.Locator("main img").CountAsync());
+    }
+
+    [FactWith("chromium")]
+    public async Task OpenPagesFollowTheDeathOfAnOsdAndEverybodyCanUseThem()
+    {
+        await using Browser browser = await OpenAsync();
+        var tabs = new List<IPage>();
+        foreach ((string path, _) in s_pages)
+        {
+            tabs.Add(await browser.Window.NewPageAsync());
+            await tabs[^1]
+                .EmulateMediaAsync(new() { ColorScheme = tabs.Count % 2 == 0 ? ColorScheme.Dark : ColorScheme.Light });
+            await tabs[^1].SetViewportSizeAsync(360, 700);
+            Assert.Equal((path, 200), (path, (await tabs[^1].GotoAsync(path))!.Status));
+        }
+
+        await browser.FollowAsync("Faults");
+        await browser.PressAsync("Kill osd.1", "SIGKILL");
+        await browser.PressAsync("Do it", "Done");
+        foreach ((IPage tab, (string path, string shows)) in tabs.Zip(s_pages))
+        {
+            await Browser.SeeAsync(tab, shows);
+            Assert.Equal((path, 360), (path, await tab.EvaluateAsync<int>("document.documentElement.scrollWidth")));
+            Assert.True(
+                (await tab.RunAxe()).Violations is var found && found.Length == 0,
+                $"{path}: {string.Join("; ", found.Select(one => $"{one.Help}: {one.Nodes[0].Html}"))}"
+            );
+            await tab.CloseAsync();
+        }
+
+        await browser.PressAsync("Start osd.1", "Done: storage daemon start");
+        await browser.FollowAsync("Overview");
+        await browser.SeeAsync("The cluster is healthy.");
+        await cluster.KillAsync("mon.a");
+        await browser.SeeAsync("This monitor does not answer");
+        await cluster.StartAsync("mon.a");
+    }
+
+    [FactWith("chromium")]
+    public async Task OnlyOperatorsOnThisSiteChangeOrReadData()
+    {
+        await using Browser browser = await OpenAsync();
+        using JsonDocument viewer = await cluster.JsonAsync("dashboard", "user", "eve");
+        Assert.Equal(403, await SendAsync("POST", "/change", "verb=volume+create&name=no&size=1G", origin: cluster.S3));
+        Assert.Equal(400, await SendAsync("POST", "/change", "verb=cluster+down"));
+        await browser.PressAsync("Log out", "Log in");
+        Assert.Equal(401, await SendAsync("POST", "/login", "user=admin&password=wrong"));
+        Assert.Equal(401, await SendAsync("GET", "/volumes"));
+
+        await browser.LogInAsync("eve", viewer.RootElement.GetProperty("password").GetString()!);
+        Assert.Equal(200, await SendAsync("GET", "/volumes"));
+        foreach (
+            string[] request in (string[][])
+                [
+                    ["POST", "/change"],
+                    ["GET", "/image"],
+                    ["PUT", "/image"],
+                    ["GET", "/object"],
+                    ["PUT", "/object"],
+                ]
+        )
+        {
+            Assert.Equal(
+                403,
+                await SendAsync(request[0], request[1] + "?name=demo", "verb=volume+create&name=no&size=1G")
+            );
+        }
+
+        (await cluster.StorageAsync("volume", "info", "no")).Expect(1);
+        (await cluster.StorageAsync("auth", "rm", "user.eve")).Expect();
+        await browser.SeeAsync("Log in");
+
+        async Task<int> SendAsync(string method, string path, string? form = null, string? origin = null) =>
+            (
+                await browser.Window.APIRequest.FetchAsync(
+                    path,
+                    new()
+                    {
+                        Method = method,
+                        Data = form,
+                        Headers =
+                        [
+                            new("Content-Type", "application/x-www-form-urlencoded"),
+                            new("Origin", origin ?? new Uri(browser.Page.Url).GetLeftPart(UriPartial.Authority)),
+                        ],
+                    }
+                )
+            ).Status;
+    }
+
+    [FactWith("chromium")]
+    [Trait("Length", "long")]
+    public async Task TenThousandVolumesAndAThousandOsdsLoadWithinASecond()
+    {
+        await using OwnCluster own = await OwnCluster.UpAsync(cluster, "large", 40, "--mons", "1");
+        await own.OkAsync("volume", "snapshot", "create", "demo@one");
+        await own.OkAsync(["volume", "clone", "demo@one", .. Enumerable.Range(1, 9999).Select(i => $"vm{i}")]);
+        using var admin = new AdminClient([$"127.0.0.1:{own.PortBase + 10}"]);
+        await Parallel.ForAsync(3, 1000, async (i, cancellation) => await admin.OsdCreateAsync(
+                new()
+                {
+                    Uuid = $"{Guid.NewGuid()}",
+                    CrushWeight = 1,
+                    Location =
+                    {
+                        ["root"] = "unused",
+                        ["rack"] = $"r{i / 100}",
+                        ["host"] = $"h{i / 10}",
+                    },
+                },
+                cancellationToken: cancellation
+            ));
+        await using Browser browser = await Browser.OpenAsync(await own.JsonAsync("endpoints"));
+        foreach (
+            (string path, string shows) in ((string, string)[])
+                [
+                    ("/", "of 1000 OSDs"),
+                    ("/machines", "osd.999"),
+                    ("/volumes", "10,000 found"),
+                    ("/volumes?q=vm9999", "1 found"),
+                ]
+        )
+        {
+            var watch = Stopwatch.StartNew();
+            await browser.Page.GotoAsync(path);
+            await browser.SeeAsync(shows);
+            output.WriteLine($"{path}: {watch.ElapsedMilliseconds} ms");
+            Assert.InRange(watch.ElapsedMilliseconds, 0, 1000);
+        }
+    }
+
+    private async Task<Browser> OpenAsync()
+    {
+        await cluster.WholeAsync();
+        return await Browser.OpenAsync(await cluster.JsonAsync("endpoints"));
+    }
+}
