@@ -68,6 +68,14 @@ internal sealed class MaintenanceLock
         while (true)
         {
             VolumeHead head = await steps.ReadAsync(cancellation);
+            if (head.Mirror != volume.Mirror)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Conflict,
+                    $"mirroring of volume {volume.Name} has changed meanwhile: try again"
+                );
+            }
+
             VolumeOpener? waitsFor = null;
             foreach (VolumeOpener opener in head.Openers.All.Where(opener => opener.Snapshot == 0))
             {

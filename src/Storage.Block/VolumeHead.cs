@@ -13,6 +13,8 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
     /// <summary>Attribute with <see cref="Maintenance"/>, u64; missing while no command holds the lock.</summary>
     public const string MaintenanceAttribute = "maintenance";
 
+    public MirrorMark Mirror { get; private init; }
+
     public static VolumeHead Decode(VolumeName volume, IReadOnlyDictionary<string, byte[]> attributes) =>
         new(
             VolumeLockRecord.Decode(volume, attributes.GetValueOrDefault(VolumeLockRecord.Attribute)),
@@ -21,5 +23,8 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
             attributes.TryGetValue(MaintenanceAttribute, out byte[]? owner) && owner.Length == sizeof(ulong)
                 ? BinaryPrimitives.ReadUInt64LittleEndian(owner)
                 : 0
-        );
+        )
+        {
+            Mirror = MirrorMark.Decode(attributes),
+        };
 }

@@ -88,6 +88,9 @@ public sealed record VolumeInfo(
     /// <summary>What it was a clone of until it was flattened, and which has yet to be told.</summary>
     internal VolumeParent? FormerParent { get; init; }
 
+    /// <summary>The mirror that it belongs to.</summary>
+    internal MirrorMark Mirror { get; init; }
+
     /// <summary>Clones were made of its snapshots, and may still be there.</summary>
     internal bool HasClones { get; init; }
 
@@ -106,8 +109,10 @@ public sealed record VolumeInfo(
     private const ulong MapFeature = 4;
     private const ulong EncryptionFeature = 8;
     private const ulong WholeMapFeature = 16;
+    private const ulong MirrorFeature = 32;
+    private const ulong CopyFeature = 64;
     private const ulong KnownFeatures =
-        ParentFeature | ClonesFeature | MapFeature | EncryptionFeature | WholeMapFeature;
+        ParentFeature | ClonesFeature | MapFeature | EncryptionFeature | WholeMapFeature | MirrorFeature | CopyFeature;
 
     /// <summary>Attribute with <see cref="DataOffset"/>.</summary>
     internal const string EncryptionAttribute = "encryption";
@@ -152,6 +157,7 @@ public sealed record VolumeInfo(
         EncodeHeader().AsSpan().SequenceEqual(other.EncodeHeader())
         && Snapshots.Encode().AsSpan().SequenceEqual(other.Snapshots.Encode())
         && RollingBackTo == other.RollingBackTo
+        && Mirror == other.Mirror
         && Parent == other.Parent
         && FormerParent == other.FormerParent;
 
@@ -164,6 +170,8 @@ public sealed record VolumeInfo(
         writer.WriteUInt64(
             (Parent is null ? 0 : ParentFeature)
                 | (HasClones ? ClonesFeature : 0)
+                | (Mirror.IsSome ? MirrorFeature : 0)
+                | (Mirror.IsCopy ? CopyFeature : 0)
                 | (DataOffset == 0 ? 0 : EncryptionFeature)
                 | (Map == ObjectMapState.None ? 0 : MapFeature)
                 | (Map == ObjectMapState.Whole ? WholeMapFeature : 0)

@@ -77,6 +77,7 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
     )
     {
         ObjectOperation operation = Guarded(head.Lock)
+            .AddAttribute(OperationCode.CompareAttribute, MirrorMark.Attribute, head.Mirror.Encode())
             .AddAttribute(OperationCode.CompareAttribute, VolumeOpeners.Attribute, head.Openers.Packed)
             .AddAttribute(OperationCode.SetAttribute, VolumeLockRecord.Attribute, mine.Encode())
             .AddAttribute(OperationCode.SetAttribute, VolumeHead.MaintenanceAttribute, HeaderNumber.Encode(mine.Owner))
@@ -137,6 +138,11 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
     /// at least a few answers: while the header cannot be read the owner cannot renew either.</summary>
     public bool SeemsDead(VolumeLockRecord record, TimeProvider time, TimeSpan patience)
     {
+        if (volume.Mirror.IsSome && client.Map?.Blocklist.ContainsKey(record.Owner) == true)
+        {
+            return true; // a failover does not wait for the transfer that it has ended
+        }
+
         if (_watched is not { } watched || watched.Owner != record.Owner || watched.Renewals != record.Renewals)
         {
             _watched = record;

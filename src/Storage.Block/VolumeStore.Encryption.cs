@@ -48,6 +48,7 @@ public sealed partial class VolumeStore
         RefuseSnapshot(name);
         await ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         Volume volume = await OpenAsync(name, null, cancellation);
+        RefuseMirrored(volume.Info);
         if (volume.Info.DataOffset > 0)
         {
             throw new VolumeException(VolumeProblem.Exists, $"volume {name} is known as encrypted already");

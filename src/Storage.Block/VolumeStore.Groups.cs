@@ -311,6 +311,7 @@ public sealed partial class VolumeStore
                 );
             }
 
+            RefuseMirrorsSnapshot(volume, wanted);
             RefuseTooManySnapshots(volume);
             volumes.Add(volume);
         }

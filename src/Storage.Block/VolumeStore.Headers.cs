@@ -49,6 +49,11 @@ public sealed partial class VolumeStore
             throw new VolumeException(VolumeProblem.NotFound, $"volume {now.Name} was moved meanwhile: open it again");
         }
 
+        if (now.Snapshot is null)
+        {
+            RefuseCopy(info);
+        }
+
         if (session != 0 && !info.Openers.Contains(session))
         {
             throw new VolumeException(
@@ -110,6 +115,7 @@ public sealed partial class VolumeStore
             GuaranteedOperations = (long)
                 HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.GuaranteeAttribute)),
             CacheBytes = (long)HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.CacheAttribute)),
+            Mirror = MirrorMark.Decode(attributes),
             UnflushedBy = HeaderNumber.Decode(attributes.GetValueOrDefault(UnflushedMark.Attribute)),
             FormerParent = VolumeParent.Decode(name, attributes.GetValueOrDefault(VolumeParent.FormerAttribute)),
             RollingBackTo = attributes.TryGetValue(VolumeInfo.RollbackAttribute, out byte[]? snapshot)
@@ -168,6 +174,11 @@ public sealed partial class VolumeStore
                 VolumeParent.Encode(before.Parent)
             );
             Put(operation, VolumeParent.Attribute, VolumeParent.Encode(after.Parent));
+        }
+
+        if (before.Mirror != after.Mirror)
+        {
+            Put(operation, MirrorMark.Attribute, after.Mirror.Encode());
         }
 
         if (before.FormerParent != after.FormerParent)

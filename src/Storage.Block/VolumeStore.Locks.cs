@@ -70,6 +70,7 @@ public sealed partial class VolumeStore
     // Without monitors who fence there are no locks.
     private async ValueTask RunLockedAsync(Volume volume, Func<ValueTask> work, CancellationToken cancellation)
     {
+        RefuseCopy(volume.Info);
         if (_authority is null)
         {
             await work();
@@ -82,7 +83,7 @@ public sealed partial class VolumeStore
             _authority,
             _time,
             LockTimes,
-            NewNumber(),
+            MirrorOwner != 0 ? MirrorOwner : NewNumber(),
             Waiting,
             cancellation
         );

@@ -130,7 +130,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private static void RefuseWithPast(VolumeInfo volume)
+    private void RefuseWithPast(VolumeInfo volume)
     {
         RefuseWithSnapshots(volume);
         if (volume.Snapshots.All.Count > 0)

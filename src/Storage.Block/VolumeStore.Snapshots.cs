@@ -34,6 +34,7 @@ public sealed partial class VolumeStore
             VolumeInfo info = await GetAsync(volume, cancellation);
             await WaitForCommandAsync(new VolumeLockSteps(_client, info), volume, cancellation);
             info = await GetWholeAsync(volume, cancellation);
+            RefuseMirrorsSnapshot(info, wanted);
             if (info.Snapshots.Find(wanted) is { } known)
             {
                 if (known.State != SnapshotState.Creating)
@@ -124,6 +125,7 @@ public sealed partial class VolumeStore
         {
             info = await GetAsync(volume, cancellation);
             snapshot = info.Snapshots.Find(wanted) ?? throw NoSnapshot(volume, wanted);
+            RefuseMirrorsSnapshot(info, wanted);
             if (info.RollingBackTo == wanted)
             {
                 throw new VolumeException(

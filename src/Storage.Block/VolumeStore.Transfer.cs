@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.CompilerServices;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
@@ -403,7 +404,7 @@ public sealed partial class VolumeStore
             cancellation
         );
 
-    private static async Task AddCopyAsync(VolumeWrites writes, long offset, ReadOnlyMemory<byte> data)
+    internal static async Task AddCopyAsync(VolumeWrites writes, long offset, ReadOnlyMemory<byte> data)
     {
         if (data.IsEmpty)
         {
@@ -462,29 +463,22 @@ public sealed partial class VolumeStore
     }
 
     // What holds data, or has changed since a snapshot; in order, several reads at a time.
-    private static async ValueTask ForEachPieceAsync(
+    internal static async ValueTask ForEachPieceAsync(
         Volume volume,
         VolumeSnapshot? since,
         long start,
         Func<long, VolumePiece, ValueTask> take,
         Action<double>? progress,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        long end = long.MaxValue
     )
     {
         using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var underWay = new Queue<(VolumeExtent[] Ranges, VolumeRead Read, Task<ResultCode> Result)>();
         try
         {
-            for (long at = start; at < volume.Size; at += LookedAtOnce)
+            await foreach (List<VolumeExtent> extents in ListAsync(volume, since, start, end, cancellation))
             {
-                long length = Math.Min(LookedAtOnce, volume.Size - at);
-                var extents = new List<VolumeExtent>();
-                ResultCode result = await (
-                    since is null
-                        ? volume.ListExtentsAsync(at, length, extents, cancellation)
-                        : volume.ListChangesAsync(at, length, since, extents, cancellation)
-                );
-                ThrowUnless(result == ResultCode.Ok, result, $"list what volume {volume.Info.Name} holds");
                 foreach (VolumeExtent[] ranges in Gather(volume, extents))
                 {
                     var read = new VolumeRead();
@@ -532,6 +526,30 @@ public sealed partial class VolumeStore
             read.Clear();
             underWay.Dequeue();
             progress?.Invoke((double)ranges[^1].Offset / volume.Size);
+        }
+    }
+
+    /// <summary>What holds data, or has changed since a snapshot, part by part.</summary>
+    internal static async IAsyncEnumerable<List<VolumeExtent>> ListAsync(
+        Volume volume,
+        VolumeSnapshot? since,
+        long start,
+        long end,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        end = Math.Min(end, volume.Size);
+        for (long at = start; at < end; at += LookedAtOnce)
+        {
+            long length = Math.Min(LookedAtOnce, end - at);
+            var extents = new List<VolumeExtent>();
+            ResultCode result = await (
+                since is null
+                    ? volume.ListExtentsAsync(at, length, extents, cancellation)
+                    : volume.ListChangesAsync(at, length, since, extents, cancellation)
+            );
+            ThrowUnless(result == ResultCode.Ok, result, $"list what volume {volume.Info.Name} holds");
+            yield return extents;
         }
     }
 

@@ -25,6 +25,7 @@ public sealed partial class VolumeStore
     {
         RefuseSnapshot(name);
         VolumeInfo info = await GetWholeAsync(name, cancellation);
+        RefuseMirrored(info);
         if (!withSnapshots)
         {
             RefuseWithSnapshots(info);

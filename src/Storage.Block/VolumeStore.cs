@@ -124,6 +124,11 @@ public sealed partial class VolumeStore
             header.AddAttribute(OperationCode.SetAttribute, VolumeInfo.RollbackAttribute, Encoding.UTF8.GetBytes(mark));
         }
 
+        if (info.Mirror.IsSome)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, MirrorMark.Attribute, info.Mirror.Encode());
+        }
+
         if (maker != 0)
         {
             header.AddAttribute(OperationCode.SetAttribute, MakerAttribute, HeaderNumber.Encode(maker));
@@ -294,8 +299,9 @@ public sealed partial class VolumeStore
         await RemoveEntryAsync(name, progress, cancellation);
     }
 
-    private static void RefuseWithSnapshots(VolumeInfo info)
+    private void RefuseWithSnapshots(VolumeInfo info)
     {
+        RefuseMirrored(info);
         IReadOnlyList<VolumeSnapshot> snapshots = info.Snapshots.Visible;
         if (snapshots.Count > 0)
         {
@@ -489,6 +495,7 @@ public sealed partial class VolumeStore
 
         // A guest that comes back after a while asks for the name that it knows.
         var volume = new Volume(_client, await GetAsync(name, cancellation), null, this);
+        RefuseMirrored(volume.Info);
         await RunLockedAsync(volume, () => RenameAsync(volume, newName, cancellation), cancellation);
     }
 
@@ -560,8 +567,9 @@ public sealed partial class VolumeStore
     }
 
     // Snapshots can be read also while their volume is being rolled back.
-    private static void RefuseUnlessWhole(VolumeInfo info)
+    private void RefuseUnlessWhole(VolumeInfo info)
     {
+        RefuseCopy(info);
         if (info.IsRemoving)
         {
             throw new VolumeException(VolumeProblem.Removing, $"volume {info.Name} is being removed");

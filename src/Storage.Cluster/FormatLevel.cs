@@ -29,6 +29,10 @@ public static class FormatLevel
     /// <summary>PGs keep receipts, which older OSDs could not load, and operations may ask to be traced.</summary>
     public const byte Receipts = 4;
 
+    /// <summary>Volumes may be mirrored, and the cluster stretched over sites; older daemons would obey
+    /// neither.</summary>
+    public const byte Sites = Receipts;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Receipts;
 }

@@ -6,6 +6,7 @@ using Storage.Client;
 using Storage.Consensus;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
+using Storage.Daemons.Mirrors;
 using Storage.Daemons.Web;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
@@ -29,6 +30,7 @@ internal sealed class MonitorProcess(
     private FaultSocket? _faults;
     private DaemonWeb? _web;
     private MonitorView? _view;
+    private MirrorService? _mirrors;
     private IdentityKeeper? _keeper;
     private LoopThread? _thread;
     private IRaftStorage? _storage;
@@ -104,6 +106,11 @@ internal sealed class MonitorProcess(
 
     public async ValueTask DisposeAsync()
     {
+        if (_mirrors is not null)
+        {
+            await _mirrors.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (_web is not null)
         {
             await _web.DisposeAsync().ConfigureAwait(false);
@@ -142,13 +149,18 @@ internal sealed class MonitorProcess(
     {
         _view = new MonitorView(context, folder, daemon) { TakesFaults = faultFolder is not null };
         _view.Start();
-        var metrics = new MonitorMetrics(_view, daemon, thread);
+        _mirrors = new MirrorService(_view, daemon);
+        _mirrors.Start();
+        var metrics = new MonitorMetrics(_view, daemon, thread, _mirrors);
         var pages = new Lazy<RequestDelegate>(() => dashboard(_view));
         _web = new DaemonWeb(context, () => daemon.Map)
         {
             Metrics = metrics.WriteAsync,
             CephMetrics = metrics.WriteAsCephAsync,
-            Rest = call => call.Request.Path == "/metrics/targets" ? metrics.ListTargetsAsync(call) : pages.Value(call),
+            Rest = call =>
+                call.Request.Path == "/metrics/targets" ? metrics.ListTargetsAsync(call)
+                : call.Request.Path.StartsWithSegments(PeerLink.Route) ? _mirrors.ServeAsync(call)
+                : pages.Value(call),
         }.Start();
     }
 }

@@ -108,6 +108,9 @@ public sealed partial class MonitorDaemon : IDisposable
     /// <summary>Called on the loop once if the monitor has to stop by itself, as when its disk fails.</summary>
     public Action<Exception>? Failed { get; set; }
 
+    /// <summary>What this process has found out about mirrors, for health. Set on any thread.</summary>
+    public MirrorHealth? Mirrors { get; set; }
+
     /// <summary>Reads the Raft log, listens, and takes part. Called on the loop.</summary>
     /// <exception cref="InvalidOperationException">The storage was not formatted, or the cluster has removed this
     /// monitor.</exception>
@@ -617,6 +620,7 @@ public sealed partial class MonitorDaemon : IDisposable
             UnixMilliseconds = UnixMilliseconds,
             ClockMilliseconds = _leader.ClockMilliseconds,
             Exposed = _exposed.At(_loop.Now),
+            Mirrors = Mirrors,
             Skews = _clockSkew
                 .Where(entry => Monitors.Any(monitor => monitor.Id == entry.Key))
                 .ToDictionary(entry => NameOf(entry.Key), entry => entry.Value),

@@ -63,6 +63,7 @@ public sealed class ClusterSimulationTests
     [InlineData("monitors", 10)]
     [InlineData("clones", 4)]
     [InlineData("groups", 4)]
+    [InlineData("mirrors", 4)]
     [InlineData("s3", 8)]
     [InlineData("default", 60)]
     public void NothingIsLostAndEverythingConverges(string name, ulong seeds)

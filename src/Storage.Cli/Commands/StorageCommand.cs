@@ -9,6 +9,7 @@ using Storage.Cli.Local;
 using Storage.Cli.Monitoring;
 using Storage.Cli.Nodes;
 using Storage.Cli.Offline;
+using Storage.Cli.Sites;
 
 namespace Storage.Cli.Commands;
 
@@ -24,7 +25,8 @@ internal static class StorageCommand
         }
 
         // No @FILE: a name may begin with @.
-        ParseResult parsed = Build().Parse(arguments, new ParserConfiguration { ResponseFileTokenReplacer = null });
+        ParseResult parsed = Build()
+            .Parse(RbdMirrorWords.Translate(arguments), new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (UsageErrors.Report(parsed))
         {
             return Verb.Failure;
@@ -51,6 +53,7 @@ internal static class StorageCommand
             StatusCommands.Health(),
             StatusCommands.Log(),
             SpaceCommands.Build(),
+            MirrorCommands.Build(),
             ProveCommands.Build(),
             OperationCommands.Build(),
             UsageCommand.Build(),

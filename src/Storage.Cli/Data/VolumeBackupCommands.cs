@@ -287,7 +287,7 @@ internal static class VolumeBackupCommands
             try
             {
                 VolumeInfo info = await volumes.GetAsync(name, cancellation).ConfigureAwait(true);
-                if (info is { IsRemoving: false, IsImporting: false, MovedTo: null })
+                if (info is { IsRemoving: false, IsImporting: false, MovedTo: null, Mirror.IsCopy: false })
                 {
                     whole.Add(name);
                 }

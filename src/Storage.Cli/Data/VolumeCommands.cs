@@ -232,7 +232,8 @@ internal static class VolumeCommands
                                 : ""
                         )}{(info.IsRemoving ? "\n  being removed" : "")}{(
                             info.MovedTo is not null ? $"\n  moved to:     {moved}"
-                            : info.IsImporting ? "\n  being imported"
+                            : info.Mirror.IsCopy ? "\n  a mirror's copy"
+: info.IsImporting ? "\n  being imported"
                             : info.RollingBackTo is { } snapshot ? $"\n  being rolled back to {snapshot}"
                             : ""
                         )}

@@ -3,6 +3,7 @@ using System.Text.Json;
 using Spectre.Console;
 using Storage.Block;
 using Storage.Cli.Commands;
+using Storage.Cli.Sites;
 
 namespace Storage.Cli.Data;
 
@@ -93,6 +94,9 @@ internal static class VolumeGroupCommands
                 {
                     VolumeName group = VolumeName.Parse(run.Get(name));
                     VolumeName[] doomed = Parse(run, volumes);
+                    await MirrorSession
+                        .RefuseLeavingAsync(store.Client, group, doomed, cancellation)
+                        .ConfigureAwait(false);
                     if (doomed.Length > 0)
                     {
                         VolumeGroup left = await store

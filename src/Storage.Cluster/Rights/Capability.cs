@@ -95,6 +95,8 @@ public sealed record Capability(
         return Kind switch
         {
             CapabilityKind.Cluster => false,
+            < CapabilityKind.Node when pool.Application == "mirror" => false, // it holds the peers' secrets
+
             CapabilityKind.S3 => isS3,
             CapabilityKind.Volumes when Pool is null => !isS3
                 && (pool.Application == "block" || pool.Name == "volumes"),

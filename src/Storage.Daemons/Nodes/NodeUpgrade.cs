@@ -89,7 +89,7 @@ internal sealed class NodeUpgrade(
             (await ChecksAsync()).FirstOrDefault(check =>
                 check.Severity == HealthStatus.Err
                 || check.Code is "MON_DOWN" or "OSD_DOWN"
-                || (usual?.Contains(check.Code) == false && check.Code != "NETWORK_INSECURE")
+                || (usual?.Contains(check.Code) == false && check.Code is not ("NETWORK_INSECURE" or "MIRROR_LATE"))
             ) is
             { } worse
         )

@@ -1,5 +1,6 @@
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
+using Storage.Daemons.Mirrors;
 using Storage.Monitor;
 using Storage.Monitoring;
 using Storage.Reactor;
@@ -9,7 +10,7 @@ namespace Storage.Daemons.Web;
 
 /// <summary>A monitor's answers to Prometheus. Without a quorum they say nothing of the cluster, rather than something
 /// old.</summary>
-internal sealed class MonitorMetrics(MonitorView view, MonitorDaemon daemon, LoopThread thread)
+internal sealed class MonitorMetrics(MonitorView view, MonitorDaemon daemon, LoopThread thread, MirrorService mirrors)
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(3);
 
@@ -19,6 +20,7 @@ internal sealed class MonitorMetrics(MonitorView view, MonitorDaemon daemon, Loo
         if (await TryLookAsync(call) is { } cluster)
         {
             ClusterMetrics.Write(page, cluster);
+            mirrors.Write(page);
             view.AskForCensus()?.Write(page);
         }
     }

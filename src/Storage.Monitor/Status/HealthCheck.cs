@@ -60,4 +60,7 @@ public sealed record QuorumView(
 
     /// <summary>Daemons that serve plain text to other machines.</summary>
     public IReadOnlyList<string> Exposed { get; init; } = [];
+
+    /// <summary>See <see cref="MonitorDaemon.Mirrors"/>.</summary>
+    public MirrorHealth? Mirrors { get; init; }
 }

@@ -17,6 +17,9 @@ public static class HealthReport
     [
         "CERTIFICATE_EXPIRED",
         "CERTIFICATE_EXPIRING",
+        "MIRROR_FAILING",
+        "MIRROR_LATE",
+        "MIRROR_SPLIT",
         "MON_CLOCK_SKEW",
         "MON_DOWN",
         "NETWORK_INSECURE",
@@ -67,6 +70,7 @@ public static class HealthReport
         JudgeMonitors(findings, quorum, policy);
         JudgeOsds(findings, map, osd => GraceOf(osd, state, quorum, policy));
         SecurityHealth.Judge(findings, map, quorum);
+        quorum.Mirrors?.Judge(findings);
         JudgeFlags(findings, map);
         OsdId[] full =
         [
@@ -507,7 +511,7 @@ public static class HealthReport
         );
     }
 
-    private static string Plural(int count, string word) => $"{count} {word}{(count == 1 ? "" : "s")}";
+    internal static string Plural(int count, string word) => $"{count} {word}{(count == 1 ? "" : "s")}";
 
     internal static void Add(
         List<HealthFinding> findings,

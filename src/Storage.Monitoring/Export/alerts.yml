@@ -105,10 +105,23 @@ groups:
         annotations:
           summary: Not all copies are known to be equal
           description: "'storage prove pool NAME' tells what is not known; --now compares at once."
+      - alert: StorageMirror
+        expr: max by (cluster, code) (storage_health_check{code=~"MIRROR_(LATE|SPLIT)"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.code }}: the loss of a site would cost more than was promised"
+          description: "'storage mirror status', at both sites, tells why."
+      - alert: StorageSiteLost
+        expr: max by (cluster) (storage_health_check{code="SITE_LOST"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Writes are at one site only
+          description: "'storage cluster stretch status' tells which site is lost, and whether it is being filled."
       - alert: StorageHealth
         expr: >
           max by (cluster, code)
-          (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND"}) > 0
+          (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
+          code!~"MIRROR_(LATE|SPLIT)|SITE_LOST"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -214,6 +214,9 @@ internal sealed record ChangeRecord : IVersioned
 
     public required string VersionId { get; init; }
 
+    /// <summary>When the version was written, Unix milliseconds; null from releases before 1.3.</summary>
+    public long? Modified { get; init; }
+
     /// <summary>Another one each time that something is said of the version.</summary>
     public required string Nonce { get; init; }
 }

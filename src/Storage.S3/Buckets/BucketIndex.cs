@@ -533,6 +533,7 @@ internal sealed class BucketIndex(Pool pool)
         {
             Key = change.Key,
             VersionId = version,
+            Modified = entry.ModifiedUnixMilliseconds,
             Nonce = Multipart.NewGarbageId(),
         };
         change.Set(IndexNames.Change(entry), Json.Write(record, RecordContext.Default.ChangeRecord));

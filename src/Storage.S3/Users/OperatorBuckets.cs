@@ -9,6 +9,7 @@ using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
+using Storage.S3.Replication;
 
 namespace Storage.S3.Users;
 
@@ -137,6 +138,24 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
                 )),
         ];
         return (entries, page.Element(s3 + "NextMarker") is { } next ? S3Uri.Decode(next.Value) : null);
+    }
+
+    /// <summary>How far each replicated bucket is.</summary>
+    public async Task<List<BucketBacklog>> ListBacklogsAsync(CancellationToken cancellation)
+    {
+        var all = new List<BucketBacklog>();
+        foreach (OwnedBucket owned in await ListAsync(cancellation))
+        {
+            if (
+                (await new BucketNames(_index).ReadAsync(owned.Name, cancellation)).Bucket is { } bucket
+                && ReplicationRule.Of(bucket.Settings).Length > 0
+            )
+            {
+                all.Add(await BucketBacklog.ReadAsync(_index, bucket, cancellation));
+            }
+        }
+
+        return all;
     }
 
     private static DefaultHttpContext Request(

@@ -228,7 +228,7 @@ internal sealed class SimulatedCluster
                 MinSize = (uint)Scenario.MinSize,
                 PgNum = (uint)Scenario.PgCount,
                 FailureDomain = "host",
-                Application = "simulation",
+                Application = Scenario.Mirrors > 0 ? "block" : "simulation",
             },
             PoolCreateReply.Parser
         );

@@ -137,6 +137,9 @@ public sealed record Scenario
     /// <summary>Gateways whose guests write to volumes of one group, while operators take snapshots of it.</summary>
     public int Groupers { get; init; }
 
+    /// <summary>Whether two sites mirror a group of volumes to each other: 0 or 1.</summary>
+    public int Mirrors { get; init; }
+
     /// <summary>S3 gateways whose clients use the same buckets. Only without upgrades: versions need the newest
     /// formats.</summary>
     public int S3Gateways { get; init; }
@@ -327,6 +330,27 @@ public sealed record Scenario
                 (FaultKind.SlowNetwork, 1),
                 (FaultKind.CrashOsd, 2),
                 (FaultKind.CrashLeader, 1)
+            ),
+        },
+        new Scenario
+        {
+            Name = "mirrors",
+            Mirrors = 1,
+            LockShare = 0,
+            SnapshotShare = 0,
+            UpgradeShare = 0,
+            Clients = 1,
+            Volumes = 1,
+            Objects = 4,
+            Duration = TimeSpan.FromSeconds(90),
+            FaultInterval = TimeSpan.FromSeconds(10),
+            Faults = Mix(
+                (FaultKind.Pause, 1),
+                (FaultKind.CrashOsd, 3),
+                (FaultKind.CrashLeader, 1),
+                (FaultKind.Partition, 1),
+                (FaultKind.BreakConnections, 2),
+                (FaultKind.SlowNetwork, 2)
             ),
         },
         new Scenario
@@ -701,6 +725,7 @@ public sealed record Scenario
             || Guests < 0
             || Cloners < 0
             || Groupers < 0
+            || Mirrors is not (0 or 1)
             || S3Gateways < 0
             || BackfillBatchObjects < 1
             || RecoveryChunkBytes < 4096
@@ -792,6 +817,7 @@ public sealed record Scenario
             ("guests", Guests),
             ("cloners", Cloners),
             ("groupers", Groupers),
+            ("mirrors", Mirrors),
             ("s3_gateways", S3Gateways),
             ("duration_s", Duration.TotalSeconds),
             ("fault_interval_s", FaultInterval.TotalSeconds),
@@ -845,6 +871,7 @@ public sealed record Scenario
             "guests" => this with { Guests = (int)number },
             "cloners" => this with { Cloners = (int)number },
             "s3_gateways" => this with { S3Gateways = (int)number },
+            "mirrors" => this with { Mirrors = (int)number },
             "groupers" => this with { Groupers = (int)number },
             "fault_length" => this with { FaultLength = number },
             "duration_s" => this with { Duration = TimeSpan.FromSeconds(number) },

@@ -8,6 +8,7 @@ using Storage.Simulation.Checking;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Faults;
 using Storage.Simulation.Histories;
+using Storage.Simulation.Mirrors;
 using Storage.Simulation.Tracing;
 using Storage.Simulation.Workloads;
 using PoolInfo = Storage.Cluster.PoolInfo;
@@ -187,6 +188,7 @@ public sealed class SimulationRun
             cluster.Operator.Run(_ => each.Start(OnBroken), null);
         }
 
+        MirrorWorkload? mirrors = StartMirrors(cluster);
         var driver = new FaultDriver(cluster, [.. clients, .. lockers, .. guests, .. groupers, .. gateways], OnBroken);
         driver.Start(plan);
         Task upgrade = RunUnderFaults(cluster, driver);
@@ -200,6 +202,7 @@ public sealed class SimulationRun
         }
 
         snapshots?.Stop();
+        mirrors?.Stop();
         Array.ForEach(gateways, gateway => gateway.Workload?.Stop());
         foreach (LockNode locker in lockers)
         {
@@ -267,6 +270,7 @@ public sealed class SimulationRun
                 && lockers.All(l => l.Workload is null or { IsRunning: false })
                 && guests.All(g => g.Workload is null or { IsRunning: false })
                 && gateways.All(g => g.Workload is null or { IsRunning: false })
+                && mirrors is not { IsRunning: true }
                 && cloners.All(c => !c.Workload!.IsRunning)
                 && groupers.All(g => g.Workload is null or { IsRunning: false }),
             deadline,
@@ -292,6 +296,20 @@ public sealed class SimulationRun
             Task end = _reader.Do(new BucketOwner(_reader, buckets).EndAsync);
             AwaitAll(cluster, [end], TimeSpan.FromMinutes(10), "buckets are not read and removed");
         }
+    }
+
+    private MirrorWorkload? StartMirrors(SimulatedCluster cluster)
+    {
+        if (_scenario.Mirrors == 0)
+        {
+            return null;
+        }
+
+        var node = new ClientNode(cluster, _scenario.Clients + 3, _history, OnBroken, isIdle: true);
+        node.Start();
+        var workload = new MirrorWorkload(node, OnBroken);
+        node.Loop!.Run(_ => workload.Start(OnBroken), null);
+        return workload;
     }
 
     private BucketNode[] StartS3Gateways(SimulatedCluster cluster, BucketModel model)

@@ -1,0 +1,275 @@
+using Storage.Block;
+
+namespace Storage.Mirror;
+
+/// <summary>What operators do to mirrors. Each command can be repeated after it was interrupted.</summary>
+internal sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellation)
+{
+    private const string TestSuffix = "-test";
+
+    /// <summary>Begins to mirror a volume or group, or changes the plan.</summary>
+    public Task EnableAsync(string name, bool isGroup, MirrorPlan plan) => RunAsync(name, async turn =>
+        {
+            if (turn.Found is { } known)
+            {
+                Expect(
+                    known.IsGroup == isGroup,
+                    $"a {(isGroup ? "volume" : "group")} of the name {name} is mirrored already"
+                );
+                Expect(known.Role == MirrorRole.Primary, $"{name} is secondary here: its primary has the plan");
+                await turn.SaveAsync(
+                    known with
+                    {
+                        Plan = plan,
+                        Common = known.Plan.Peer == plan.Peer ? known.Common : null,
+                    }
+                );
+                return;
+            }
+
+            // As one that ends, until it has its volumes: so a refusal or a death leaves nothing.
+            await turn.SaveAsync(
+                new MirrorRecord(
+                    name,
+                    (uint)site.Random.NextInt64(1, uint.MaxValue),
+                    isGroup,
+                    plan,
+                    MirrorRole.Ending,
+                    site.Time.GetUtcNow(),
+                    [],
+                    []
+                )
+            );
+            try
+            {
+                await turn.AdmitAsync();
+                Expect(turn.Record.Members.Length > 0, $"group {name} has no volumes");
+            }
+            catch (VolumeException)
+            {
+                await turn.SettleAsync();
+                throw;
+            }
+
+            await turn.SaveAsync(turn.Record with { Role = MirrorRole.Primary });
+        });
+
+    /// <summary>Leaves ordinary volumes. The other site keeps what it has.</summary>
+    public Task DisableAsync(string name, bool force) => RunAsync(name, async turn =>
+        {
+            if (turn.Record.Role == MirrorRole.Secondary)
+            {
+                Expect(
+                    force || await AskAsync(turn.Record) is null,
+                    $"the peer still has mirror {name}: disable it at the primary first, or use --force"
+                );
+                await turn.MakeWholeAsync();
+            }
+
+            SortedDictionary<string, MirrorPlan> pools = await site.Pools.ListAsync(cancellation);
+            foreach (
+                VolumeInfo member in (await turn.ReadMembersAsync()).Where(one => pools.ContainsKey(one.Name.Pool))
+            )
+            {
+                await PoolMirrors.LeaveOutAsync(site, member.Name, cancellation);
+            }
+
+            await turn.BecomeAsync(MirrorRole.Ending);
+        });
+
+    public Task PauseAsync(string name, bool isPaused) =>
+        RunAsync(name, turn => turn.SaveAsync(turn.Record with { IsPaused = isPaused }));
+
+    /// <summary>Closes the volumes for clients, and takes their last moment.</summary>
+    public Task DemoteAsync(string name) => RunAsync(name, async turn =>
+        {
+            if (turn.Record.Role == MirrorRole.Primary)
+            {
+                await turn.AdmitAsync();
+                await turn.BecomeAsync(MirrorRole.Demoting);
+            }
+        });
+
+    /// <summary>Opens the volumes for clients: with all that the demoted peer has, or by force as the newest moment
+    /// shows them.</summary>
+    /// <returns>What they show; null if this site was the primary before.</returns>
+    public async Task<Moment?> PromoteAsync(string name, bool force)
+    {
+        Moment? shown = null;
+        await RunAsync(name, async turn =>
+        {
+            if (turn.Record.Role == MirrorRole.Primary)
+            {
+                return;
+            }
+
+            try
+            {
+                await turn.SaveAsync(turn.Record with { Role = MirrorRole.Asking });
+                await (force ? Task.CompletedTask : CatchUpAsync(turn));
+                Expect(turn.Record.Newest is not null, $"no whole copy of {name} has arrived here");
+            }
+            catch (IOException)
+            {
+                await turn.SettleAsync();
+                throw;
+            }
+
+            await turn.MakeWholeAsync();
+            await turn.BecomeAsync(MirrorRole.Promoting);
+            shown = turn.Record.Newest;
+        });
+        return shown;
+    }
+
+    /// <summary>Returns to the last moment that both sites have, so that this one can follow the other.</summary>
+    /// <returns>The snapshot that keeps what only this site had; null if there was nothing.</returns>
+    public async Task<string?> ResyncAsync(string name)
+    {
+        string? kept = null;
+        await RunAsync(name, async turn =>
+        {
+            await turn.TidyAsync();
+            MirrorRecord own = turn.Record;
+            Expect(
+                own.Role == MirrorRole.Secondary,
+                $"{name} is primary here: if this site is to give way, run 'storage mirror demote {name}' first"
+            );
+            MirrorRecord? peer = await AskAsync(own);
+            Expect(peer?.Role == MirrorRole.Primary, $"the peer is not the primary of {name}: promote one site first");
+            if (!peer!.Covers(own))
+            {
+                Moment? common = own.CommonWith(peer);
+                await turn.SaveAsync(
+                    own with
+                    {
+                        Moments = common is null ? [] : [common],
+                        Common = common?.Name,
+                        Diverged = own.Newest,
+                        Transfer = null,
+                        IsMixed = true,
+                        IsUntidy = true,
+                    }
+                );
+                await turn.TidyAsync();
+                kept = MomentSteps.KeptName(own.Newest!);
+            }
+        });
+        return kept;
+    }
+
+    /// <summary>Makes a clone of each volume, all of the newest moment.</summary>
+    public async Task<List<VolumeName>> TestAsync(string name)
+    {
+        var made = new List<VolumeName>();
+        await RunAsync(name, async turn =>
+        {
+            Expect(
+                turn.Record is { Role: MirrorRole.Secondary, Newest: not null },
+                $"this site has no whole copy of {name}: rehearse at the secondary"
+            );
+            Expect(
+                (await FindTestsAsync(turn.Record)).Count == 0,
+                $"a rehearsal of {name} is going on: --end removes its clones"
+            );
+            foreach (MomentPart part in turn.Record.Newest!.Parts)
+            {
+                made.Add(VolumeName.Parse(part.Volume + TestSuffix));
+                await site.Volumes.CloneAsync(
+                    VolumeName.Parse($"{part.Volume}@{turn.Record.Newest.Name}"),
+                    made[^1],
+                    cancellation
+                );
+                await PoolMirrors.LeaveOutAsync(site, made[^1], cancellation);
+            }
+        });
+        return made;
+    }
+
+    /// <summary>Removes the clones of <see cref="TestAsync"/>.</summary>
+    public async Task<List<VolumeName>> EndTestAsync(MirrorRecord mirror)
+    {
+        foreach (string member in mirror.Members)
+        {
+            await site.Volumes.EndRemovalAsync(VolumeName.Parse(member + TestSuffix), cancellation);
+        }
+
+        List<VolumeName> clones = await FindTestsAsync(mirror);
+        foreach (VolumeName clone in clones)
+        {
+            await site.Volumes.RemoveAsync(clone, site.Progress, cancellation);
+        }
+
+        return clones;
+    }
+
+    private static void Expect(bool holds, string otherwise)
+    {
+        if (!holds)
+        {
+            throw new VolumeException(VolumeProblem.Conflict, otherwise);
+        }
+    }
+
+    private async Task<List<VolumeName>> FindTestsAsync(MirrorRecord mirror)
+    {
+        var clones = new List<VolumeName>();
+        foreach (string member in mirror.Members)
+        {
+            if (
+                await site.Volumes.GetAsync(VolumeName.Parse(member + TestSuffix), cancellation).OrNullAsync()
+                    is { } clone
+                && await site.Volumes.FindParentAsync(clone, cancellation) is { Name.Snapshot: { } origin }
+                && new MirrorMark(mirror.Id, true).Owns(origin)
+            )
+            {
+                clones.Add(clone.Name);
+            }
+        }
+
+        return clones;
+    }
+
+    private async Task CatchUpAsync(MirrorTurn turn)
+    {
+        string name = turn.Record.Name;
+        while (true)
+        {
+            MirrorRecord? peer = await AskAsync(turn.Record);
+            Expect(
+                peer is null ? turn.Record.Newest?.Site == site.Fsid : peer.Role == MirrorRole.Secondary,
+                $"the peer may still write to {name}: run 'storage mirror demote {name}' there first"
+            );
+            if (peer is null || turn.Record.Covers(peer))
+            {
+                return;
+            }
+
+            Expect(
+                turn.Record.IsBehind(peer),
+                $"both sites have written to {name}: promote one with --force, and resync the other"
+            );
+            await new MirrorReceiver(
+                turn,
+                site.Connect(await site.GetPeerAsync(turn.Record.Plan.Peer, cancellation)),
+                _ => Task.FromResult(true)
+            ).RunAsync(peer);
+        }
+    }
+
+    private async Task<MirrorRecord?> AskAsync(MirrorRecord own) =>
+        (await site.AskAsync(await site.GetPeerAsync(own.Plan.Peer, cancellation), cancellation)).Find(own);
+
+    private Task RunAsync(string name, Func<MirrorTurn, Task> work) =>
+        MirrorTurn.RunAsync(
+            site,
+            name,
+            isCommand: true,
+            async turn =>
+            {
+                await turn.SettleAsync();
+                await work(turn);
+            },
+            cancellation
+        );
+}

@@ -1,0 +1,318 @@
+using Storage.Block;
+
+namespace Storage.Mirror;
+
+/// <summary>Does a site's mirroring: asks its peers, takes moments, and fetches theirs. One runs for each cluster; two
+/// at a time do no harm.</summary>
+/// <param name="site">The cluster.</param>
+/// <param name="describe">Says in a line why something has failed that will be tried again.</param>
+internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describe)
+{
+    private const int MostAtOnce = 4;
+
+    // A long transfer makes room after so long if others wait; and so often pools are searched for new volumes.
+    private static readonly TimeSpan s_slice = TimeSpan.FromSeconds(30);
+
+    private readonly SortedDictionary<string, Job> _jobs = new(StringComparer.Ordinal);
+    private readonly Dictionary<Guid, SiteState?> _heard = [];
+    private readonly Dictionary<Guid, TimeSpan> _linkFreeAt = [];
+    private readonly long _began = site.Time.GetTimestamp();
+    private SortedDictionary<string, MirrorRecord> _mirrors = [];
+    private SortedDictionary<string, MirrorPeer> _peers = [];
+    private bool _othersWait;
+
+    private enum Work
+    {
+        None,
+        Ask,
+        Local,
+        Fetch,
+    }
+
+    public IEnumerable<MirrorStatus> Statuses =>
+        _mirrors.Values.Select(mirror => new MirrorStatus(
+            mirror,
+            _heard.GetValueOrDefault(mirror.Plan.Peer),
+            site.Time.GetUtcNow()
+        ));
+
+    /// <summary>What has failed more than once in a row, by mirror, peer or pool.</summary>
+    public IEnumerable<(string Name, string Problem)> Problems =>
+        _jobs.Where(job => job.Value.Failures > 1).Select(job => (job.Key, job.Value.Problem!));
+
+    private TimeSpan Now => site.Time.GetElapsedTime(_began);
+
+    /// <summary>Ends with the cancellation.</summary>
+    public async Task RunAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            while (true)
+            {
+                Start(
+                    "the records",
+                    Work.Ask,
+                    () => LookAsync(cancellation),
+                    TimeSpan.FromMilliseconds(2 * _mirrors.Count)
+                );
+                await Task.Delay(site.Times.Poll, site.Time, cancellation);
+            }
+        }
+        finally
+        {
+            await Task.WhenAll(_jobs.Values.Select(job => job.Task));
+        }
+    }
+
+    // Each mirror has its own place in the interval, so that they do not all begin at once.
+    private static bool IsDue(MirrorRecord own, DateTimeOffset now)
+    {
+        long every = own.Plan.Every.Ticks,
+            phase = (long)((double)own.Id / uint.MaxValue * every);
+        return (now.UtcTicks + phase) / every != (own.Newest?.Taken.UtcTicks + phase) / every;
+    }
+
+    private static bool BothRun(MirrorRecord own, MirrorRecord? peer) => !own.IsPaused && peer is { IsPaused: false };
+
+    // Only when the peer has the last one: nothing piles up behind a link that is cut.
+    private bool WantsMoment(MirrorRecord own, MirrorRecord? peer) =>
+        BothRun(own, peer)
+        && own.Role == MirrorRole.Primary
+        && peer!.Role == MirrorRole.Secondary
+        && own.Newest?.Name == peer.Newest?.Name
+        && IsDue(own, site.Time.GetUtcNow());
+
+    private Work Judge(MirrorRecord own, SiteState? heard)
+    {
+        MirrorRecord? peer = heard?.Find(own);
+        return own.Role == MirrorRole.Secondary && BothRun(own, peer) && own.IsBehind(peer!) ? Work.Fetch
+            : own.Role > MirrorRole.Primary
+            || own.IsUntidy
+            || WantsMoment(own, peer)
+            || (heard is not null && own.Common != (peer is null ? null : own.CommonWith(peer)?.Name))
+                ? Work.Local
+            : Work.None;
+    }
+
+    private async Task LookAsync(CancellationToken cancellation)
+    {
+        (_peers, _mirrors) = (await site.Peers.ListAsync(cancellation), await site.Mirrors.ListAsync(cancellation));
+        SortedDictionary<string, MirrorPlan> pools = await site.Pools.ListAsync(cancellation);
+        TimeSpan began = Now;
+        foreach (Guid gone in _heard.Keys.Where(fsid => !_peers.ContainsKey(fsid.ToString())).ToArray())
+        {
+            _heard.Remove(gone);
+        }
+
+        foreach (MirrorPeer peer in _peers.Values)
+        {
+            Start($"peer {peer.Site.Name}", Work.Ask, () => HearAsync(peer, cancellation));
+        }
+
+        foreach ((string pool, MirrorPlan plan) in pools)
+        {
+            Start($"pool {pool}", Work.Ask, () => PoolMirrors.EnableAsync(site, pool, plan, cancellation), s_slice);
+        }
+
+        _othersWait = false;
+        foreach (MirrorRecord own in _mirrors.Values.OrderBy(one => _jobs.GetValueOrDefault(one.Name)?.NotBefore))
+        {
+            if (Judge(own, _heard.GetValueOrDefault(own.Plan.Peer)) is not Work.None and var work)
+            {
+                Start(own.Name, work, () =>
+                    MirrorTurn.RunAsync(site, own.Name, isCommand: false, AdvanceAsync, cancellation)
+                );
+            }
+        }
+
+        foreach (
+            string idle in _jobs
+                .Where(job => job.Value.Task.IsCompleted && job.Value.WantedAt < began)
+                .Select(job => job.Key)
+                .ToArray()
+        )
+        {
+            _jobs.Remove(idle);
+        }
+
+        await TellProblemsAsync(cancellation);
+    }
+
+    private async Task TellProblemsAsync(CancellationToken cancellation)
+    {
+        SortedDictionary<string, string> told = await site.Problems.ListAsync(cancellation);
+        Dictionary<string, string> now = Problems.ToDictionary();
+        foreach (
+            string name in told
+                .Keys.Union(now.Keys)
+                .Where(name => told.GetValueOrDefault(name) != now.GetValueOrDefault(name))
+        )
+        {
+            await site.Problems.PutAsync(name, now.GetValueOrDefault(name), cancellation);
+        }
+    }
+
+    private async Task HearAsync(MirrorPeer peer, CancellationToken cancellation)
+    {
+        SiteState? state = null;
+        try
+        {
+            state = await site.AskAsync(peer, cancellation);
+        }
+        finally
+        {
+            _heard[peer.Site.Fsid] = state;
+        }
+
+        // Only with TLS, which proves who is at the new address.
+        if (
+            !peer.Site.AreFixed
+            && peer.Site.Root.Length > 0
+            && SiteContact.AreAddresses(state.Addresses)
+            && !state.Addresses.SequenceEqual(peer.Site.Addresses)
+        )
+        {
+            string key = peer.Site.Fsid.ToString();
+            await site.Peers.PutAsync(
+                key,
+                peer with
+                {
+                    Site = peer.Site with { Addresses = state.Addresses },
+                },
+                cancellation,
+                site.Peers.If(key, peer)
+            );
+        }
+
+        MirrorRecord[] offered =
+        [
+            .. state.Mirrors.Where(one =>
+                peer.Receives && (one.Role == MirrorRole.Primary || one.Newest?.Site == peer.Site.Fsid)
+            ),
+        ];
+        foreach (MirrorRecord one in offered.Where(one => !_mirrors.ContainsKey(one.Name)))
+        {
+            var copy = new MirrorRecord(
+                one.Name,
+                one.Id,
+                one.IsGroup,
+                one.Plan with
+                {
+                    Peer = peer.Site.Fsid,
+                },
+                MirrorRole.Secondary,
+                site.Time.GetUtcNow(),
+                [],
+                []
+            );
+            await MirrorTurn.RunAsync(
+                site,
+                one.Name,
+                isCommand: false,
+                turn => turn.SaveAsync(turn.Found ?? copy),
+                cancellation
+            );
+        }
+
+        if (Array.Find(offered, one => _mirrors.GetValueOrDefault(one.Name) is { } own && own.Id != one.Id) is { } twin)
+        {
+            throw new VolumeException(
+                VolumeProblem.Exists,
+                $"it offers {twin.Name}, and this site has another mirror of that name: disable one"
+            );
+        }
+    }
+
+    private async Task AdvanceAsync(MirrorTurn turn)
+    {
+        await turn.SettleAsync();
+        if (turn.Found is null)
+        {
+            return;
+        }
+
+        SiteState? heard = _heard.GetValueOrDefault(turn.Record.Plan.Peer);
+        MirrorRecord? other = heard?.Find(turn.Record);
+        await (heard is null ? Task.CompletedTask : turn.ConfirmAsync(other));
+        await turn.TidyAsync();
+        if (WantsMoment(turn.Record, other))
+        {
+            await turn.AdmitAsync();
+            Moment moment = await turn.TakeMomentAsync();
+            await turn.SaveAsync(turn.Record with { Moments = [.. turn.Record.Moments, moment], IsUntidy = false });
+        }
+        else if (Judge(turn.Record, heard) == Work.Fetch)
+        {
+            TimeSpan began = Now;
+            MirrorPeer peer = await site.GetPeerAsync(turn.Record.Plan.Peer, turn.Cancellation);
+            await new MirrorReceiver(turn, site.Connect(peer), bytes => PaceAsync(turn, bytes, began)).RunAsync(other!);
+        }
+    }
+
+    // All transfers from one peer share its limit.
+    private async Task<bool> PaceAsync(MirrorTurn turn, int bytes, TimeSpan began)
+    {
+        Guid fsid = turn.Record.Plan.Peer;
+        if (_peers.GetValueOrDefault(fsid.ToString()) is { Limit: > 0 } peer)
+        {
+            long free = Math.Max(_linkFreeAt.GetValueOrDefault(fsid).Ticks, (Now - site.Times.Poll).Ticks);
+            _linkFreeAt[fsid] = new TimeSpan(free) + TimeSpan.FromSeconds((double)bytes / peer.Limit);
+            await Task.Delay(new TimeSpan(Math.Max(0, (_linkFreeAt[fsid] - Now).Ticks)), site.Time, turn.Cancellation);
+        }
+
+        return _heard.GetValueOrDefault(fsid)?.Find(turn.Record) is not { IsPaused: true }
+            && !(_othersWait && Now - began > s_slice);
+    }
+
+    // Unless it runs, rests, or finds no room.
+    private void Start(string name, Work kind, Func<Task> work, TimeSpan rest = default)
+    {
+        Job job = _jobs[name] = _jobs.GetValueOrDefault(name) ?? new Job();
+        job.WantedAt = Now;
+        if (!job.Task.IsCompleted || Now < job.NotBefore)
+        {
+            return;
+        }
+
+        if (
+            kind != Work.Ask
+            && _jobs.Values.Count(other => other.Kind == kind && !other.Task.IsCompleted) >= MostAtOnce
+        )
+        {
+            _othersWait |= kind == Work.Fetch;
+            return;
+        }
+
+        (job.Kind, job.Task) = (kind, TryAsync());
+
+        async Task TryAsync()
+        {
+            try
+            {
+                await work();
+                job.Failures = 0;
+            }
+            catch (Exception e)
+            {
+                (job.Problem, job.Failures) = (describe(e), Math.Min(job.Failures + 1, 10));
+            }
+
+            job.NotBefore = Now + rest + (site.Times.Poll * job.Failures);
+        }
+    }
+
+    private sealed class Job
+    {
+        public Task Task { get; set; } = Task.CompletedTask;
+
+        public Work Kind { get; set; }
+
+        public TimeSpan WantedAt { get; set; }
+
+        public TimeSpan NotBefore { get; set; }
+
+        public int Failures { get; set; }
+
+        public string? Problem { get; set; }
+    }
+}

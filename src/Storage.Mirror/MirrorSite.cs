@@ -1,0 +1,87 @@
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Wire;
+
+namespace Storage.Mirror;
+
+/// <summary>One cluster as mirrors see it. All that uses it runs on its client's loop.</summary>
+internal sealed record MirrorSite(
+    Guid Fsid,
+    long Pool,
+    IObjectClient Client,
+    IVolumeAuthority Authority,
+    TimeProvider Time,
+    Random Random,
+    Func<MirrorPeer, IPeerLink> Connect
+)
+{
+    /// <summary>Of the pool that holds the records.</summary>
+    public const string Application = "mirror";
+
+    public VolumeLockTimes Times { get; init; } = new();
+
+    /// <summary>Bytes from which on a frame is sent.</summary>
+    public int FrameBytes { get; init; } = 1 << 20;
+
+    /// <summary>Hears which share of a long step is done.</summary>
+    public Action<double>? Progress { get; init; }
+
+    public VolumeStore Volumes => new(Client, Time, Random, Authority) { LockTimes = Times };
+
+    public MirrorTable<MirrorRecord> Mirrors => MirrorsOf(Client, Pool);
+
+    /// <summary>By their clusters' ids.</summary>
+    public MirrorTable<MirrorPeer> Peers => new(Client, Pool, "peer/");
+
+    /// <summary>By the hashes of their tokens' secrets.</summary>
+    public MirrorTable<Invitation> Invitations => new(Client, Pool, "invitation/");
+
+    /// <summary>Pools all of whose volumes are mirrored.</summary>
+    public MirrorTable<MirrorPlan> Pools => new(Client, Pool, "pool/");
+
+    /// <summary>Why the last work on a mirror has failed.</summary>
+    public MirrorTable<string> Problems => new(Client, Pool, "problem/");
+
+    public MirrorTable<TurnRecord> Turns => new(Client, Pool, "turn/");
+
+    /// <summary>Signs of life of commands that have a turn.</summary>
+    public MirrorTable<string> Beats => new(Client, Pool, "beat/");
+
+    /// <summary>Null if the cluster never had a peer.</summary>
+    public static long? PoolIn(ClusterMap? map) =>
+        map?.Pools.FirstOrDefault(pool => pool.Application == Application)?.Id;
+
+    public static MirrorTable<MirrorRecord> MirrorsOf(IObjectClient client, long pool) => new(client, pool, "mirror/");
+
+    public async Task<MirrorPeer> GetPeerAsync(Guid fsid, CancellationToken cancellation) =>
+        await Peers.FindAsync(fsid.ToString(), cancellation)
+        ?? throw new VolumeException(
+            VolumeProblem.NotFound,
+            $"cluster {fsid} is no peer any more: 'storage mirror enable --peer' names another"
+        );
+
+    /// <summary>What the peer says now, with its moments' times by this site's clock.</summary>
+    public async Task<SiteState> AskAsync(MirrorPeer peer, CancellationToken cancellation)
+    {
+        DateTimeOffset asked = Time.GetUtcNow(); // so that a slow answer makes no copy look younger
+        SiteState state = await Connect(peer).AskAsync(cancellation);
+        return Array.TrueForAll(state.Mirrors, mirror => mirror?.IsSound() == true)
+            ? state with
+            {
+                Mirrors = Array.ConvertAll(state.Mirrors, ByOwnClock),
+            }
+            : throw new MalformedDataException($"peer {peer.Site.Name} tells of a mirror that cannot be");
+
+        MirrorRecord ByOwnClock(MirrorRecord mirror) =>
+            mirror with
+            {
+                Moments = Array.ConvertAll(mirror.Moments, moment =>
+                    moment with
+                    {
+                        Taken = asked + (moment.Taken - state.Now),
+                    }
+                ),
+            };
+    }
+}

@@ -1,0 +1,75 @@
+namespace Storage.Mirror;
+
+/// <summary>How a mirror stands.</summary>
+/// <param name="Own">This site's record.</param>
+/// <param name="Site">What the peer says; null if it does not answer.</param>
+/// <param name="Now">By this site's clock.</param>
+internal sealed record MirrorStatus(MirrorRecord Own, SiteState? Site, DateTimeOffset Now)
+{
+    public MirrorRecord? Peer { get; } = Site?.Find(Own);
+
+    /// <summary>Both sites have been written to, and an operator has to choose.</summary>
+    public bool IsSplit => AreBothPrimary || (Peer is not null && !Source!.Covers(Copy!));
+
+    /// <summary>The newest moment that both sites have.</summary>
+    public Moment? Common =>
+        Own.Role == MirrorRole.Secondary && Own.Newest?.Site == Own.Plan.Peer
+            ? Own.Newest
+            : (Peer is null ? null : Own.CommonWith(Peer)) ?? Own.Find(Own.Common);
+
+    /// <summary>What the loss of the primary would cost at most; null without a whole copy.</summary>
+    public TimeSpan? Age => Now - Common?.Taken;
+
+    /// <summary>As <see cref="Age"/>, but without a copy from the mirror's beginning.</summary>
+    public TimeSpan Exposure => Age ?? Now - Own.Created;
+
+    public bool IsLate => Exposure > Own.Plan.Promise;
+
+    /// <summary>Of moments that are taken and have not arrived.</summary>
+    public long? BytesLeft =>
+        Peer is null || IsSplit
+            ? null
+            : Math.Max(
+                0,
+                Source!.Moments.Reverse().TakeWhile(one => Copy!.Find(one.Name) is null).Sum(one => one.Bytes)
+                    - (Copy!.Transfer?.Bytes ?? 0)
+            );
+
+    public TransferCost? Cost => Copy?.Cost;
+
+    /// <summary>At the pace of the last transfer.</summary>
+    public double? SecondsLeft => BytesLeft == 0 ? 0 : BytesLeft * Cost?.Seconds / Cost?.Bytes;
+
+    public string State =>
+        Site is null ? "peer-unreachable"
+        : Peer is null ? (Own.Role == MirrorRole.Primary ? "waiting-for-peer" : "orphaned")
+        : AreBothPrimary ? "split-brain"
+        : IsSplit ? "diverged"
+        : Own.IsPaused || Peer.IsPaused ? "paused"
+        : Common is null ? "first-copy"
+        : Source!.Role != MirrorRole.Primary ? "no-primary"
+        : IsLate ? "late"
+        : "ok";
+
+    /// <summary>Null if there is nothing to do.</summary>
+    public string? Advice =>
+        State switch
+        {
+            "split-brain" => "both sites are primary: demote the one that is to give way, then resync it",
+            "diverged" => "the secondary has writes that the primary lacks: resync it, which keeps them as a snapshot",
+            "orphaned" => "the peer mirrors it no more: 'storage mirror disable' makes the copy an ordinary volume",
+            "no-primary" => "promote one of the sites",
+            "waiting-for-peer" or "first-copy" or "late" when IsLate && Own.Role == MirrorRole.Primary =>
+                "see 'storage mirror status' at the peer",
+            _ => null,
+        };
+
+    private bool AreBothPrimary => Own.Role == MirrorRole.Primary && Peer?.Role == MirrorRole.Primary;
+
+    private bool IsSource =>
+        Own.Role == MirrorRole.Primary || (Peer is { Role: not MirrorRole.Primary } && Own.Covers(Peer));
+
+    private MirrorRecord? Source => IsSource ? Own : Peer;
+
+    private MirrorRecord? Copy => IsSource ? Peer : Own;
+}

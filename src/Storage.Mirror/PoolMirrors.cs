@@ -1,0 +1,77 @@
+using Storage.Block;
+
+namespace Storage.Mirror;
+
+/// <summary>Gives each group of a pool, and each of its other volumes, a mirror.</summary>
+internal static class PoolMirrors
+{
+    private static readonly KeyValuePair<string, string> s_leftOut = new("mirror", "off");
+
+    /// <summary>Notes in a volume's metadata that it is not mirrored with its pool.</summary>
+    public static ValueTask LeaveOutAsync(MirrorSite site, VolumeName volume, CancellationToken cancellation) =>
+        site.Volumes.SetMetadataAsync(volume, s_leftOut.Key, s_leftOut.Value, cancellation);
+
+    /// <exception cref="VolumeException">Some are not mirrored as they should be; the others are.</exception>
+    public static async Task EnableAsync(MirrorSite site, string pool, MirrorPlan plan, CancellationToken cancellation)
+    {
+        SortedDictionary<string, MirrorRecord> mirrors = await site.Mirrors.ListAsync(cancellation);
+        HashSet<string> taken = [.. mirrors.Values.SelectMany(mirror => mirror.Members)];
+        string? problem = null;
+        foreach (VolumeGroup group in await site.Volumes.ListGroupsAsync(pool, cancellation))
+        {
+            IReadOnlyList<VolumeInfo> volumes = await site.Volumes.ReadGroupAsync(group, cancellation);
+            if (
+                mirrors.GetValueOrDefault(group.Name.ToString()) is { IsGroup: true }
+                || await TryAsync(group.Name, true, volumes)
+            )
+            {
+                taken.UnionWith(volumes.Select(volume => volume.Name.ToString()));
+            }
+        }
+
+        foreach (VolumeName name in await site.Volumes.ListAsync(pool, cancellation))
+        {
+            if (
+                !taken.Contains(name.ToString())
+                && await site.Volumes.GetAsync(name, cancellation).OrNullAsync()
+                    is { IsRemoving: false, RollingBackTo: null } volume
+            )
+            {
+                await TryAsync(name, false, [volume]);
+            }
+        }
+
+        if (problem is not null)
+        {
+            throw new VolumeException(VolumeProblem.Conflict, problem);
+        }
+
+        async Task<bool> TryAsync(VolumeName name, bool isGroup, IReadOnlyList<VolumeInfo> volumes)
+        {
+            try
+            {
+                foreach (VolumeInfo volume in volumes)
+                {
+                    if ((await site.Volumes.ListMetadataAsync(volume.Name, cancellation)).Contains(s_leftOut))
+                    {
+                        return false;
+                    }
+
+                    site.Volumes.RefuseMirrored(volume);
+                }
+
+                await (
+                    volumes.Count == 0
+                        ? Task.CompletedTask
+                        : new MirrorAdmin(site, cancellation).EnableAsync(name.ToString(), isGroup, plan)
+                );
+                return true;
+            }
+            catch (VolumeException e)
+            {
+                problem ??= $"{(isGroup ? "group" : "volume")} {name} has no mirror of its own: {e.Message}";
+                return false;
+            }
+        }
+    }
+}

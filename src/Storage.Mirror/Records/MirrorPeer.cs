@@ -1,0 +1,54 @@
+using Storage.Cluster;
+
+namespace Storage.Mirror;
+
+/// <summary>How a cluster is reached.</summary>
+/// <param name="Fsid">Which.</param>
+/// <param name="Name">What operators call it.</param>
+/// <param name="Root">Its authority's certificate; empty if it speaks plain text.</param>
+/// <param name="Addresses">HOST:PORT of its monitors' web servers.</param>
+/// <param name="AreFixed">The operator has named them, so they do not follow its monitors.</param>
+internal sealed record SiteContact(Guid Fsid, string Name, byte[] Root, string[] Addresses, bool AreFixed)
+{
+    public static bool AreAddresses(string[] texts) =>
+        texts.Length is > 0 and <= 16
+        && Array.TrueForAll(texts, text =>
+            NodeAddress.TryParse(text ?? "", out NodeAddress address)
+            && Uri.CheckHostName(address.Host) != UriHostNameType.Unknown
+        );
+}
+
+/// <summary>Another cluster. It can change nothing here: each site fetches what it wants.</summary>
+/// <param name="Site">Which.</param>
+/// <param name="Secret">By which each of the two knows the other.</param>
+/// <param name="Sends">It may read the moments of mirrors that name it.</param>
+/// <param name="Receives">This cluster keeps copies of its mirrors.</param>
+/// <param name="Limit">Bytes a second that this cluster takes from it; 0 for no limit.</param>
+internal sealed record MirrorPeer(SiteContact Site, string Secret, bool Sends, bool Receives, long Limit = 0);
+
+/// <summary>What a token allows, until when; and the secret of the one peer who has used it.</summary>
+internal sealed record Invitation(bool Sends, bool Receives, DateTimeOffset Ends, string? UsedWith = null);
+
+/// <summary>What a site tells its peer.</summary>
+internal sealed record SiteState(DateTimeOffset Now, MirrorRecord[] Mirrors, string[] Addresses)
+{
+    public MirrorRecord? Find(MirrorRecord own) => Array.Find(Mirrors, one => one.Id == own.Id && one.Name == own.Name);
+}
+
+/// <summary>Asks for what a volume has at a moment from an offset on: all data, or what changed since
+/// another.</summary>
+internal sealed record ChangesRequest(string Mirror, string Volume, string Moment, string? Since, long Start);
+
+/// <summary>The way to a peer. Failures are <see cref="IOException"/>s.</summary>
+internal interface IPeerLink
+{
+    Task<SiteState> AskAsync(CancellationToken cancellation);
+
+    /// <summary>Hands over each <see cref="ChangeFrame"/> with its length on the link, until the taker says
+    /// false.</summary>
+    Task PullAsync(
+        ChangesRequest request,
+        Func<ReadOnlyMemory<byte>, int, Task<bool>> take,
+        CancellationToken cancellation
+    );
+}

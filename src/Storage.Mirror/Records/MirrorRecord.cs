@@ -1,0 +1,115 @@
+using System.Text.Json.Serialization;
+using Storage.Block;
+
+namespace Storage.Mirror;
+
+/// <summary>What a site is to a mirror. Who finds one of the passing roles ends that change.</summary>
+internal enum MirrorRole
+{
+    Secondary,
+    Primary,
+
+    /// <summary>Asks the peer whether it may be promoted. Of two who ask at once, at least one sees the
+    /// other.</summary>
+    Asking,
+    Promoting,
+    Demoting,
+    Ending,
+}
+
+/// <summary>A volume as a moment shows it.</summary>
+internal sealed record MomentPart(string Volume, long Size, int ObjectOrder, long DataOffset);
+
+/// <summary>One instant of a mirror's volumes. Snapshots of its name hold the same bytes at both sites.</summary>
+/// <param name="Name">Never used again.</param>
+/// <param name="Taken">By this site's clock. It has all that was durable before.</param>
+/// <param name="Site">The cluster that took it.</param>
+/// <param name="Bytes">That changed since the moment before.</param>
+/// <param name="Parts">Its volumes.</param>
+internal sealed record Moment(string Name, DateTimeOffset Taken, Guid Site, long Bytes, MomentPart[] Parts)
+{
+    public bool Has(string volume) => Array.Exists(Parts, part => part.Volume == volume);
+}
+
+/// <summary>How far a moment has arrived: all before that part and offset is durable.</summary>
+internal sealed record Transfer(Moment Target, int Part = 0, long Offset = 0, long Bytes = 0);
+
+/// <summary>The last whole transfer: bytes that had changed, bytes on the link, and seconds of work.</summary>
+internal sealed record TransferCost(long Bytes, long SentBytes, double Seconds);
+
+/// <summary>To which cluster, how often, and from which age of the copy on health warns.</summary>
+internal sealed record MirrorPlan(Guid Peer, TimeSpan Every, TimeSpan Promise);
+
+/// <summary>What one site knows of a mirror: of a volume, or of a group. Only who has its <see cref="MirrorTurn"/>
+/// changes it.</summary>
+/// <param name="Name">Of the volume or group, the same at both sites.</param>
+/// <param name="Id">Tells it from earlier mirrors of that name.</param>
+/// <param name="IsGroup">Which of the two.</param>
+/// <param name="Plan">The primary's counts.</param>
+/// <param name="Role">Of this site.</param>
+/// <param name="Created">When.</param>
+/// <param name="Members">Its volumes here; each is written down before it is marked or made.</param>
+/// <param name="Moments">Those that are whole here, each made from the one before.</param>
+internal sealed record MirrorRecord(
+    string Name,
+    uint Id,
+    bool IsGroup,
+    MirrorPlan Plan,
+    MirrorRole Role,
+    DateTimeOffset Created,
+    string[] Members,
+    Moment[] Moments
+)
+{
+    public bool IsPaused { get; init; }
+
+    /// <summary>The copies may differ from the newest moment.</summary>
+    public bool IsMixed { get; init; }
+
+    /// <summary>There may be snapshots that no moment needs.</summary>
+    public bool IsUntidy { get; init; }
+
+    /// <summary>The newest moment that the peer was seen to have too.</summary>
+    public string? Common { get; init; }
+
+    /// <summary>A moment that was given up, and whose snapshots are yet to become the user's.</summary>
+    public Moment? Diverged { get; init; }
+
+    public Transfer? Transfer { get; init; }
+
+    public TransferCost? Cost { get; init; }
+
+    [JsonIgnore]
+    public Moment? Newest => Moments.LastOrDefault();
+
+    public Moment? Find(string? moment) => Array.Find(Moments, one => one.Name == moment);
+
+    public Moment? CommonWith(MirrorRecord other) => Array.FindLast(Moments, one => other.Find(one.Name) is not null);
+
+    /// <summary>Whether it has all that the other one's moments have.</summary>
+    public bool Covers(MirrorRecord other) => other.Newest is null || Find(other.Newest.Name) is not null;
+
+    public bool IsBehind(MirrorRecord other) => other.Covers(this) && !Covers(other);
+
+    /// <summary>Whether a peer's record can be acted on.</summary>
+    public bool IsSound() =>
+        Id != 0
+        && IsVolume(Name)
+        && Enum.IsDefined(Role)
+        && Plan.Every > TimeSpan.Zero
+        && Array.TrueForAll(Moments, moment =>
+            moment is { Parts.Length: > 0 }
+            && VolumeName.IsValidPart(moment.Name)
+            && new MirrorMark(Id, false).Owns(moment.Name)
+            && Array.TrueForAll(moment.Parts, IsSound)
+        );
+
+    private static bool IsSound(MomentPart part) =>
+        part is { Size: <= VolumeInfo.LargestSize, DataOffset: >= 0 }
+        && part.ObjectOrder is >= VolumeInfo.SmallestObjectOrder and <= VolumeInfo.LargestObjectOrder
+        && part.DataOffset <= part.Size
+        && IsVolume(part.Volume);
+
+    private static bool IsVolume(string name) =>
+        name.Split('/') is { Length: <= 3 } parts && Array.TrueForAll(parts, VolumeName.IsValidPart);
+}

@@ -1,0 +1,151 @@
+using Storage.Block;
+
+namespace Storage.Mirror;
+
+/// <summary>Which volumes belong to a mirror at this site.</summary>
+internal static class MemberSteps
+{
+    /// <summary>Null if there is none of that name.</summary>
+    public static async Task<T?> OrNullAsync<T>(this ValueTask<T> lookUp)
+        where T : class
+    {
+        try
+        {
+            return await lookUp;
+        }
+        catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>The members that exist and bear the mirror's mark.</summary>
+    public static async Task<List<VolumeInfo>> ReadMembersAsync(this MirrorTurn turn)
+    {
+        var found = new List<VolumeInfo>();
+        foreach (string member in turn.Record.Members)
+        {
+            if (await turn.FindAsync(member) is { } info && info.Mirror.Id == turn.Record.Id)
+            {
+                found.Add(info);
+            }
+        }
+
+        return found;
+    }
+
+    /// <summary>Takes in the primary's volume, or those that its group has now.</summary>
+    public static async Task AdmitAsync(this MirrorTurn turn)
+    {
+        var name = VolumeName.Parse(turn.Record.Name);
+        IReadOnlyList<VolumeInfo> wanted = !turn.Record.IsGroup
+            ? [await turn.Volumes.GetAsync(name, turn.Cancellation)]
+            : await turn.Volumes.ReadGroupAsync(
+                await turn.Volumes.GetGroupAsync(name, turn.Cancellation),
+                turn.Cancellation
+            );
+        foreach (VolumeInfo info in wanted.Where(one => one.Mirror.Id != turn.Record.Id))
+        {
+            await turn.EnterAsync(info.Name.ToString());
+            await turn.Volumes.MarkAsync(info, new MirrorMark(turn.Record.Id, false), turn.Cancellation);
+        }
+    }
+
+    /// <summary>Makes the copy of a volume, unless it is there.</summary>
+    public static async Task ProvideAsync(this MirrorTurn turn, MomentPart part)
+    {
+        var mark = new MirrorMark(turn.Record.Id, true);
+        if (await turn.FindAsync(part.Volume) is { } there)
+        {
+            if (there.Mirror != mark || there.DataOffset != part.DataOffset)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Exists,
+                    $"this site has another volume {part.Volume}: rename or remove it"
+                );
+            }
+
+            return;
+        }
+
+        await turn.EnterAsync(part.Volume);
+        var wanted = new VolumeInfo(
+            VolumeName.Parse(part.Volume),
+            "",
+            0,
+            part.Size,
+            part.ObjectOrder,
+            turn.Site.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+            false
+        );
+        await turn.Volumes.CreateCopyAsync(
+            wanted with
+            {
+                DataOffset = part.DataOffset,
+                Mirror = mark,
+            },
+            turn.Cancellation
+        );
+    }
+
+    /// <summary>Gives a group's copies their group.</summary>
+    public static async Task GroupAsync(this MirrorTurn turn, Moment moment)
+    {
+        var name = VolumeName.Parse(turn.Record.Name);
+        VolumeName[] volumes = [.. moment.Parts.Select(part => VolumeName.Parse(part.Volume))];
+        await (
+            await turn.Volumes.GetGroupAsync(name, turn.Cancellation).OrNullAsync() is null
+                ? turn.Volumes.CreateGroupAsync(name, volumes, turn.Cancellation)
+                : turn.Volumes.ChangeGroupAsync(name, volumes, [], turn.Cancellation)
+        );
+    }
+
+    /// <summary>Lets go of the copies that a moment lacks: they joined the group after it. One with a user's snapshot
+    /// becomes a volume that shows it; the others were never whole.</summary>
+    public static async Task DismissAsync(this MirrorTurn turn, Moment? kept)
+    {
+        foreach (string name in turn.Record.Members.Where(name => kept?.Has(name) != true))
+        {
+            VolumeInfo? info = await turn.FindAsync(name);
+            if (info is null)
+            {
+                await turn.Volumes.EndRemovalAsync(VolumeName.Parse(name), turn.Cancellation);
+            }
+            else if (info.Mirror == new MirrorMark(turn.Record.Id, true))
+            {
+                await turn.DismissAsync(info);
+            }
+
+            await turn.SaveAsync(
+                turn.Record with
+                {
+                    Members = [.. turn.Record.Members.Where(member => member != name)],
+                }
+            );
+        }
+    }
+
+    private static async Task DismissAsync(this MirrorTurn turn, VolumeInfo copy)
+    {
+        if (
+            copy.Snapshots.Visible.LastOrDefault(one => one.State == SnapshotState.Ready && !copy.Mirror.Owns(one.Name))
+            is not { } last
+        )
+        {
+            await turn.Volumes.PurgeCopyAsync(copy, turn.Cancellation);
+            return;
+        }
+
+        copy = await turn.Volumes.RollBackAsync(copy.Name with { Snapshot = last.Name }, null, turn.Cancellation);
+        await turn
+            .Volumes.ChangeGroupAsync(VolumeName.Parse(turn.Record.Name), [], [copy.Name], turn.Cancellation)
+            .OrNullAsync();
+        await turn.Volumes.MarkAsync(copy, default, turn.Cancellation);
+    }
+
+    private static Task<VolumeInfo?> FindAsync(this MirrorTurn turn, string volume) =>
+        turn.Volumes.GetAsync(VolumeName.Parse(volume), turn.Cancellation).OrNullAsync();
+
+    private static Task EnterAsync(this MirrorTurn turn, string member) =>
+        turn.SaveAsync(turn.Record with { Members = [.. turn.Record.Members.Union([member])] });
+}

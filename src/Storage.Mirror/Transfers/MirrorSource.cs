@@ -1,0 +1,81 @@
+using Storage.Block;
+
+namespace Storage.Mirror;
+
+/// <summary>All that a peer can get of this site. It keeps nothing between requests.</summary>
+internal sealed class MirrorSource(MirrorSite site, MirrorPeer peer)
+{
+    // Also where nothing has changed a frame goes out after so many bytes: silence means a dead link.
+    private const long LongestStretch = 16L << 30;
+
+    public async Task<SiteState> TellAsync(CancellationToken cancellation)
+    {
+        SortedDictionary<string, MirrorRecord> all = await site.Mirrors.ListAsync(cancellation);
+        return new SiteState(
+            site.Time.GetUtcNow(),
+            [.. all.Values.Where(mirror => mirror.Plan.Peer == peer.Site.Fsid)],
+            []
+        );
+    }
+
+    public async Task SendAsync(
+        ChangesRequest request,
+        Func<ReadOnlyMemory<byte>, Task> send,
+        CancellationToken cancellation
+    )
+    {
+        await CheckAsync(request, cancellation);
+        Volume volume = await site.Volumes.OpenAsync(
+            VolumeName.Parse($"{request.Volume}@{request.Moment}"),
+            null,
+            cancellation
+        );
+        VolumeSnapshot? since = request.Since is null
+            ? null
+            : volume.Info.Snapshots.Find(request.Since) ?? throw Gone(request);
+        var frame = new ChangeFrame();
+        frame.Begin(request.Start);
+        for (long at = request.Start; at < volume.Size; at += LongestStretch)
+        {
+            await VolumeStore.ForEachPieceAsync(volume, since, at, AddAsync, null, cancellation, at + LongestStretch);
+            await FlushAsync(Math.Min(volume.Size, at + LongestStretch));
+        }
+
+        ValueTask AddAsync(long offset, VolumePiece piece)
+        {
+            frame.Add(offset, piece.Data.Span, piece.Length - piece.Data.Length);
+            return frame.Length < site.FrameBytes ? default : FlushAsync(offset + piece.Length);
+        }
+
+        async ValueTask FlushAsync(long to)
+        {
+            // A snapshot that is being removed reads as holes. It leaves the record first, so this was read in time.
+            await CheckAsync(request, cancellation);
+            await send(frame.End(to));
+            frame.Begin(to);
+        }
+    }
+
+    private static VolumeException Gone(ChangesRequest request) =>
+        new(VolumeProblem.NotFound, $"no such moment of mirror {request.Mirror} is kept for this peer");
+
+    private async Task CheckAsync(ChangesRequest request, CancellationToken cancellation)
+    {
+        if (await site.Peers.FindAsync(peer.Site.Fsid.ToString(), cancellation) is not { Sends: true })
+        {
+            throw new VolumeException("this cluster sends nothing to that peer: see 'storage mirror peer ls' there");
+        }
+
+        MirrorRecord? mirror = await site.Mirrors.FindAsync(request.Mirror, cancellation);
+        if (
+            mirror is null
+            || mirror.Plan.Peer != peer.Site.Fsid
+            || request.Start < 0
+            || mirror.Find(request.Moment)?.Has(request.Volume) != true
+            || mirror.Find(request.Since ?? request.Moment) is null
+        )
+        {
+            throw Gone(request);
+        }
+    }
+}
