@@ -108,11 +108,19 @@ public sealed partial class ObjectClient
         if (_unsent > 0)
         {
             ArmWatchdog();
+            SendWaiting(); // reads from a near copy go to the primary
         }
     }
 
     private void OnWrongPrimary(PendingOperation operation, Epoch osdEpoch)
     {
+        if (operation.IsNear)
+        {
+            MarkUnsent(operation);
+            SendWaiting();
+            return;
+        }
+
         GroupLane lane = operation.Lane!;
         bool sentByOlderMap = operation.SentEpoch < _map!.Epoch;
 
@@ -260,15 +268,21 @@ public sealed partial class ObjectClient
             return;
         }
 
+        Send(operation, ChooseSession(operation, session));
+    }
+
+    private void Send(PendingOperation operation, OsdSession session)
+    {
         ObjectOperation steps = operation.Operation!;
         OperationContext context = operation.Context;
         OperationFlags flags =
             (steps.IsWrite ? OperationFlags.Write : OperationFlags.None)
+            | (operation.IsNear ? OperationFlags.Near : OperationFlags.None)
             | (context.EvenIfFull ? OperationFlags.FullTry : OperationFlags.None)
             | (context.Snapshots is not null ? OperationFlags.Snapshots : OperationFlags.None)
             | (context.LockOwner != 0 ? OperationFlags.LockOwner : OperationFlags.None)
             | (
-                operation.Trace is not null && _map.Level >= FormatLevel.Receipts
+                operation.Trace is not null && _map!.Level >= FormatLevel.Receipts
                     ? OperationFlags.Trace
                     : OperationFlags.None
             );
@@ -277,7 +291,7 @@ public sealed partial class ObjectClient
         {
             Id = new OperationId(_options.ClientId, operation.Sequence),
             Attempt = ++operation.Attempt,
-            MapEpoch = _map.Epoch,
+            MapEpoch = _map!.Epoch,
             Pool = operation.Pool,
             Hash = operation.Hash,
             Flags = flags,
@@ -291,7 +305,7 @@ public sealed partial class ObjectClient
         }.Encode(_body);
         operation.SentOn = session;
         operation.SentEpoch = _map.Epoch;
-        lane.Unsent--;
+        operation.Lane!.Unsent--;
         _unsent--;
         session.Send(_body.WrittenSpan, steps.Data);
     }

@@ -375,6 +375,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
             _longest = (now - operation.IssuedAt, now + s_lately);
         }
 
+        Uncount(operation);
         _issued.Remove(operation);
         if (operation.SentOn is null)
         {

@@ -18,6 +18,11 @@ internal sealed class PendingOperation(ObjectClient client)
     /// <summary>The latest sending; answers to earlier ones do not count.</summary>
     public ushort Attempt { get; set; }
 
+    /// <summary>A write that was sent, or a read that was sent to a near copy and not yet to the primary.</summary>
+    public bool IsCounted { get; set; }
+
+    public bool IsNear => IsCounted && !Operation!.IsWrite;
+
     public long Pool { get; set; }
 
     public uint Hash { get; set; }

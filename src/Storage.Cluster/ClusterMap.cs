@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
 using Storage.Crush;
 using Storage.Wire;
 
@@ -18,6 +19,7 @@ public sealed class ClusterMap
     private readonly Dictionary<long, PoolInfo> _pools;
     private readonly Dictionary<long, PoolMappings?> _mappings; // the keys never change, so readers need no lock
     private uint[]? _weights;
+    private StrongBox<Stretch?>? _stretch;
 
     private ClusterMap(ClusterMap? from, OsdInfo?[] osds, Dictionary<long, PoolInfo> pools, CrushMap crush)
     {
@@ -90,6 +92,9 @@ public sealed class ClusterMap
     /// <summary>Who may do what.</summary>
     public ClusterSecurity Security { get; private init; } = ClusterSecurity.None;
 
+    /// <summary>Null unless the cluster is stretched over two sites.</summary>
+    public Stretch? Stretch => (_stretch ??= new(Stretch.Read(Crush, Configuration.GetValueOrDefault))).Value;
+
     /// <summary>The highest pool id ever given out.</summary>
     public long LastPoolId { get; private init; }
 
@@ -140,6 +145,11 @@ public sealed class ClusterMap
     /// <param name="id">Its number.</param>
     /// <returns>True if up.</returns>
     public bool IsUp(OsdId id) => FindOsd(id) is { IsUp: true };
+
+    /// <summary>Whether a PG may serve with these members: <c>min_size</c> of them, and one at each site that is
+    /// required.</summary>
+    public bool AreEnough(PoolInfo pool, OsdId[] members) =>
+        members.Length >= pool.MinSize && Stretch?.FindLacking(members) is null;
 
     /// <summary>Finds a pool by id.</summary>
     /// <param name="id">The id.</param>
@@ -198,6 +208,8 @@ public sealed class ClusterMap
         {
             return this;
         }
+
+        _stretch = increment.Configuration.Count == 0 ? before._stretch : null;
 
         // An OSD that weighs more may draw PGs from anywhere; one that weighs less only loses its own.
         var changed = new HashSet<int>();

@@ -91,6 +91,26 @@ public sealed partial class CrushMap
     public CrushMap WithErasureRule(string name, string root, string failureDomainType, string? deviceClass = null) =>
         Changed(b => b.AddRule(name, CrushRuleType.Erasure, root, failureDomainType, deviceClass));
 
+    /// <summary>With a rule for so many copies below each of some buckets, in their order. It takes the place of a rule
+    /// of that name.</summary>
+    /// <exception cref="ArgumentException">What was wrong.</exception>
+    public CrushMap WithSiteRule(
+        string name,
+        IReadOnlyList<(string Bucket, int Copies)> sites,
+        string failureDomainType,
+        string? deviceClass = null
+    ) =>
+        Changed(b =>
+            b.SetSiteRule(
+                FindRule(name) is >= 0 and int id
+                    ? id
+                    : b.AddRule(name, CrushRuleType.Replicated, sites[0].Bucket, failureDomainType, deviceClass),
+                sites,
+                failureDomainType,
+                deviceClass
+            )
+        );
+
     /// <summary>Without a rule.</summary>
     /// <exception cref="ArgumentException">There is no such rule.</exception>
     public CrushMap WithoutRule(string name) => Changed(b => b.RemoveRule(name));

@@ -63,6 +63,10 @@ public sealed partial class MonitorDaemon
         {
             OnClock(peer.Info.Id, body);
         }
+        else if (type == MessageType.MonitorReachReply)
+        {
+            _links.OnAnswer(peer.Info.Id, new TimeSpan(new WireReader(body).ReadInt64()));
+        }
     }
 
     internal void OnSessionOpened(NodeSession session)
@@ -121,6 +125,9 @@ public sealed partial class MonitorDaemon
                 break;
             case MessageType.MonitorClock when session.Peer.Kind == EntityKind.Monitor:
                 AnswerClock(session, body);
+                break;
+            case MessageType.MonitorReach when session.Peer.Kind == EntityKind.Monitor:
+                AnswerReach(session, body);
                 break;
             case MessageType.MapSubscribe:
                 session.IsSubscribed = true;

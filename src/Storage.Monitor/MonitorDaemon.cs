@@ -77,6 +77,7 @@ public sealed partial class MonitorDaemon : IDisposable
         _log = logger ?? NullLogger.Instance;
         _origin = (ulong)random.NextInt64();
         _leader = new MapLeader(_state, options.Policy, "mon." + options.Self.Name);
+        _links = new Sites.Connectivity(options.Id, () => loop.Now);
         AddVerbs();
     }
 
@@ -231,6 +232,7 @@ public sealed partial class MonitorDaemon : IDisposable
 
         _raftTimer = _loop.Schedule(_options.RaftTick, static self => ((MonitorDaemon)self!).OnRaftTick(), this);
         _raft!.Tick();
+        FollowSites();
         SchedulePump();
         RetryAdminCalls();
     }

@@ -70,6 +70,9 @@ public enum RarePath
     /// <summary>An operation waited because fewer than min_size members were there.</summary>
     WaitedForMinSize,
 
+    /// <summary>A member that is not the primary answered a read.</summary>
+    ReadNear,
+
     /// <summary>An operation waited because the PG was peering.</summary>
     WaitedForActive,
 

@@ -63,6 +63,7 @@ public sealed class ClusterSimulationTests
     [InlineData("monitors", 10)]
     [InlineData("clones", 4)]
     [InlineData("groups", 4)]
+    [InlineData("sites", 4)]
     [InlineData("mirrors", 4)]
     [InlineData("s3", 8)]
     [InlineData("default", 60)]

@@ -94,16 +94,21 @@ class HostsCase(unittest.TestCase):
             f"--image-opts driver=nbd,host={self.address(host)},port=10809,export={export},tls-creds=tls"
         )
 
-    def mount(self, source):
-        """A load on ext4 on a volume, which QEMU's NBD client shows as a file."""
-        image, folder = self.data / "volume.img", self.data / "mounted"
+    def attach(self, name, source):
+        """A volume as a file, through QEMU's NBD client; and that client."""
+        image = self.data / f"{name}.img"
         image.touch()
-        folder.mkdir()
         export = f"type=fuse,id=file,node-name=disk,mountpoint={image},writable=on"
         client = subprocess.Popen(["qemu-storage-daemon", *source, "--export", export])
         self.addCleanup(client.wait)
         self.addCleanup(client.terminate)
         until("the volume", lambda: image.stat().st_size > 0)
+        return image, client
+
+    def mount(self, source):
+        """A load on ext4 on a volume."""
+        (image, _), folder = self.attach("volume", source), self.data / "mounted"
+        folder.mkdir()
         run("mkfs.ext4", "-q", image)
         run("mount", "-o", "loop", image, folder)
         self.addCleanup(run, "umount", folder)

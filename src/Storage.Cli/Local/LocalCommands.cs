@@ -22,6 +22,7 @@ internal static class LocalCommands
             "A whole cluster: on this machine, or on several.",
             NodeCommands.Create(),
             NodeCommands.Secure(),
+            Sites.StretchCommands.Build(),
             RecoveryCommands.Export(),
             RecoveryCommands.Import(),
             Up(),

@@ -328,6 +328,24 @@ public sealed partial class CrushMapBuilder
         return id;
     }
 
+    internal void SetSiteRule(
+        int id,
+        IReadOnlyList<(string Bucket, int Copies)> sites,
+        string failureDomain,
+        string? deviceClass
+    )
+    {
+        List<CrushStep> steps = [];
+        foreach ((string bucket, int copies) in sites)
+        {
+            steps.Add(new CrushStep(CrushStepKind.Take, Root(bucket, deviceClass)));
+            steps.Add(new CrushStep(CrushStepKind.ChooseLeafFirstN, copies, TypeId(failureDomain)));
+            steps.Add(new CrushStep(CrushStepKind.Emit));
+        }
+
+        _data.Put(new CrushRule(id, CrushRuleType.Replicated, 1, 10, [.. steps]));
+    }
+
     /// <summary>Removes a rule. That no pool uses it is for the caller to know.</summary>
     public void RemoveRule(string name)
     {

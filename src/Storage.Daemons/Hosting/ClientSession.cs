@@ -83,8 +83,12 @@ internal sealed class ClientSession : IAsyncDisposable
         var joining = new Joining(context, file.Fsid);
         LoopThread thread = context.Shared?.Thread ?? new LoopThread("client", context.Fail, context.Warn);
         FaultPoints? faults = withFaults ? new FaultPoints(thread.Loop) : null;
-        ObjectClient inner = await StartAsync(thread, context.Home.MonitorsOf(file), context.Shared, self =>
-                context.NewTransport(thread.Loop, self, joining, faults, isExposed)
+        ObjectClient inner = await StartAsync(
+                thread,
+                context.Home.MonitorsOf(file),
+                context.Shared,
+                self => context.NewTransport(thread.Loop, self, joining, faults, isExposed),
+                context.Label.Host
             )
             .ConfigureAwait(false);
         var session = new ClientSession(thread, inner, context.Shared is null)
@@ -122,7 +126,8 @@ internal sealed class ClientSession : IAsyncDisposable
         LoopThread thread,
         IReadOnlyList<NodeAddress> monitors,
         SharedLoop? shared,
-        Func<PeerIdentity, TcpTransport> connect
+        Func<PeerIdentity, TcpTransport> connect,
+        string? host = null
     )
     {
         try
@@ -131,7 +136,12 @@ internal sealed class ClientSession : IAsyncDisposable
                 .InvokeAsync(() =>
                 {
                     TcpTransport transport = connect(new PeerIdentity(EntityKind.Client, RandomId(), RandomId()));
-                    var options = new ClientOptions { MonitorAddresses = monitors, ClientId = transport.Self.Id };
+                    var options = new ClientOptions
+                    {
+                        MonitorAddresses = monitors,
+                        ClientId = transport.Self.Id,
+                        Location = Environment.GetEnvironmentVariable("STORAGE_SITE") ?? host,
+                    };
                     var client = new ObjectClient(
                         thread.Loop,
                         shared?.Join(transport) ?? transport,

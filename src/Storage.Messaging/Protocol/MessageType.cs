@@ -71,6 +71,12 @@ public enum MessageType : ushort
     /// <summary>Within a <see cref="MonitorForward"/>: the name of a gateway that serves plain text, UTF-8.</summary>
     DaemonExposed = 0x188,
 
+    /// <summary>Between monitors of a stretched cluster: whom the sender reaches.</summary>
+    MonitorReach = 0x189,
+
+    /// <summary>The time that it was sent at, i64.</summary>
+    MonitorReachReply = 0x18A,
+
     /// <summary>Client → OSD: <see cref="OperationRequest"/>.</summary>
     Operation = 0x200,
 

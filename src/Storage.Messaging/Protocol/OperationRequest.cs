@@ -26,7 +26,8 @@ public readonly ref struct OperationRequest
         | OperationFlags.FullTry
         | OperationFlags.Snapshots
         | OperationFlags.LockOwner
-        | OperationFlags.Trace;
+        | OperationFlags.Trace
+        | OperationFlags.Near;
 
     /// <summary>The most steps in one operation.</summary>
     public const int MostSteps = 16_384;
@@ -211,6 +212,9 @@ public enum OperationFlags : ushort
 
     /// <summary>An <see cref="OperationTrace"/> is to come before the answer.</summary>
     Trace = 16,
+
+    /// <summary>A read that any member may answer; one that cannot says that it is not the primary.</summary>
+    Near = 32,
 }
 
 /// <summary>

@@ -2,6 +2,7 @@ using System.Globalization;
 using Storage.Cluster;
 using Storage.Crush;
 using Storage.Monitor.Core;
+using Storage.Monitor.Sites;
 using Storage.Rpc.Admin;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
@@ -14,6 +15,8 @@ internal sealed partial class AdminChanges
     private const int MostGroups = 1 << 20;
     private const int MostCopies = 16;
     private const int LargestSplit = 16;
+    private const string FollowsSites =
+        "the cluster is stretched: each pool has two copies at each site, on two hosts, and min_size 2 at most";
 
     private static readonly string[] s_settings =
     [
@@ -130,6 +133,28 @@ internal sealed partial class AdminChanges
                         Created = draft.Epoch,
                     };
 
+                    if (StretchLayout.Of(draft) is { } stretch)
+                    {
+                        try
+                        {
+                            (crush, pool) = StretchLayout.Place(crush, stretch, pool);
+                        }
+                        catch (ArgumentException e)
+                        {
+                            return RefuseCrush(change, e);
+                        }
+
+                        if (
+                            (request.Size != 0 && size != pool.Size)
+                            || minSize > StretchLayout.MinSize
+                            || request.FailureDomain is not ("" or "host")
+                            || (request.Rule.Length > 0 && crush.FindRule(rule) != pool.RuleId)
+                        )
+                        {
+                            return change.Refuse(RefusalReason.NotAllowedNow, FollowsSites);
+                        }
+                    }
+
                     // Who leaves the size to the cluster gets a pool that serves, and is told by health what is
                     // missing.
                     if (
@@ -228,6 +253,14 @@ internal sealed partial class AdminChanges
                 if (next == pool)
                 {
                     return Verdict.NoChange;
+                }
+
+                if (
+                    StretchLayout.Of(draft) is not null
+                    && (next.Size != pool.Size || next.RuleId != pool.RuleId || next.MinSize > StretchLayout.MinSize)
+                )
+                {
+                    return change.Refuse(RefusalReason.NotAllowedNow, FollowsSites);
                 }
 
                 long more = ((long)next.PgCount * next.Size) - ((long)pool.PgCount * pool.Size);

@@ -24,6 +24,14 @@ internal sealed partial class AdminChanges
             );
         }
 
+        if (section + "/" == Cluster.Stretch.Section)
+        {
+            throw new RefusedException(
+                RefusalReason.InvalidRequest,
+                "'storage cluster stretch' changes these settings"
+            );
+        }
+
         // One that is set already may always be removed.
         if (request.HasValue && KnownSettings.Judge(section, request.Key) is { } unknown)
         {

@@ -464,6 +464,7 @@ internal sealed partial class AdminChanges(MapLeader leader, Func<TimeSpan> cloc
                 return Verdict.NoChange;
             }
 
+            Sites.StretchLayout.Check(draft, next);
             if (!confirmed && PlacementRoom.Judge(draft, next) is { } cost)
             {
                 return change.Refuse(RefusalReason.NotAllowedNow, $"{cost}; confirm (--yes-i-really-mean-it)");

@@ -138,6 +138,7 @@ public static class KnownSettings
             "1 to 1000000"
         ),
         Setting.Variable("STORAGE_SHARED_MEMORY", "daemons of one machine talk through it", "1", "", "0 or 1"),
+        Setting.Variable("STORAGE_SITE", "where a gateway reads in a stretched cluster", "its host's", "", "a site"),
         Setting.Variable(
             "STORAGE_TRACE_EVERY",
             "a gateway traces one of so many, if OTEL_EXPORTER_OTLP_ENDPOINT is set",

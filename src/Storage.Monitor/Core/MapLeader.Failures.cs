@@ -107,6 +107,7 @@ public sealed partial class MapLeader
 
         ExpireReports(map, now);
         MarkSilentDown(map, now);
+        JudgeSites(map, now);
         MarkDownOut(map);
         EndFences(map);
         EndMutes(map);
@@ -145,7 +146,12 @@ public sealed partial class MapLeader
         [
             .. reports
                 .ByReporter.Where(report =>
-                    report.Key >= 0 && now - report.Value.Since >= patience && IsBelieved(map, report.Key, reports, now)
+                    report.Key >= 0
+                    && now - report.Value.Since >= patience + HomeAdvantage(map, report.Key, target.Id, now)
+                    && (
+                        (IsAtHome(map, report.Key) && !IsAtHome(map, target.Id.Value))
+                        || IsBelieved(map, report.Key, reports, now)
+                    )
                 )
                 .Select(report => report.Key),
         ];
@@ -338,6 +344,8 @@ public sealed partial class MapLeader
             if (
                 !osd.IsUp
                 && osd.IsIn
+                && map.Stretch?.LeavesOut(osd.Id) != true
+                && !IsBooting(osd, _lastTick)
                 && _state.DownSince(osd.Id) is { } since
                 && ClockMilliseconds - since >= Policy.DownOutInterval.TotalMilliseconds
             )

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Monitor.Sites;
 
 namespace Storage.Monitor.Core;
 
@@ -156,6 +157,12 @@ public sealed partial class MapLeader
         // The life before has ended whether this one may come up or not.
         if (boot.Address.IsNone || (!osd.IsUp && (draft.Flags & ClusterFlags.NoUp) != 0))
         {
+            return Verdict.NoChange;
+        }
+
+        if (StretchLayout.Of(draft)?.LeavesOut(boot.Osd) == true && !osd.IsUp)
+        {
+            _bootedAt[boot.Osd] = _lastTick;
             return Verdict.NoChange;
         }
 

@@ -42,6 +42,9 @@ public static class HealthReport
         "POOL_NEARFULL",
         "POOL_NO_REDUNDANCY",
         "POOL_TOO_FEW_PGS",
+        "SITE_FILLING",
+        "SITE_LAYOUT",
+        "SITE_LOST",
         "SLOW_OPS",
         "TOO_FEW_OSDS",
     ];
@@ -71,6 +74,7 @@ public static class HealthReport
         JudgeOsds(findings, map, osd => GraceOf(osd, state, quorum, policy));
         SecurityHealth.Judge(findings, map, quorum);
         quorum.Mirrors?.Judge(findings);
+        Sites.SiteHealth.Judge(findings, map);
         JudgeFlags(findings, map);
         OsdId[] full =
         [

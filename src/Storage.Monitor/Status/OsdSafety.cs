@@ -47,6 +47,17 @@ public static class OsdSafety
                     (view.Group, $"pg {view.Group} would have {left} of the {pool.MinSize} copies it needs to serve")
                 );
             }
+            else if (
+                map.Stretch is { } stretch
+                && stretch.FindLacking([.. view.Mapping.Acting.Except(osds)]) is { } site
+                && (
+                    site == stretch.Ahead
+                    || map.Osds.Any(osd => osd.IsUp && !osds.Contains(osd.Id) && stretch.SiteOf(osd.Id) == site)
+                )
+            )
+            {
+                against.Add((view.Group, $"pg {view.Group} would have no copy at site {site}"));
+            }
             else if (report.MissingCopies > 0 && left - 1 < pool.MinSize)
             {
                 // One of those that stay may be the one that lacks objects.

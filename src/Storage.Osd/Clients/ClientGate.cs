@@ -223,7 +223,7 @@ internal sealed partial class ClientGate(
         {
             group.Operations.Execute(operation);
         }
-        else
+        else if ((operation.Flags & OperationFlags.Near) == 0 || groups.Find(id)?.TryReadNear(operation) != true)
         {
             SendElsewhere(operation);
         }

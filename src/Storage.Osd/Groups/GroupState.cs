@@ -31,6 +31,7 @@ internal sealed class GroupState
         PgMapping mapping = map.Locate(id);
         Up = mapping.Up;
         Acting = mapping.Acting;
+        HasEnough = Map.AreEnough(Pool, Acting);
     }
 
     /// <summary>This OSD.</summary>
@@ -59,6 +60,13 @@ internal sealed class GroupState
 
     /// <summary>Objects of this PG have so many low bits of the hash in common with the seed.</summary>
     public int HashBits { get; private set; }
+
+    /// <summary>Of members to serve with, and at the sites that are required. The same throughout an
+    /// interval.</summary>
+    public bool HasEnough { get; private set; }
+
+    /// <summary>A required site without a member.</summary>
+    public string? LackingSite => Map.Stretch?.FindLacking(Acting);
 
     /// <summary>First epoch of the present interval.</summary>
     public Epoch Interval => History.SameIntervalSince;
@@ -91,8 +99,7 @@ internal sealed class GroupState
     public int LostInFlight { get; set; }
 
     /// <summary>As the primary: takes operations of clients.</summary>
-    public bool CanServe =>
-        Phase == GroupPhase.Active && Acting.Length >= Pool.MinSize && (Map.Flags & ClusterFlags.Pause) == 0;
+    public bool CanServe => Phase == GroupPhase.Active && HasEnough && (Map.Flags & ClusterFlags.Pause) == 0;
 
     // ---- What this copy holds. All but Unfound is on disk as well.
 
@@ -135,6 +142,7 @@ internal sealed class GroupState
         Pool = pool;
         Up = mapping.Up;
         Acting = mapping.Acting;
+        HasEnough = Map.AreEnough(Pool, Acting);
         History.MapEpoch = next.Epoch;
         HashBits = PgSplit.BitsOf(Id.Seed, pool.PgCount);
     }

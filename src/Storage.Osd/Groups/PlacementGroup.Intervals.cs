@@ -22,7 +22,7 @@ internal sealed partial class PlacementGroup
         {
             if (
                 MaybeWentActive(_state.Map, _state.Pool, _state.Acting, _state.History.SameIntervalSince)
-                || (_state.History.IntervalUncertain && _state.Acting.Length >= _state.Pool.MinSize)
+                || (_state.History.IntervalUncertain && _state.HasEnough)
             )
             {
                 _state.History.Past.Add(
@@ -34,7 +34,7 @@ internal sealed partial class PlacementGroup
                     )
                 );
             }
-            else if (_state.Acting.Length >= _state.Pool.MinSize && _state.Acting.Length > 0)
+            else if (_state.HasEnough)
             {
                 _host.Reached(RarePath.IntervalSkippedByUpThru);
             }
@@ -55,7 +55,7 @@ internal sealed partial class PlacementGroup
     {
         _host.Reached(RarePath.MapsSkipped);
         (GroupPhase phase, bool backfilling, int count) = (_state.Phase, _state.IsBackfilling, _state.Pool.PgCount);
-        if (_state.Acting.Length >= _state.Pool.MinSize && _state.Acting.Length > 0)
+        if (_state.HasEnough)
         {
             _state.History.Past.Add(
                 new PastInterval(
@@ -103,6 +103,7 @@ internal sealed partial class PlacementGroup
             || !GroupState.Same(acting, mapping.Acting)
             || poolBefore.Size != poolAfter.Size
             || poolBefore.MinSize != poolAfter.MinSize
+            || before.AreEnough(poolBefore, acting) != after.AreEnough(poolAfter, acting)
         )
         {
             return true;
@@ -135,7 +136,7 @@ internal sealed partial class PlacementGroup
 
     /// <summary>Whether an interval that ends with <paramref name="last"/> may have accepted writes.</summary>
     public static bool MaybeWentActive(ClusterMap last, PoolInfo pool, OsdId[] acting, Epoch first) =>
-        acting.Length >= pool.MinSize
+        last.AreEnough(pool, acting)
         && acting.Length > 0
         && last.FindOsd(acting[0]) is { } primary
         && primary.UpThru >= first;

@@ -63,7 +63,7 @@ internal sealed partial class PlacementGroup
             "a PG is active before the map has its primary's up_thru for the interval"
         );
         Invariant.Holds(
-            _state.Info.LastEpochStarted == _state.Interval || _state.Acting.Length < _state.Pool.MinSize,
+            _state.Info.LastEpochStarted == _state.Interval || !_state.HasEnough,
             "a PG is active and its primary has not written down that the interval started"
         );
         Invariant.Holds(_state.Info.IsComplete, "the primary of an active PG is still being backfilled");

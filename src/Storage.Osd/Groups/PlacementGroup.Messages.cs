@@ -44,6 +44,9 @@ internal sealed partial class PlacementGroup
             case OsdMessageType.LeaseReply:
                 _lease.HandleReply(from, ref reader);
                 break;
+            case OsdMessageType.LeaseShare:
+                _near.HandleShare(from, ref reader);
+                break;
             case OsdMessageType.Push:
                 Doubt(reader, _state.Info.IsComplete ? ReceiptCause.Recovery : ReceiptCause.Backfill);
                 _receiver.HandlePush(from, ref reader, data);
@@ -235,5 +238,19 @@ internal sealed partial class PlacementGroup
             default:
                 break;
         }
+    }
+
+    /// <summary>Answers a read although this copy is not the primary, if that is safe.</summary>
+    public bool TryReadNear(ClientOperation operation)
+    {
+        if (!_store.Objects.IsSameForAll || !_near.MayAnswer(operation))
+        {
+            return false;
+        }
+
+        _host.Reached(RarePath.ReadNear);
+        operation.Target = _snapshots.Resolve(operation);
+        CarryOut(operation);
+        return true;
     }
 }

@@ -71,6 +71,7 @@ internal sealed partial class PlacementGroup
     private PlacementGroup MakeChild(PgId id, long objects, long bytes)
     {
         var child = new PlacementGroup(_host, id, _state.Map, _state.Info.Copy(), _state.History.Copy());
+        child._lease.SharedUntil = _lease.SharedUntil;
         child._lease.Keep(_lease.PromisedUntil); // it was given for these objects too
         child.State.Info.Objects = objects;
         child.State.Info.Bytes = bytes;

@@ -69,6 +69,10 @@ public static class OsdMessageType
     /// <summary>Primary → member: what the PG's history has become.</summary>
     public const MessageType HistoryUpdate = (MessageType)0x313;
 
+    /// <summary>Primary to member, in a stretched cluster: a time of the member's clock from which on it may read; the
+    /// primary's epoch, last write, and last committed write.</summary>
+    public const MessageType LeaseShare = (MessageType)0x314;
+
     /// <summary>Primary → member: take part in a scrub, or no longer; body: scrub number u64, whether (bool). Carries a
     /// <see cref="GroupHeader"/> as all up to <see cref="LastOfScrub"/>.</summary>
     public const MessageType ScrubReserve = (MessageType)0x390;

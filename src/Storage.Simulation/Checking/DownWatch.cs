@@ -151,6 +151,7 @@ internal sealed class DownWatch(SimulatedCluster cluster)
             if (
                 before.FindOsd(osd.Id) is not { IsUp: true } life
                 || after.FindOsd(osd.Id) is { IsUp: true }
+                || after.Stretch?.LeavesOut(osd.Id) == true
                 || !osd.IsRunning
                 || osd.Instance != life.Instance
             )

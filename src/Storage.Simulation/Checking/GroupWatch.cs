@@ -59,7 +59,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 )
                 {
                     CompareMembers(id, record, record.Primary, primary);
-                    if (primary.Acting.Length >= primary.MinSize)
+                    if (primary.HasEnough)
                     {
                         CheckRedundancy(id, record, pool);
                     }
@@ -129,7 +129,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 CheckLog(id, record, osd, group);
             }
 
-            if (group.Acting.Length >= group.MinSize && group.PgCount == _pgCount)
+            if (group.HasEnough && group.PgCount == _pgCount)
             {
                 NoteCommitted(id, record, osd, group);
             }
@@ -398,7 +398,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
     )
     {
         // With fewer members than min_size nothing is written, and the interval does not count as started.
-        if (primary.Acting.Length >= primary.MinSize && osd.Durable.Of(id).LastEpochStarted < primary.Interval)
+        if (primary.HasEnough && osd.Durable.Of(id).LastEpochStarted < primary.Interval)
         {
             throw Broken(
                 id,

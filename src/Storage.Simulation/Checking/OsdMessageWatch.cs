@@ -78,7 +78,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
                 other != node
                 && id is { } known
                 && other.FindGroup(known) is { IsActive: true } group
-                && group.Acting.Length >= group.MinSize
+                && group.HasEnough
                 && group.Interval > newest
             )
             {
@@ -197,6 +197,16 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
                 $"{node.Name} answers {reply.Result} for pg {id} in interval {group.Interval}, and "
                     + $"{arrival.Elsewhere} was active in {arrival.NewestElsewhere} before the operation came"
             );
+        }
+
+        if (group.Acting[0] != node.Id && !arrival.IsWrite && node.Map!.Stretch is not null)
+        {
+            return; // a near read: the rest is about primaries
+        }
+
+        if (reply.Result == ResultCode.Ok && arrival.IsWrite && !SiteLayout.AreEnough(node.Map!, [.. group.Acting]))
+        {
+            throw new SimulationFailedException($"{node.Name} acknowledges a write to pg {id} that a site lacks");
         }
 
         if (cluster.Past.FindOtherPrimary(id, node.Id, arrival.MapEpoch, group.Interval) is { } other)

@@ -135,6 +135,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
                     ended.IsKnown
                     && ended.Acting.Length > 0
                     && ended.Acting.Length >= ended.MinSize
+                    && SiteLayout.AreEnough(before, ended.Acting)
                     && before.FindOsd(ended.Acting[0]) is { } primary
                     && primary.UpThru >= ended.First
                 )
@@ -160,6 +161,10 @@ internal sealed class PastWatch(SimulatedCluster cluster)
         || !timeline.Acting.AsSpan().SequenceEqual(mapping.Acting)
         || timeline.Size != pool.Size
         || timeline.MinSize != pool.MinSize
+        || (
+            mapping.Acting.Length >= pool.MinSize
+            && SiteLayout.AreEnough(before, mapping.Acting) != SiteLayout.AreEnough(next, mapping.Acting)
+        )
         || timeline.Up.Concat(timeline.Acting).Any(osd => before.FindOsd(osd)?.UpFrom != next.FindOsd(osd)?.UpFrom)
         || Enumerable
             .Range(old.PgCount, pool.PgCount - old.PgCount)

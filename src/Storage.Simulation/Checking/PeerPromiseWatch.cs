@@ -114,6 +114,11 @@ internal sealed class PeerPromiseWatch(SimulatedCluster cluster, OsdNode node)
                 );
             }
 
+            if (node.Map.Stretch is not null && past.Last < primary.History.LastEpochStarted)
+            {
+                continue; // these promises were given to a later primary
+            }
+
             foreach (OsdNode member in cluster.Osds)
             {
                 if (

@@ -28,7 +28,12 @@ internal sealed class LockNode(SimulatedCluster cluster, int number, History his
         var client = new ObjectClient(
             loop,
             transport,
-            new ClientOptions { MonitorAddresses = Cluster.MonitorAddresses, ClientId = instance },
+            new ClientOptions
+            {
+                MonitorAddresses = Cluster.MonitorAddresses,
+                ClientId = instance,
+                Location = SiteLayout.SiteOf(number),
+            },
             Cluster.NextRandom()
         );
         Cluster.ObjectClients[this] = client;

@@ -210,7 +210,13 @@ internal sealed class SimulatedCluster
 
         foreach (OsdNode osd in Osds)
         {
-            Command("OsdCreate", osd.CreateRequest(), OsdCreateReply.Parser);
+            OsdCreateRequest request = osd.CreateRequest();
+            if (Scenario.Sites == 2)
+            {
+                request.Location["datacenter"] = SiteLayout.SiteOf(osd.Id.Value);
+            }
+
+            Command("OsdCreate", request, OsdCreateReply.Parser);
             osd.Start();
         }
 
@@ -233,6 +239,11 @@ internal sealed class SimulatedCluster
             PoolCreateReply.Parser
         );
         Pool = pool.PoolId;
+        if (Scenario.Sites == 2)
+        {
+            SiteLayout.Stretch(this);
+        }
+
         Await(IsClean, TimeSpan.FromSeconds(60), "the new pool did not become clean");
     }
 
@@ -351,6 +362,11 @@ internal sealed class SimulatedCluster
         if (map.FindPool(Pool) is not { } pool)
         {
             return null;
+        }
+
+        if (map.Stretch is { State: not StretchState.Both } stretch)
+        {
+            return $"the sites are in state {stretch.State}";
         }
 
         if (pool.PlacedPgCount != 0)

@@ -72,6 +72,7 @@ internal sealed partial class FaultDriver
 
         if (
             Pool is { } pool
+            && _cluster.Scenario.Sites == 1
             && _cluster.Coverage.Counts.Keys.Any(key => key.StartsWith("fault.Pool", StringComparison.Ordinal))
         )
         {
@@ -171,6 +172,8 @@ internal sealed partial class FaultDriver
             return;
         }
 
+        _injected++;
+        bool wasWell = fault.Kind == FaultKind.LoseSite && (_injected == 1 || _cluster.IsQuiet) && _cluster.IsClean();
         if (
             fault.Kind
             is not (
@@ -396,6 +399,9 @@ internal sealed partial class FaultDriver
                     Pool is { Size: > 1 } served
                     && (served.MinSize == 1 || _cluster.Damaged.Count == 0)
                     && SetPool("min_size", served.MinSize == 1 ? 2 : 1);
+                break;
+            case FaultKind.LoseSite:
+                HurtSite(fault, wasWell && _cluster.Scenario.Sites == 2);
                 break;
             case FaultKind.Flag:
                 SetFlag(s_flags[fault.Targets[0] % s_flags.Length], fault.Duration);

@@ -120,6 +120,9 @@ public enum FaultKind
 
     /// <summary>An operator sets a flag of the cluster, and takes it back later.</summary>
     Flag,
+
+    /// <summary>A site loses power, all its links, its link to the other site, or one direction of that.</summary>
+    LoseSite,
 }
 
 /// <summary>One fault of a plan. All that it leaves open is in its numbers, so that a plan with another fault taken out
@@ -191,6 +194,7 @@ public sealed record FaultPlan(IReadOnlyList<Fault> Faults)
             double length = kind switch
             {
                 FaultKind.LongCrash => 8 + Exponential.Draw(random, 10),
+                FaultKind.LoseSite => 3 + Exponential.Draw(random, 10),
                 FaultKind.OsdOut => 1 + Exponential.Draw(random, 8),
                 FaultKind.Partition or FaultKind.OneWayPartition or FaultKind.SlowLink => Exponential.Draw(random, 4),
                 FaultKind.Pause => Exponential.Draw(random, 1.5),

@@ -140,6 +140,9 @@ public sealed record Scenario
     /// <summary>Whether two sites mirror a group of volumes to each other: 0 or 1.</summary>
     public int Mirrors { get; init; }
 
+    /// <summary>2 for a stretched cluster, which needs size 4 and an odd number of monitors; else 1.</summary>
+    public int Sites { get; init; } = 1;
+
     /// <summary>S3 gateways whose clients use the same buckets. Only without upgrades: versions need the newest
     /// formats.</summary>
     public int S3Gateways { get; init; }
@@ -351,6 +354,33 @@ public sealed record Scenario
                 (FaultKind.Partition, 1),
                 (FaultKind.BreakConnections, 2),
                 (FaultKind.SlowNetwork, 2)
+            ),
+        },
+        new Scenario
+        {
+            Name = "sites",
+            Sites = 2,
+            Monitors = 5,
+            MinOsds = 4,
+            MaxOsds = 7,
+            Size = 4,
+            UpgradeShare = 0,
+            MonitorChangeShare = 0,
+            Duration = TimeSpan.FromSeconds(60),
+            FaultInterval = TimeSpan.FromSeconds(7),
+            Faults = Mix(
+                (FaultKind.LoseSite, 8),
+                (FaultKind.Pause, 1),
+                (FaultKind.CrashOsd, 2),
+                (FaultKind.CrashAtEffect, 2),
+                (FaultKind.CrashLeader, 1),
+                (FaultKind.Partition, 1),
+                (FaultKind.MarkDown, 3),
+                (FaultKind.SlowLink, 1),
+                (FaultKind.ClockDrift, 1),
+                (FaultKind.BreakConnections, 1),
+                (FaultKind.CrashClient, 1),
+                (FaultKind.PoolSplit, 1)
             ),
         },
         new Scenario
@@ -725,6 +755,7 @@ public sealed record Scenario
             || Guests < 0
             || Cloners < 0
             || Groupers < 0
+            || Sites is not (1 or 2)
             || Mirrors is not (0 or 1)
             || S3Gateways < 0
             || BackfillBatchObjects < 1
@@ -817,6 +848,7 @@ public sealed record Scenario
             ("guests", Guests),
             ("cloners", Cloners),
             ("groupers", Groupers),
+            ("sites", Sites),
             ("mirrors", Mirrors),
             ("s3_gateways", S3Gateways),
             ("duration_s", Duration.TotalSeconds),
@@ -872,6 +904,7 @@ public sealed record Scenario
             "cloners" => this with { Cloners = (int)number },
             "s3_gateways" => this with { S3Gateways = (int)number },
             "mirrors" => this with { Mirrors = (int)number },
+            "sites" => this with { Sites = (int)number },
             "groupers" => this with { Groupers = (int)number },
             "fault_length" => this with { FaultLength = number },
             "duration_s" => this with { Duration = TimeSpan.FromSeconds(number) },

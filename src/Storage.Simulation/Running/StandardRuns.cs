@@ -50,6 +50,7 @@ public static class StandardRuns
         ("guests", 1, 60),
         ("clones", 1, 60),
         ("groups", 1, 60),
+        ("sites", 1, 60),
         ("mirrors", 1, 40),
         ("s3", 1, 60),
         ("monitors", 1, 60),

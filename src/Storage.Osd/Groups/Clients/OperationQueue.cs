@@ -95,7 +95,7 @@ internal sealed class OperationQueue : IOperationWaits
         else if (!_state.CanServe)
         {
             _host.Reached(
-                _state.Phase == GroupPhase.Active && _state.Acting.Length < _state.Pool.MinSize
+                _state.Phase == GroupPhase.Active && !_state.HasEnough
                     ? RarePath.WaitedForMinSize
                     : RarePath.WaitedForActive
             );
@@ -368,7 +368,8 @@ internal sealed class OperationQueue : IOperationWaits
         if (_forActive.Contains(operation))
         {
             return _state.Phase != GroupPhase.Active ? $"waits for the group, which is {stateWords}"
-                : _state.Acting.Length < _state.Pool.MinSize
+                : _state.LackingSite is { } site ? $"waits for a copy at site {site}"
+                : !_state.HasEnough
                     ? $"waits for copies: {_state.Acting.Length} of the {_state.Pool.MinSize} that min_size wants"
                 : "waits: clients are paused (flag pause)";
         }

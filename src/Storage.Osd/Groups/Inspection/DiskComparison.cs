@@ -421,7 +421,7 @@ internal sealed class DiskComparison(
             return Differ(stored);
         }
 
-        if (state.IsPrimary && (state.Phase < GroupPhase.Activating || state.Acting.Length < state.Pool.MinSize))
+        if (state.IsPrimary && (state.Phase < GroupPhase.Activating || !state.HasEnough))
         {
             stored.Merge(known);
         }

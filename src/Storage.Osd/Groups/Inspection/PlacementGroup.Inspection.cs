@@ -66,6 +66,9 @@ internal sealed partial class PlacementGroup
 
     public int MinSize => _state.Pool.MinSize;
 
+    /// <summary>Whether its members are enough to serve.</summary>
+    public bool HasEnough => _state.HasEnough;
+
     /// <summary>pg_num by the newest map that this copy took account of.</summary>
     public int PgCount => _state.Pool.PgCount;
 

@@ -13,9 +13,20 @@ namespace Storage.Osd;
 /// <param name="monitors">Knows which primaries are dead.</param>
 /// <param name="state">The group's.</param>
 /// <param name="renewed">Called when the primary holds the lease again: operations may wait for it.</param>
-internal sealed class ReadLease(IGroupMessages host, IMonitorRequests monitors, GroupState state, Action renewed)
+/// <param name="committed">Says up to which write all members have them.</param>
+internal sealed class ReadLease(
+    IGroupMessages host,
+    IMonitorRequests monitors,
+    GroupState state,
+    Action renewed,
+    Func<PgVersion> committed
+)
 {
     private TimeSpan _sentAt = GroupState.Never;
+
+    /// <summary>Until when members may read by the shares that this OSD has given them, in this life or the one
+    /// before.</summary>
+    public TimeSpan SharedUntil { get; set; } = host.StartedAt + host.Options.LeaseLength;
 
     /// <summary>Until when the members' consent to serve lasts, by this OSD's clock.</summary>
     public TimeSpan Until { get; private set; } = GroupState.Never;
@@ -32,7 +43,7 @@ internal sealed class ReadLease(IGroupMessages host, IMonitorRequests monitors, 
     {
         bool needed = state.History.HasGap,
             dead = false; // an interval that nobody knows of had a primary too
-        foreach (PastInterval interval in state.History.Past)
+        foreach (PastInterval interval in state.Map.Stretch is null ? state.History.Past : SinceLastStart())
         {
             // One who is up has answered us in this interval, and stopped serving in his.
             bool mayServe = interval.Primary != state.Self && !state.Map.IsUp(interval.Primary);
@@ -46,9 +57,10 @@ internal sealed class ReadLease(IGroupMessages host, IMonitorRequests monitors, 
             host.Reached(RarePath.LeaseWaitSkipped);
         }
 
-        if (!needed)
+        PastInterval[] shared = FindSharedLeases();
+        if (!needed && Array.TrueForAll(shared, interval => interval.Primary == state.Self))
         {
-            return TimeSpan.Zero;
+            return shared.Length > 0 ? SharedUntil : TimeSpan.Zero;
         }
 
         TimeSpan until = PromisedUntil;
@@ -80,8 +92,7 @@ internal sealed class ReadLease(IGroupMessages host, IMonitorRequests monitors, 
             }
         }
 
-        double share = (1 - OsdOptions.LargestClockDrift) / (1 + OsdOptions.LargestClockDrift);
-        Until = agreed == TimeSpan.MaxValue ? agreed : agreed + (host.Options.LeaseLength * share);
+        Until = agreed == TimeSpan.MaxValue ? agreed : agreed + SafeLength(host.Options);
     }
 
     public void Tick()
@@ -106,6 +117,7 @@ internal sealed class ReadLease(IGroupMessages host, IMonitorRequests monitors, 
         {
             if (osd != state.Self)
             {
+                state.Peers[osd].Clock.BeforeRenewal = state.Peers[osd].Clock.Last;
                 WireWriter body = state.Begin();
                 body.WriteInt64(_sentAt.Ticks);
                 host.Send(osd, OsdMessageType.Lease, body);
@@ -135,6 +147,11 @@ internal sealed class ReadLease(IGroupMessages host, IMonitorRequests monitors, 
             Promise();
             WireWriter body = state.Begin();
             body.WriteInt64(sent);
+            if (state.Map.Stretch is not null)
+            {
+                body.WriteInt64(host.Now.Ticks);
+            }
+
             host.Answer(from, OsdMessageType.LeaseReply, body);
         }
     }
@@ -149,12 +166,59 @@ internal sealed class ReadLease(IGroupMessages host, IMonitorRequests monitors, 
             && sent <= host.Now
         )
         {
+            peer.Clock.Last = reader.Remaining > 0 ? reader.ReadInt64() : null;
             peer.LeaseAgreedAt = sent;
             Update();
+            Share();
             if (IsHeld)
             {
                 renewed();
             }
+        }
+    }
+
+    /// <summary>For how long a promise can be relied on: the holder's clock may be slow, and the giver's
+    /// fast.</summary>
+    public static TimeSpan SafeLength(OsdOptions options) =>
+        options.LeaseLength * ((1 - OsdOptions.LargestClockDrift) / (1 + OsdOptions.LargestClockDrift));
+
+    // An interval that started has waited for the leases before it.
+    private List<PastInterval> SinceLastStart() =>
+        state.History.Past.FindAll(interval => interval.Last >= state.History.LastEpochStarted);
+
+    // Intervals in which a member that we cannot ask may still read.
+    private PastInterval[] FindSharedLeases() =>
+        !state.Map.Configuration.ContainsKey(Stretch.StateKey)
+            ? []
+            :
+            [
+                .. SinceLastStart()
+                    .Where(interval =>
+                        interval.Acting.Any(osd =>
+                            !state.Map.IsUp(osd)
+                            && !(state.Map.FindOsd(osd) is { } record && monitors.IsKnownDead(osd, record.UpFrom))
+                        )
+                    ),
+            ];
+
+    // All members have promised after we had a member's time, so it may read for a lease's length from that time on.
+    private void Share()
+    {
+        if (state.Map.Stretch is not { } stretch || !state.CanServe || Until < _sentAt + SafeLength(host.Options))
+        {
+            return;
+        }
+
+        OsdId far = stretch.FirstAt(stretch.OtherThan(stretch.SiteOf(state.Self) ?? ""), state.Acting);
+        if (far.IsSome && state.Peers[far].Clock.BeforeRenewal is { } since)
+        {
+            Keep(SharedUntil = host.Now + host.Options.LeaseLength);
+            WireWriter body = state.Begin();
+            body.WriteInt64(since);
+            body.WriteUInt32(state.Map.Epoch.Value);
+            body.WriteVersion(state.Info.LastUpdate);
+            body.WriteVersion(committed());
+            host.Send(far, OsdMessageType.LeaseShare, body);
         }
     }
 }

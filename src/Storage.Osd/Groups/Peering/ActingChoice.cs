@@ -69,7 +69,8 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
     {
         OsdId[] present = ChooseActing(authority, host.Options.LargestLag);
         bool areEnough =
-            present.Length >= Math.Min(state.Pool.Size, Math.Max(state.Pool.MinSize, (state.Pool.Size / 2) + 1));
+            present.Length >= Math.Min(state.Pool.Size, Math.Max(state.Pool.MinSize, (state.Pool.Size / 2) + 1))
+            && state.Map.Stretch?.FindLacking(present) is null;
         return areEnough && !Array.Exists(present, LacksObjects) ? present : ChooseActing(authority, ulong.MaxValue);
     }
 
@@ -103,6 +104,17 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
         foreach (OsdId osd in state.Peers.Keys)
         {
             AddIfUsable(osd);
+        }
+
+        // A further copy at one site must not take the place of the only one at the other.
+        if (
+            state.Map.Stretch is { } stretch
+            && stretch.FindLacking([.. wanted]) is { } site
+            && stretch.FirstAt(site, [.. Infos().Select(known => known.Osd).Where(osd => CanServe(osd, tail))])
+                is { IsSome: true } far
+        )
+        {
+            wanted[^1] = far;
         }
 
         return [.. wanted];

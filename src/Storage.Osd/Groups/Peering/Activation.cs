@@ -75,7 +75,7 @@ internal sealed class Activation
             "a PG goes active though an earlier interval that may have accepted writes has no survivor"
         );
         _state.Phase = GroupPhase.Activating;
-        if (_state.Acting.Length >= _state.Pool.MinSize)
+        if (_state.HasEnough)
         {
             // Fewer members accept no writes. Were their interval to count as started, its copies would be needed for
             // ever, and one disk that is lost afterwards would leave the PG incomplete though nothing was written to it
@@ -195,8 +195,7 @@ internal sealed class Activation
         }
 
         _events.OnActive(_activateSentAt);
-        _state.History.LastEpochStarted =
-            _state.Acting.Length >= _state.Pool.MinSize ? _state.Interval : _state.History.LastEpochStarted;
+        _state.History.LastEpochStarted = _state.HasEnough ? _state.Interval : _state.History.LastEpochStarted;
         if (!GroupState.Same(_state.Up, _state.Acting))
         {
             _host.Reached(RarePath.PgTempServed);

@@ -476,7 +476,9 @@ internal sealed class Peering
                         .Select(peer => peer.Osd)
                 );
                 return waiting.Length > 0 ? $"{waiting} to start the interval" : "this disk";
-            case GroupPhase.Active when _state.Acting.Length < _state.Pool.MinSize:
+            case GroupPhase.Active when _state.LackingSite is { } site:
+                return $"a member at site {site}: start one, or take its dead OSDs out; reads and writes wait";
+            case GroupPhase.Active when !_state.HasEnough:
                 return $"{_state.Pool.MinSize - _state.Acting.Length} more members: {_state.Acting.Length} are there "
                     + "and min_size is "
                     + $"{_state.Pool.MinSize}; reads and writes wait";

@@ -48,6 +48,9 @@ internal sealed class GroupStore(
     /// <summary>Submissions that are not durable yet.</summary>
     public int PendingCommits => _commits.Count;
 
+    /// <summary>Whether a copy of an object is on its way to this disk.</summary>
+    public bool IsTakingCopy => _commits.Any(commit => commit.Kind == CommitKind.PushApplied);
+
     private ulong NextToken(CommitKind kind, OsdId peer = default, PgVersion version = default, object? subject = null)
     {
         ulong token = ++LastToken;

@@ -44,6 +44,10 @@ internal sealed class PeerState(OsdId osd, Epoch upFrom)
     /// <summary>Newest version that it has made durable in this interval.</summary>
     public PgVersion Durable;
 
+    /// <summary>Its own clock in its last answer about the lease; and what that was when the lease was last asked
+    /// for.</summary>
+    public (long? Last, long? BeforeRenewal) Clock;
+
     /// <summary>It is an up member that is being filled.</summary>
     public Backfill? Backfill;
 }

@@ -15,6 +15,7 @@ namespace Storage.Osd;
 /// <param name="log">The log on disk.</param>
 /// <param name="counts">How many objects there are.</param>
 /// <param name="merger">Makes objects what the log says.</param>
+/// <param name="near">Hears of each write.</param>
 internal sealed class ReplicaWrites(
     IPlacementGroupHost host,
     GroupState state,
@@ -22,7 +23,8 @@ internal sealed class ReplicaWrites(
     ObjectFaults faults,
     LogRecords log,
     ObjectCounts counts,
-    LogMerger merger
+    LogMerger merger,
+    NearReads near
 )
 {
     private readonly Queue<StalledWrite> _stalled = new();
@@ -107,6 +109,11 @@ internal sealed class ReplicaWrites(
             }
         }
 
+        if (reader.Remaining > 0)
+        {
+            near.OnCommitted(reader.ReadPgVersion());
+        }
+
         var write = new StalledWrite(from, state.Interval, entry, withData, behind, counts, transaction);
         if (_stalled.Count > 0 || !TryApply(in write))
         {
@@ -172,6 +179,7 @@ internal sealed class ReplicaWrites(
             faults.LoadMissing(clone, write.Entry.Version);
         }
 
+        near.OnWrite(write.Entry.Object, write.Entry.Version);
         state.Log.Add(write.Entry);
         log.Trim(trim);
         write.Transaction.Clear();

@@ -314,6 +314,11 @@ internal sealed class Replication : IEntryWriter
             }
         }
 
+        if (_state.Map.Stretch is not null)
+        {
+            body.WriteVersion(CommittedTo); // for NearReads
+        }
+
         return body;
     }
 
@@ -414,10 +419,7 @@ internal sealed class Replication : IEntryWriter
 
     private void Acknowledge(InFlightWrite write)
     {
-        Invariant.Holds(
-            _state.Acting.Length >= _state.Pool.MinSize,
-            "a write is acknowledged with fewer members than min_size"
-        );
+        Invariant.Holds(_state.HasEnough, "a write is acknowledged with fewer members than min_size");
         Invariant.Holds(
             write.Entry.Version <= _durableHere,
             "a write is acknowledged that the primary's disk does not have"
@@ -557,10 +559,7 @@ internal sealed class Replication : IEntryWriter
             last <= _state.Info.LastUpdate,
             "a write is committed or in flight that the primary's log does not have"
         );
-        Invariant.Holds(
-            _inFlight.Count == 0 || _state.Acting.Length >= _state.Pool.MinSize,
-            "a PG takes writes with fewer members than min_size"
-        );
+        Invariant.Holds(_inFlight.Count == 0 || _state.HasEnough, "a PG takes writes with fewer members than min_size");
     }
 
     /// <summary>Says what an operation waits for, if it is a write on its way.</summary>

@@ -102,7 +102,7 @@ internal sealed class GroupReport
 
             void AddActive()
             {
-                Add(_state.Acting.Length >= _state.Pool.MinSize ? "active" : "peered");
+                Add(_state.HasEnough ? "active" : "peered");
                 bool missing = _state.HasMissing;
                 if (_state.Acting.Length < _state.Pool.Size)
                 {

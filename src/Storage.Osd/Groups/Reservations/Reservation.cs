@@ -81,7 +81,7 @@ internal sealed class Reservation(
             copies += (osd == state.Self ? state.Missing.Count : state.Peers[osd].Missing.Count) == 0 ? 1 : 0;
         }
 
-        return state.Acting.Length < state.Pool.MinSize ? 255
+        return !state.HasEnough ? 255
             : copies < state.Pool.Size ? 250 - (10 * Math.Min(copies, 20))
             : 10;
     }

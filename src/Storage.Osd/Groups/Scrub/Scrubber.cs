@@ -74,7 +74,10 @@ internal sealed class Scrubber
     public bool IsWanted => _wish.IsSome;
 
     private bool IsVerificationDue =>
-        _receipts.WantsComparison && _host.Now >= _verifyAt && (_state.Map.Flags & ClusterFlags.NoDeepScrub) == 0;
+        _receipts.WantsComparison
+        && !_store.IsTakingCopy
+        && _host.Now >= _verifyAt
+        && (_state.Map.Flags & ClusterFlags.NoDeepScrub) == 0;
 
     /// <summary>Asks for a scrub beyond the schedule; it begins once the PG is clean and members are free.</summary>
     public void Request(ScrubWish wish)
@@ -132,7 +135,7 @@ internal sealed class Scrubber
             Began = nowUnixMilliseconds,
             IsVerification = verifies,
             Places = verifies ? _receipts.Places : null,
-            DoubtsBefore = _receipts.Changes,
+            DoubtsBefore = _store.IsTakingCopy ? -1 : _receipts.Changes, // no receipt for what is not durable
         };
         _host.StateChanged();
         AskNextMember(Current);

@@ -1,0 +1,153 @@
+using System.CommandLine;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Daemons;
+using Storage.Daemons.Configuration;
+using Storage.Rpc.Admin;
+
+namespace Storage.Cli.Sites;
+
+/// <summary><c>storage cluster stretch</c>.</summary>
+internal static class StretchCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "stretch",
+            "One cluster over two sites and a tiebreaker.",
+            Enable(),
+            new Verb("status", "Where writes are now.", "storage cluster stretch status").Does(ShowAsync),
+            Disable()
+        );
+
+    private static Verb Enable()
+    {
+        var sites = new Option<string>("--sites")
+        {
+            Description = "Two buckets of 'osd tree'. Writes from the first take one round trip, from the second two.",
+            Required = true,
+        };
+        var tiebreaker = new Option<string>("--tiebreaker")
+        {
+            Description = "The monitor at a third place.",
+            Required = true,
+        };
+        var loss = new Option<string?>("--on-site-loss")
+        {
+            Description =
+                "pause, the default: a disk that fails at the remaining site stops its PGs. protect: that site "
+                + "makes a third copy at once.",
+        };
+        var monitors = new Option<string[]>("--monitor")
+        {
+            Description = "Where a monitor is, unless a host with OSDs has its name.",
+            HelpName = "NAME=SITE",
+        };
+        var limit = new Option<string>("--max-round-trip")
+        {
+            Description = "Between the sites; up to 100ms.",
+            DefaultValueFactory = _ => "10ms",
+        };
+        loss.AcceptOnlyFromAmong("pause", "protect");
+        return new Verb(
+            "enable",
+            "Measures the round trip, and gives all pools two copies at each site. Again: changes the settings.",
+            "storage cluster stretch enable --sites dc1,dc2 --tiebreaker mon-e"
+        )
+        {
+            sites,
+            tiebreaker,
+            loss,
+            monitors,
+            limit,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new StretchEnableRequest
+                {
+                    Sites = { run.Get(sites)!.Split(',', StringSplitOptions.TrimEntries) },
+                    Tiebreaker = run.Get(tiebreaker),
+                    OnSiteLoss = run.Get(loss) ?? "",
+                    MaxRoundTripMs = Durations.Parse(run.Get(limit)!).TotalMilliseconds,
+                };
+                foreach (
+                    string[] pair in (run.Get(monitors) ?? [])
+                        .SelectMany(text => text.Split(','))
+                        .Select(text => text.Split('='))
+                )
+                {
+                    request.MonitorSites[pair[0]] = pair is [_, var site]
+                        ? site
+                        : throw new OperatorException("write --monitor NAME=SITE.");
+                }
+
+                await run.Admin.StretchEnableAsync(request, cancellationToken: cancellation);
+                await ShowAsync(run, cancellation);
+            }
+        );
+    }
+
+    private static Verb Disable()
+    {
+        var sure = new Option<bool>("--yes-i-really-mean-it") { Description = "Required." };
+        return new Verb(
+            "disable",
+            "Returns to three copies on any hosts. OSDs of a lost site are marked out.",
+            "storage cluster stretch disable --yes-i-really-mean-it"
+        )
+        {
+            sure,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                await run.Admin.StretchDisableAsync(
+                    new StretchDisableRequest { Confirmed = run.Get(sure) },
+                    cancellationToken: cancellation
+                );
+                await ShowAsync(run, cancellation);
+            }
+        );
+    }
+
+    private static async Task ShowAsync(Invocation run, CancellationToken cancellation)
+    {
+        StretchStatusReply status = await run.Admin.StretchStatusAsync(
+            new StatusRequest(),
+            cancellationToken: cancellation
+        );
+        run.Print(status, console =>
+        {
+            console.WriteLine(
+                status.State switch
+                {
+                    "both" => "both: every write is at both sites",
+                    "alone" => $"alone: writes are at {status.Ahead} only",
+                    "filling" => "filling: not all data is at both sites yet",
+                    _ => "off: the cluster is not stretched",
+                }
+            );
+            if (status.Sites.Count > 0)
+            {
+                console.WriteLine(
+                    $"round trip {Time(status.RoundTripMs)}, tiebreaker mon.{status.Tiebreaker}, on site loss "
+                        + $"{status.OnSiteLoss}"
+                );
+                console.Write(
+                    status.Sites.Aggregate(
+                        Terminal.Table("SITE", ">COPIES", ">OSDS UP", "MONITORS", ">TO TIEBREAKER"),
+                        (table, site) =>
+                            table.Row(
+                                site.Name,
+                                site.Copies,
+                                $"{site.OsdsUp} of {site.Osds}",
+                                string.Join(',', site.Monitors),
+                                Time(site.TiebreakerRoundTripMs)
+                            )
+                    )
+                );
+            }
+        });
+    }
+
+    private static string Time(double milliseconds) =>
+        milliseconds > 0 ? FormattableString.Invariant($"{milliseconds:0.0#} ms") : "unknown";
+}

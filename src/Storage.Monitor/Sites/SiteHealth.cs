@@ -1,0 +1,80 @@
+using Storage.Cluster;
+using Storage.Monitor.Core;
+using Storage.Monitor.Status;
+
+namespace Storage.Monitor.Sites;
+
+/// <summary>Health checks of a stretched cluster.</summary>
+internal static class SiteHealth
+{
+    public static void Judge(List<HealthFinding> findings, ClusterMap map)
+    {
+        if (map.Stretch is not { } stretch)
+        {
+            return;
+        }
+
+        HealthReport.Add(
+            findings,
+            "SITE_LOST",
+            HealthLevel.Warn,
+            $"site {stretch.Lost} is lost",
+            stretch.Lost is null ? [] : [$"writes are at {stretch.Ahead} only"],
+            "it comes back by itself once one of its monitors answers steadily; if it is gone for good, "
+                + "'storage cluster stretch disable'"
+        );
+        HealthReport.Add(
+            findings,
+            "SITE_FILLING",
+            HealthLevel.Warn,
+            "not all data is at both sites yet",
+            stretch.State == StretchState.Filling
+                ? [$"the loss of {stretch.Ahead ?? "a site"} would stop clients"]
+                : [],
+            "wait; 'storage status' shows the progress"
+        );
+        HealthReport.Add(
+            findings,
+            "SITE_LAYOUT",
+            HealthLevel.Warn,
+            "the cluster is not laid out for the loss of a site",
+            [.. FindFlaws(map, stretch)],
+            "mend that; 'storage cluster stretch enable' again names another tiebreaker or monitors' sites"
+        );
+    }
+
+    public static IEnumerable<string> FindFlaws(ClusterMap map, Stretch stretch)
+    {
+        var domains = new FailureDomains(map.Crush);
+        int wanted = stretch.Protects ? 3 : 2;
+        foreach (string site in stretch.Sites)
+        {
+            int hosts = map
+                    .Osds.Where(osd => osd.IsIn && stretch.SiteOf(osd.Id) == site)
+                    .DistinctBy(osd => domains.DomainOf(osd.Id))
+                    .Count(),
+                monitors = map.Monitors.Count(monitor => stretch.SiteOf(monitor) == site);
+            if (hosts < wanted)
+            {
+                yield return $"site {site} has OSDs on {hosts} hosts, and needs {wanted}";
+            }
+
+            if ((2 * monitors) + 1 != map.Monitors.Count || monitors == 0)
+            {
+                yield return $"site {site} has {monitors} of {map.Monitors.Count} monitors: "
+                    + "beside the tiebreaker each "
+                    + "site needs half (--monitor NAME=SITE says where one is)";
+            }
+        }
+
+        if (stretch.SiteOf(stretch.Tiebreaker) is { } inside)
+        {
+            yield return $"the tiebreaker mon.{stretch.Tiebreaker} is at site {inside}, and would be lost with it";
+        }
+
+        foreach (OsdInfo osd in map.Osds.Where(osd => osd.IsIn && stretch.SiteOf(osd.Id) is null))
+        {
+            yield return $"{osd.Id} is at neither site ('storage crush move' puts its host into one)";
+        }
+    }
+}

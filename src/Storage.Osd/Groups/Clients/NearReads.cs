@@ -1,0 +1,103 @@
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Osd.Protocol;
+using Storage.Wire;
+
+namespace Storage.Osd;
+
+/// <summary>Says whether a member that is not the primary may answer a read, for clients at its site. It may while it
+/// has a share of the lease, for objects whose writes here are known to be on all members.</summary>
+internal sealed class NearReads(IGroupEnvironment host, GroupState state)
+{
+    private readonly Queue<(uint Hash, PgVersion Version)> _unsure = new();
+    private readonly Dictionary<uint, PgVersion> _lastUnsure = [];
+    private Epoch _interval;
+    private Epoch _primarysMap;
+    private TimeSpan _until;
+    private PgVersion _committed;
+
+    // Writes up to this one were not noted.
+    private PgVersion _notedAfter;
+
+    /// <summary>Takes the primary's <see cref="OsdMessageType.LeaseShare"/>.</summary>
+    public void HandleShare(OsdId from, ref WireReader reader)
+    {
+        (var since, Epoch map, PgVersion written, PgVersion committed) = (
+            new TimeSpan(reader.ReadInt64()),
+            reader.ReadEpoch(),
+            reader.ReadPgVersion(),
+            reader.ReadPgVersion()
+        );
+
+        // With all that the primary took before that map: a writer whom it fences must not show after a read by it.
+        if (from != state.Primary || !state.IsReplicaActive || since > host.Now || state.Info.LastUpdate < written)
+        {
+            return;
+        }
+
+        if (_interval != state.Interval)
+        {
+            _unsure.Clear();
+            _lastUnsure.Clear();
+            (_interval, _notedAfter, _committed) = (state.Interval, state.Info.LastUpdate, PgVersion.Zero);
+        }
+
+        (_until, _primarysMap) = (since + ReadLease.SafeLength(host.Options), map);
+        OnCommitted(committed);
+    }
+
+    public void OnWrite(ObjectId id, PgVersion version)
+    {
+        _interval = state.Map.Stretch is null ? Epoch.None : _interval;
+        if (_interval == state.Interval)
+        {
+            _unsure.Enqueue((id.Hash, _lastUnsure[id.Hash] = version));
+        }
+    }
+
+    /// <summary>All members have every write up to this one.</summary>
+    public void OnCommitted(PgVersion version)
+    {
+        _committed = version > _committed ? version : _committed;
+        while (_unsure.TryPeek(out (uint Hash, PgVersion Version) oldest) && oldest.Version <= version)
+        {
+            if (_lastUnsure[oldest.Hash] == _unsure.Dequeue().Version)
+            {
+                _lastUnsure.Remove(oldest.Hash);
+            }
+        }
+    }
+
+    public bool MayAnswer(ClientOperation operation) =>
+        _interval == state.Interval
+        && state.IsReplicaActive
+        && host.Now < _until
+        && operation.MapEpoch <= _primarysMap
+        && _committed >= _notedAfter
+        && !_lastUnsure.ContainsKey(operation.Object.Hash)
+        && state.Info.IsComplete
+        && !state.Missing.ContainsKey(operation.Object)
+        && (state.Map.Flags & ClusterFlags.Pause) == 0
+        && !state.IsFenced(operation)
+        && IsPlainRead(operation);
+
+    // A write that belongs into a snapshot may still be on its way here.
+    private static bool IsPlainRead(ClientOperation operation)
+    {
+        bool isPlain = !operation.IsWrite && operation.ReadSnapshot == ObjectId.NoSnapshot;
+        var reader = new WireReader(operation.Steps);
+        for (int i = 0; i < operation.StepCount && isPlain; i++)
+        {
+            isPlain =
+                OperationStep.Decode(ref reader).Code
+                    is not (
+                        OperationCode.ListObjects
+                        or OperationCode.ListStored
+                        or OperationCode.ListChanges
+                        or OperationCode.ListSnapshots
+                    );
+        }
+
+        return isPlain;
+    }
+}
