@@ -77,6 +77,7 @@ internal sealed class CoreHarness
         ).AddTo(_verbs);
         new IdentityVerbs(Leader).AddTo(_verbs);
         new JoinVerbs(Leader).AddTo(_verbs);
+        new Sites.StretchVerbs(Leader, new Sites.Connectivity(1, () => Now)).AddTo(_verbs);
         Leader.Start(Now, "mon.a leads");
         Settle();
         return Leader;
@@ -159,5 +160,28 @@ internal sealed class CoreHarness
             .Run(Google.Protobuf.MessageExtensions.ToByteArray(request), (refusal, reply) => result = (refusal, reply));
         Settle();
         return result!.Value;
+    }
+
+    public void Stretch(StretchState state, string? ahead = null, string sites = "east,west") =>
+        Change(draft =>
+        {
+            draft.SetConfiguration("stretch/sites", sites);
+            draft.SetConfiguration("stretch/tiebreaker", "e");
+            draft.SetConfiguration("stretch/on_site_loss", "protect");
+            Sites.StretchLayout.Enter(draft, state, ahead);
+        });
+
+    public void Change(Action<MapDraft> edit)
+    {
+        Leader.Request(
+            new MapChange(
+                (draft, _) =>
+                {
+                    edit(draft);
+                    return Verdict.Drafted;
+                }
+            )
+        );
+        Settle();
     }
 }

@@ -27,6 +27,12 @@ public sealed class HealthTests
             { "CERTIFICATE_EXPIRING", "the certificate of node.a is valid until" },
             { "CERTIFICATE_EXPIRED", "the certificate of node.a is valid until" },
             { "NETWORK_INSECURE", "nbd on a serves plain text" },
+            { "MIRROR_LATE", "late one" },
+            { "MIRROR_SPLIT", "split one" },
+            { "MIRROR_FAILING", "failing one" },
+            { "SITE_LOST", "writes are at host0 only" },
+            { "SITE_FILLING", "the loss of host0" },
+            { "SITE_LAYOUT", "osd.2 is at neither site" },
             { "MON_DOWN", "mon.b is not in quorum" },
             { "MON_CLOCK_SKEW", "mon.b's clock is 1.500 s ahead of mon.a's" },
             { "OSD_DOWN", "osd.2 is down since epoch" },
@@ -207,6 +213,12 @@ public sealed class HealthTests
                 break;
             case "NETWORK_INSECURE":
                 _quorum = _quorum with { Exposed = ["nbd on a"] };
+                break;
+            case "MIRROR_LATE" or "MIRROR_SPLIT" or "MIRROR_FAILING":
+                _quorum = _quorum with { Mirrors = new MirrorHealth(["late one"], ["split one"], ["failing one"]) };
+                break;
+            case "SITE_LOST" or "SITE_FILLING" or "SITE_LAYOUT":
+                _core.Stretch(code == "SITE_LOST" ? StretchState.Alone : StretchState.Filling, "host0", "host0,host1");
                 break;
             case "MON_DOWN":
                 _quorum = _quorum with { Monitors = ["a", "b"] };

@@ -1,5 +1,6 @@
 using Amazon.S3;
 using Amazon.S3.Model;
+using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Messaging;
 using Storage.S3.Users;
 using Xunit;
@@ -59,7 +60,10 @@ public sealed class ReplicationTests : IAsyncLifetime
         await _gateway.PutAsync(source, "other", "x");
         await _gateway.Client.DeleteObjectAsync(source, "docs/gone");
         Assert.Equal("PENDING", (await HeadAsync(source, "docs/a")).ReplicationStatus?.Value);
+        var buckets = new OperatorBuckets(_gateway.Cluster, TimeProvider.System, NullLogger.Instance);
+        Assert.True(await buckets.ListBacklogsAsync(default) is [{ Versions: 5, Oldest: not null }]);
         await _gateway.Gateway.ReplicateOnceAsync(source, default);
+        Assert.True(await buckets.ListBacklogsAsync(default) is [{ Versions: 0, Oldest: null }]);
         Assert.Equal("COMPLETED", (await HeadAsync(source, "docs/a")).ReplicationStatus?.Value);
 
         Assert.Equal("two", await there.GetAsync(target, "docs/a"));

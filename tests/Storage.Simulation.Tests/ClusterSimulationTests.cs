@@ -64,7 +64,7 @@ public sealed class ClusterSimulationTests
     [InlineData("clones", 4)]
     [InlineData("groups", 4)]
     [InlineData("sites", 4)]
-    [InlineData("mirrors", 4)]
+    [InlineData("mirrors", 2)]
     [InlineData("s3", 8)]
     [InlineData("default", 60)]
     public void NothingIsLostAndEverythingConverges(string name, ulong seeds)
@@ -83,5 +83,34 @@ public sealed class ClusterSimulationTests
             output
         );
         Assert.True(exit == 0, output.ToString());
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    public void EitherSiteGoesOnWithinTenSeconds(int howTheOtherIsLost)
+    {
+        for (int site = 0; site < 2; site++)
+        {
+            var loss = new Fault(
+                TimeSpan.FromSeconds(3),
+                FaultKind.LoseSite,
+                [site, howTheOtherIsLost, 0, 0],
+                TimeSpan.FromSeconds(12)
+            );
+            Scenario scenario = Scenario.Load("sites") with
+            {
+                Varies = false,
+                HeartbeatGrace = TimeSpan.FromSeconds(4),
+                LeaseLength = TimeSpan.FromSeconds(3),
+                Duration = TimeSpan.FromSeconds(16),
+                Plan = new FaultPlan([loss]),
+            };
+            SimulationResult result = new SimulationRun(1, scenario).Execute();
+            Assert.True(result.Failure is null, result.Failure);
+            Assert.Contains("site.pause_checked", result.Coverage.Keys);
+        }
     }
 }

@@ -92,6 +92,19 @@ internal sealed class PeerPromiseWatch(SimulatedCluster cluster, OsdNode node)
     // to be dead or to have seen the end of his interval.
     private void CheckLeases(PgId id, PlacementGroup primary)
     {
+        if (
+            Array.Find(cluster.Osds, osd =>
+                osd.FindGroup(id) is { HasLeaseShare: true } old && old.Interval < primary.Interval
+            ) is
+            { } reader
+        )
+        {
+            throw new SimulationFailedException(
+                $"{node.Name} starts interval {primary.Interval} of pg {id}, and {reader.Name} has a share of "
+                    + "an older lease"
+            );
+        }
+
         TimeSpan slack = cluster.Scenario.LeaseLength * (2.2 * OsdOptions.LargestClockDrift);
         foreach (PastInterval past in primary.History.Past)
         {

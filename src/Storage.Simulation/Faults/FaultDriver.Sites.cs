@@ -51,7 +51,7 @@ internal sealed partial class FaultDriver
         if (
             wasWell
             && fault.Duration > s_longestPause
-            && _cluster.Scenario.LeaseLength < _cluster.Scenario.HeartbeatGrace
+            && _cluster.Scenario.LeaseLength <= _cluster.Scenario.HeartbeatGrace
         )
         {
             After(s_longestPause, () => ExpectServing(number));

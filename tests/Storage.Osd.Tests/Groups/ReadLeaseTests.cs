@@ -74,7 +74,7 @@ public sealed class ReadLeaseTests
     {
         var host = new RecordingHost(self);
         var state = new GroupState(host, _id, _map, new PgInfo { IsComplete = true }, new PgHistory());
-        return (host, state, new ReadLease(host, host, state, () => _renewed++));
+        return (host, state, new ReadLease(host, host, state, () => _renewed++, () => default));
     }
 
     private static void HandleRequest(ReadLease lease, OsdId from)

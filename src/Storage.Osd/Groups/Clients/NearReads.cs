@@ -19,6 +19,8 @@ internal sealed class NearReads(IGroupEnvironment host, GroupState state)
     // Writes up to this one were not noted.
     private PgVersion _notedAfter;
 
+    public bool HasShare => _interval == state.Interval && state.IsReplicaActive && host.Now < _until;
+
     /// <summary>Takes the primary's <see cref="OsdMessageType.LeaseShare"/>.</summary>
     public void HandleShare(OsdId from, ref WireReader reader)
     {
@@ -69,9 +71,7 @@ internal sealed class NearReads(IGroupEnvironment host, GroupState state)
     }
 
     public bool MayAnswer(ClientOperation operation) =>
-        _interval == state.Interval
-        && state.IsReplicaActive
-        && host.Now < _until
+        HasShare
         && operation.MapEpoch <= _primarysMap
         && _committed >= _notedAfter
         && !_lastUnsure.ContainsKey(operation.Object.Hash)

@@ -69,6 +69,9 @@ internal sealed partial class PlacementGroup
     /// <summary>Whether its members are enough to serve.</summary>
     public bool HasEnough => _state.HasEnough;
 
+    /// <summary>Whether it may read though it is not the primary.</summary>
+    public bool HasLeaseShare => _near.HasShare;
+
     /// <summary>pg_num by the newest map that this copy took account of.</summary>
     public int PgCount => _state.Pool.PgCount;
 

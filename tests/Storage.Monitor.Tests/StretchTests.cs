@@ -1,0 +1,167 @@
+using Storage.Cluster;
+using Storage.Monitor.Sites;
+using Storage.Rpc.Admin;
+using Xunit;
+using MonitorInfo = Storage.Cluster.MonitorInfo;
+
+namespace Storage.Monitor.Tests;
+
+// Even OSDs and monitors 1 and 3 are in the east, odd ones and 2 and 4 in the west; monitor 5 breaks ties.
+public sealed class StretchTests
+{
+    private readonly CoreHarness _core = new(osds: 6, hosts: 6);
+
+    public StretchTests()
+    {
+        _core.Admin("PoolCreate", new PoolCreateRequest { Name = "vms", PgNum = 16 });
+        _core.Change(draft =>
+        {
+            for (int i = 0; i < 6; i++)
+            {
+                draft.SetCrush(
+                    draft.Crush.WithMovedBucket(
+                        $"host{i}",
+                        [("datacenter", i % 2 == 0 ? "east" : "west"), ("root", "default")]
+                    )
+                );
+            }
+
+            draft.SetMonitors([
+                .. Enumerable
+                    .Range(0, 5)
+                    .Select(i => new MonitorInfo(
+                        (ulong)i + 1,
+                        i < 4 ? $"host{i}" : "e",
+                        new NodeAddress($"mon{i}", 1),
+                        default
+                    )),
+            ]);
+        });
+    }
+
+    [Theory]
+    [InlineData("east", "e", "two sites")]
+    [InlineData("east,north", "e", "no site 'north'")]
+    [InlineData("east,west", "f", "no monitor 'f'")]
+    [InlineData("east,west", "host0", "would be lost with it")]
+    [InlineData("east,host1", "e", "OSDs on 1 hosts")]
+    [InlineData("east,west", "mon-e", "being measured")]
+    public void ARefusalSaysWhyAndChangesNothing(string sites, string tiebreaker, string why)
+    {
+        Epoch before = _core.Map.Epoch;
+        Assert.Contains(
+            why,
+            _core
+                .Admin(
+                    "StretchEnable",
+                    new StretchEnableRequest { Sites = { sites.Split(',') }, Tiebreaker = tiebreaker }
+                )
+                .Refusal.ToString()
+        );
+        Assert.Equal(before, _core.Map.Epoch);
+    }
+
+    [Fact]
+    public void TwoCopiesAtOneSiteAreEnoughOnlyWhenTheOtherIsLost()
+    {
+        _core.Stretch(StretchState.Both);
+        OsdId[][] before = Placed();
+        Assert.All(before, up => Assert.Equal([0, 0, 1, 1], up.Select(osd => osd.Value % 2)));
+        Assert.Equal((false, true), (AreEnough(0, 2), AreEnough(0, 1)));
+
+        _core.Leader.Sites = new SiteView("east", SiteLink.Cut);
+        _core.Pass(5, 0, 1, 2, 3, 4, 5);
+        Assert.Null(_core.Map.Stretch!.Lost); // only its monitors are away
+        _core.Report(0, 1);
+        _core.Report(0, 3);
+        _core.Pass(1, 0, 2, 4);
+        Assert.Equal((true, false, false), (AreEnough(0, 2), AreEnough(0), AreEnough(1, 3)));
+        Assert.Equal(before.Select(up => up[..2]), Placed().Select(up => up[..^1])); // a third copy, and nothing moves
+
+        _core.Pass(700, 0, 2, 4);
+        _core.Boot(1, 200);
+        _core.Pass(2, 0, 2, 4);
+        Assert.True(_core.Osd(1) is { IsUp: false, IsIn: true });
+    }
+
+    [Fact]
+    public void PoolsAndSitesStayAsTheMonitorsNeedThem()
+    {
+        _core.Stretch(StretchState.Both);
+        Assert.All(
+            [
+                _core.Admin(
+                    "PoolSet",
+                    new PoolSetRequest
+                    {
+                        Name = "vms",
+                        Key = "size",
+                        Value = "2",
+                        Confirmed = true,
+                    }
+                ),
+                _core.Admin("PoolCreate", new PoolCreateRequest { Name = "small", Size = 2 }),
+                _core.Admin(
+                    "CrushSet",
+                    new CrushSetRequest
+                    {
+                        Text = _core.Map.Crush.DecompileText().Replace("west", "north"),
+                        Confirmed = true,
+                    }
+                ),
+            ],
+            answer => Assert.Contains("stretch", answer.Refusal.ToString())
+        );
+        Assert.Throws<RefusedException>(() =>
+            _core.Admin("ConfigSet", new ConfigSetRequest { Section = "stretch", Key = "state" })
+        );
+        _core.Admin("PoolCreate", new PoolCreateRequest { Name = "later" });
+        Assert.Equal([4, 4], _core.Map.Pools.Select(pool => pool.Size));
+    }
+
+    [Theory]
+    [InlineData(1, null, "", 1)]
+    [InlineData(5, null, "", 1)]
+    [InlineData(1, "west", "", 2)]
+    [InlineData(1, null, "12 14 32 34", 1)]
+    [InlineData(1, "west", "12 14 32 34", 2)] // by way of the tiebreaker
+    [InlineData(5, null, "12 14 32 34 15 35", 2)]
+    public void LeadershipComesToRestAtTheSiteThatShouldGoOn(ulong leader, string? ahead, string cuts, ulong last)
+    {
+        _core.Stretch(StretchState.Filling, ahead);
+        TimeSpan now = default;
+        Dictionary<ulong, Connectivity> all = _core.Map.Monitors.ToDictionary(
+            one => one.Id,
+            one => new Connectivity(one.Id, () => now)
+        );
+        for (; now.TotalSeconds < 3; now += TimeSpan.FromSeconds(0.25))
+        {
+            foreach ((ulong from, Connectivity links) in all)
+            {
+                foreach (
+                    ulong to in all.Keys.Where(to =>
+                        to != from && !cuts.Contains($"{from}{to}") && !cuts.Contains($"{to}{from}")
+                    )
+                )
+                {
+                    all[to].OnTold(from, links.Tell(_core.Map));
+                    links.OnAnswer(to, now);
+                }
+            }
+        }
+
+        for (int hops = 0; all[leader].FindBetterLeader(_core.Map, _core.Map.Stretch!) is not 0 and var next; hops++)
+        {
+            Assert.True(hops < 2);
+            leader = next;
+        }
+
+        Assert.Equal(last, leader);
+    }
+
+    private OsdId[][] Placed() =>
+        [.. Enumerable.Range(0, 16).Select(seed => _core.Map.Locate(new PgId(1, (uint)seed)).Up)];
+
+    private bool AreEnough(params int[] osds) =>
+        _core.Map.AreEnough(_core.Map.FindPool(1)!, [.. osds.Select(id => new OsdId(id))]);
+}
