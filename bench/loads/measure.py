@@ -4,6 +4,7 @@ import os
 import resource
 import subprocess
 import typing
+import urllib.request
 
 TICK = os.sysconf("SC_CLK_TCK")
 
@@ -53,6 +54,18 @@ def usage(pid):
         "written": written,
         "resident": int(fields[21]) * os.sysconf("SC_PAGE_SIZE"),
     }
+
+
+def scrape(cluster, rounds=200):
+    """Seconds of the daemons' CPU for one scrape of all of them."""
+    pages = [daemon["metrics"] for daemon in json.loads(cluster.storage("daemons", "--json")) if daemon["metrics"]]
+    spent = []
+    for _ in range(3):  # the first two start the web servers, and compile their code
+        for page in pages * rounds:
+            with urllib.request.urlopen(page + "?cluster=leader") as answer:
+                answer.read()
+        spent.append(sum(one["user"] + one["system"] for one in map(usage, cluster.daemons.values())))
+    return (spent[-1] - spent[-2]) / rounds
 
 
 def machine():

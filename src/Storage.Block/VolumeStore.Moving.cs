@@ -132,7 +132,7 @@ public sealed partial class VolumeStore
 
     private void RefuseWithPast(VolumeInfo volume)
     {
-        RefuseWithSnapshots(volume);
+        RefuseWithDependents(volume);
         if (volume.Snapshots.All.Count > 0)
         {
             throw new VolumeException(

@@ -28,7 +28,7 @@ public sealed partial class VolumeStore
         RefuseMirrored(info);
         if (!withSnapshots)
         {
-            RefuseWithSnapshots(info);
+            RefuseWithDependents(info);
         }
 
         DateTimeOffset now = _time.GetUtcNow();

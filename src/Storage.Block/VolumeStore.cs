@@ -299,7 +299,7 @@ public sealed partial class VolumeStore
         await RemoveEntryAsync(name, progress, cancellation);
     }
 
-    private void RefuseWithSnapshots(VolumeInfo info)
+    private void RefuseWithDependents(VolumeInfo info)
     {
         RefuseMirrored(info);
         IReadOnlyList<VolumeSnapshot> snapshots = info.Snapshots.Visible;
@@ -322,7 +322,7 @@ public sealed partial class VolumeStore
         string id = DecodeEntry(name, found);
         if (await ReadHeaderAsync(pool.Id, name, id, cancellation) is { } info)
         {
-            RefuseWithSnapshots(info);
+            RefuseWithDependents(info);
             await RefuseWhileNeededAsync(info, cancellation);
 
             // Snapshots that clones need keep their data.

@@ -59,6 +59,9 @@ public sealed record PoolInfo
     /// <summary>Allocations of snapshot ids that <see cref="SnapshotAllocations"/> remembers.</summary>
     public const int MostAllocations = 32;
 
+    /// <summary>The <see cref="Application"/> of the pool that holds the records of mirrors.</summary>
+    public const string MirrorApplication = "mirror";
+
     /// <summary>Number, 1 and up, never used again.</summary>
     public required long Id { get; init; }
 

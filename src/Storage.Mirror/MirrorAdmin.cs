@@ -258,7 +258,7 @@ internal sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellatio
     }
 
     private async Task<MirrorRecord?> AskAsync(MirrorRecord own) =>
-        (await site.AskAsync(await site.GetPeerAsync(own.Plan.Peer, cancellation), cancellation)).Find(own);
+        (await site.AskAsync(await site.GetPeerAsync(own.Plan.Peer, cancellation), cancellation, own.Name)).Find(own);
 
     private Task RunAsync(string name, Func<MirrorTurn, Task> work) =>
         MirrorTurn.RunAsync(

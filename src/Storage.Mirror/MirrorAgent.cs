@@ -16,10 +16,11 @@ internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> descr
     private readonly SortedDictionary<string, Job> _jobs = new(StringComparer.Ordinal);
     private readonly Dictionary<Guid, SiteState?> _heard = [];
     private readonly Dictionary<Guid, TimeSpan> _linkFreeAt = [];
+    private readonly Places _local = new(MostAtOnce);
+    private readonly Places _fetching = new(MostAtOnce);
     private readonly long _began = site.Time.GetTimestamp();
     private SortedDictionary<string, MirrorRecord> _mirrors = [];
     private SortedDictionary<string, MirrorPeer> _peers = [];
-    private bool _othersWait;
 
     private enum Work
     {
@@ -114,8 +115,7 @@ internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> descr
             Start($"pool {pool}", Work.Ask, () => PoolMirrors.EnableAsync(site, pool, plan, cancellation), s_slice);
         }
 
-        _othersWait = false;
-        foreach (MirrorRecord own in _mirrors.Values.OrderBy(one => _jobs.GetValueOrDefault(one.Name)?.NotBefore))
+        foreach (MirrorRecord own in _mirrors.Values)
         {
             if (Judge(own, _heard.GetValueOrDefault(own.Plan.Peer)) is not Work.None and var work)
             {
@@ -184,12 +184,7 @@ internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> descr
             );
         }
 
-        MirrorRecord[] offered =
-        [
-            .. state.Mirrors.Where(one =>
-                peer.Receives && (one.Role == MirrorRole.Primary || one.Newest?.Site == peer.Site.Fsid)
-            ),
-        ];
+        MirrorRecord[] offered = [.. state.Mirrors.Where(one => peer.Receives && one.Role == MirrorRole.Primary)];
         foreach (MirrorRecord one in offered.Where(one => !_mirrors.ContainsKey(one.Name)))
         {
             var copy = new MirrorRecord(
@@ -261,10 +256,10 @@ internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> descr
         }
 
         return _heard.GetValueOrDefault(fsid)?.Find(turn.Record) is not { IsPaused: true }
-            && !(_othersWait && Now - began > s_slice);
+            && !(_fetching.AreWanted && Now - began > s_slice);
     }
 
-    // Unless it runs, rests, or finds no room.
+    // Unless it runs or rests.
     private void Start(string name, Work kind, Func<Task> work, TimeSpan rest = default)
     {
         Job job = _jobs[name] = _jobs.GetValueOrDefault(name) ?? new Job();
@@ -274,22 +269,13 @@ internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> descr
             return;
         }
 
-        if (
-            kind != Work.Ask
-            && _jobs.Values.Count(other => other.Kind == kind && !other.Task.IsCompleted) >= MostAtOnce
-        )
-        {
-            _othersWait |= kind == Work.Fetch;
-            return;
-        }
-
-        (job.Kind, job.Task) = (kind, TryAsync());
+        job.Task = TryAsync();
 
         async Task TryAsync()
         {
             try
             {
-                await work();
+                await (kind == Work.Ask ? work() : (kind == Work.Fetch ? _fetching : _local).RunAsync(work));
                 job.Failures = 0;
             }
             catch (Exception e)
@@ -304,8 +290,6 @@ internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> descr
     private sealed class Job
     {
         public Task Task { get; set; } = Task.CompletedTask;
-
-        public Work Kind { get; set; }
 
         public TimeSpan WantedAt { get; set; }
 

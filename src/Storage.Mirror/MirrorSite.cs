@@ -16,9 +16,6 @@ internal sealed record MirrorSite(
     Func<MirrorPeer, IPeerLink> Connect
 )
 {
-    /// <summary>Of the pool that holds the records.</summary>
-    public const string Application = "mirror";
-
     public VolumeLockTimes Times { get; init; } = new();
 
     /// <summary>Bytes from which on a frame is sent.</summary>
@@ -50,7 +47,7 @@ internal sealed record MirrorSite(
 
     /// <summary>Null if the cluster never had a peer.</summary>
     public static long? PoolIn(ClusterMap? map) =>
-        map?.Pools.FirstOrDefault(pool => pool.Application == Application)?.Id;
+        map?.Pools.FirstOrDefault(pool => pool.Application == PoolInfo.MirrorApplication)?.Id;
 
     public static MirrorTable<MirrorRecord> MirrorsOf(IObjectClient client, long pool) => new(client, pool, "mirror/");
 
@@ -62,10 +59,10 @@ internal sealed record MirrorSite(
         );
 
     /// <summary>What the peer says now, with its moments' times by this site's clock.</summary>
-    public async Task<SiteState> AskAsync(MirrorPeer peer, CancellationToken cancellation)
+    public async Task<SiteState> AskAsync(MirrorPeer peer, CancellationToken cancellation, string only = "")
     {
         DateTimeOffset asked = Time.GetUtcNow(); // so that a slow answer makes no copy look younger
-        SiteState state = await Connect(peer).AskAsync(cancellation);
+        SiteState state = await Connect(peer).AskAsync(only, cancellation);
         return Array.TrueForAll(state.Mirrors, mirror => mirror?.IsSound() == true)
             ? state with
             {

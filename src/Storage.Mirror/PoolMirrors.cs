@@ -69,6 +69,11 @@ internal static class PoolMirrors
             }
             catch (VolumeException e)
             {
+                if ((await site.Mirrors.FindAsync(name.ToString(), cancellation))?.IsGroup == isGroup)
+                {
+                    return true; // the agent and a command do this at the same time
+                }
+
                 problem ??= $"{(isGroup ? "group" : "volume")} {name} has no mirror of its own: {e.Message}";
                 return false;
             }

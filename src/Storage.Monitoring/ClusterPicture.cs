@@ -24,6 +24,10 @@ internal sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo>
 
     public static string HostOf(OsdInfo osd) => osd.Location.GetValueOrDefault("host", "");
 
+    /// <summary>With its data centre; empty if it has neither.</summary>
+    public static string RackOf(OsdInfo osd) =>
+        $"{osd.Location.GetValueOrDefault("datacenter")} {osd.Location.GetValueOrDefault("rack")}".Trim();
+
     /// <summary>PGs of a pool that have a word in their state.</summary>
     public static long Count(PoolInfo pool, string word) =>
         pool.PgStates.Where(some => some.State.Split('+').Contains(word)).Sum(some => (long)some.Count);

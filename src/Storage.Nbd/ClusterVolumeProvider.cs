@@ -210,6 +210,7 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
     public async ValueTask<IReadOnlyList<string>> ListAsync(CancellationToken cancellation)
     {
         ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
+        bool hasMirrors = map.Pools.Any(pool => pool.Application == PoolInfo.MirrorApplication);
         var names = new List<string>();
         foreach (PoolInfo pool in map.Pools)
         {
@@ -217,7 +218,14 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
             {
                 foreach (VolumeName name in await _store.ListAsync(pool.Name, cancellation))
                 {
-                    names.Add(name.ToString());
+                    // Who lists exports opens each, and a mirror's copy would be refused.
+                    if (
+                        !hasMirrors
+                        || await _store.GetAsync(name, cancellation).OrNullAsync() is { Mirror.IsCopy: false }
+                    )
+                    {
+                        names.Add(name.ToString());
+                    }
                 }
             }
         }

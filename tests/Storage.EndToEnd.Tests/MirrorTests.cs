@@ -51,6 +51,11 @@ public sealed class MirrorTests(ClusterFixture shared)
         await RunAsync(home, "mirror promote vm");
         Assert.Equal(("1 0 3", "1 2 0"), (await ReadAsync(home, "vm"), await ReadAsync(home, "vm@" + kept)));
 
+        await RunAsync(home, "mirror disable vm");
+        await AwaitStateAsync(away, "orphaned");
+        await RunAsync(away, "mirror disable vm");
+        Assert.Equal("1 0 3", await ReadAsync(away, "vm"));
+
         await RunAsync(home, "mirror peer rm away");
         Assert.Contains("no peer of this cluster", await RunAsync(away, "mirror status"));
         await RefusedAsync(away, "mirror peer import " + token, "token is used");

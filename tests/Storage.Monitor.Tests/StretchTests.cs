@@ -85,6 +85,16 @@ public sealed class StretchTests
     }
 
     [Fact]
+    public void TheBalancerEvensOutEachSiteByItself()
+    {
+        _core.Admin("PoolCreate", new PoolCreateRequest { Name = "many", PgNum = 128 });
+        _core.Stretch(StretchState.Both);
+        Core.UpmapPlan plan = Core.UpmapBalancer.Plan(_core.Map, 100);
+        Assert.True(plan is { WorstBefore: > 1, WorstAfter: < 1 });
+        Assert.All(plan.Moves, move => Assert.Equal(move.From.Value % 2, move.To.Value % 2));
+    }
+
+    [Fact]
     public void PoolsAndSitesStayAsTheMonitorsNeedThem()
     {
         _core.Stretch(StretchState.Both);

@@ -308,14 +308,14 @@ internal static class MirrorCommands
                                 },
                                 cancellation
                             );
-                            foreach (MirrorRecord[] some in mirrors.Chunk(AtOnce))
-                            {
-                                await Task.WhenAll(
-                                    some.Select(async mirror =>
+                            var places = new Places(AtOnce);
+                            await Task.WhenAll(
+                                mirrors.Select(mirror =>
+                                    places.RunAsync(async () =>
                                         results.Add(await TryAsync(mirror.Name, change(run, site, admin, mirror)))
                                     )
-                                );
-                            }
+                                )
+                            );
                         }
 
                         Print(run, results);

@@ -103,7 +103,7 @@ internal static class MirrorSession
         var request = new PoolCreateRequest
         {
             Name = ".mirror",
-            Application = MirrorSite.Application,
+            Application = PoolInfo.MirrorApplication,
             PgNum = 1,
             Size = (uint)like.Size,
             MinSize = (uint)like.MinSize,

@@ -95,7 +95,7 @@ public sealed record Capability(
         return Kind switch
         {
             CapabilityKind.Cluster => false,
-            < CapabilityKind.Node when pool.Application == "mirror" => false, // it holds the peers' secrets
+            < CapabilityKind.Node when pool.Application == PoolInfo.MirrorApplication => false, // peers' secrets
 
             CapabilityKind.S3 => isS3,
             CapabilityKind.Volumes when Pool is null => !isS3

@@ -186,7 +186,11 @@ internal sealed class LocalCluster(LocalRequest request, StartLog log)
                 bool isAsWanted =
                     health.Status == HealthStatus.Ok
                     || (osds == 1 && health.Checks.All(check => check.Code == "POOL_NO_REDUNDANCY"));
-                bool settled = health.Status == HealthStatus.Warn && Stopwatch.GetElapsedTime(since) > s_settling;
+                bool settled =
+                    health.Checks.All(check =>
+                        check.Severity != HealthStatus.Err || check.Muted || check.Code == "MIRROR_SPLIT"
+                    )
+                    && Stopwatch.GetElapsedTime(since) > s_settling;
                 return (
                     isAsWanted || settled,
                     health.Checks.Count == 0

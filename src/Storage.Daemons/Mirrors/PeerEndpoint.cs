@@ -72,7 +72,7 @@ internal sealed class PeerEndpoint(MirrorSite site, HttpContext call, Cancellati
     private async Task TellAsync(MirrorSource source)
     {
         byte[] state = MirrorJson.Encode(
-            await source.TellAsync(cancellation) with
+            await source.TellAsync(await ReadAsync<string>(), cancellation) with
             {
                 Addresses = Pairing.AddressesIn(site.Client.Map!),
             }

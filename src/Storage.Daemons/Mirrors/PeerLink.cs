@@ -37,9 +37,9 @@ internal sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDi
 
     private int _last;
 
-    public async Task<SiteState> AskAsync(CancellationToken cancellation)
+    public async Task<SiteState> AskAsync(string mirror, CancellationToken cancellation)
     {
-        using HttpResponseMessage answer = await CallAsync("state", [], cancellation);
+        using HttpResponseMessage answer = await CallAsync("state", MirrorJson.Encode(mirror), cancellation);
         byte[] state = answer.Content.Headers.ContentLength is <= LongestState and long length
             ? new byte[length]
             : throw new MalformedDataException($"peer {site.Name} answers with more than {LongestState >> 20} MiB");

@@ -32,7 +32,10 @@ internal sealed record Invitation(bool Sends, bool Receives, DateTimeOffset Ends
 /// <summary>What a site tells its peer.</summary>
 internal sealed record SiteState(DateTimeOffset Now, MirrorRecord[] Mirrors, string[] Addresses)
 {
-    public MirrorRecord? Find(MirrorRecord own) => Array.Find(Mirrors, one => one.Id == own.Id && one.Name == own.Name);
+    private ILookup<(uint, string), MirrorRecord>? _byName;
+
+    public MirrorRecord? Find(MirrorRecord own) =>
+        (_byName ??= Mirrors.ToLookup(one => (one.Id, one.Name)))[(own.Id, own.Name)].FirstOrDefault();
 }
 
 /// <summary>Asks for what a volume has at a moment from an offset on: all data, or what changed since
@@ -42,7 +45,8 @@ internal sealed record ChangesRequest(string Mirror, string Volume, string Momen
 /// <summary>The way to a peer. Failures are <see cref="IOException"/>s.</summary>
 internal interface IPeerLink
 {
-    Task<SiteState> AskAsync(CancellationToken cancellation);
+    /// <summary>About one mirror, or with an empty name about all.</summary>
+    Task<SiteState> AskAsync(string mirror, CancellationToken cancellation);
 
     /// <summary>Hands over each <see cref="ChangeFrame"/> with its length on the link, until the taker says
     /// false.</summary>

@@ -5,20 +5,6 @@ namespace Storage.Mirror;
 /// <summary>Which volumes belong to a mirror at this site.</summary>
 internal static class MemberSteps
 {
-    /// <summary>Null if there is none of that name.</summary>
-    public static async Task<T?> OrNullAsync<T>(this ValueTask<T> lookUp)
-        where T : class
-    {
-        try
-        {
-            return await lookUp;
-        }
-        catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
-        {
-            return null;
-        }
-    }
-
     /// <summary>The members that exist and bear the mirror's mark.</summary>
     public static async Task<List<VolumeInfo>> ReadMembersAsync(this MirrorTurn turn)
     {

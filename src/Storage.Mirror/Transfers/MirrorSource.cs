@@ -8,14 +8,13 @@ internal sealed class MirrorSource(MirrorSite site, MirrorPeer peer)
     // Also where nothing has changed a frame goes out after so many bytes: silence means a dead link.
     private const long LongestStretch = 16L << 30;
 
-    public async Task<SiteState> TellAsync(CancellationToken cancellation)
+    public async Task<SiteState> TellAsync(string only, CancellationToken cancellation)
     {
-        SortedDictionary<string, MirrorRecord> all = await site.Mirrors.ListAsync(cancellation);
-        return new SiteState(
-            site.Time.GetUtcNow(),
-            [.. all.Values.Where(mirror => mirror.Plan.Peer == peer.Site.Fsid)],
-            []
-        );
+        ICollection<MirrorRecord> all =
+            only.Length == 0 ? (await site.Mirrors.ListAsync(cancellation)).Values
+            : await site.Mirrors.FindAsync(only, cancellation) is { } one ? [one]
+            : [];
+        return new SiteState(site.Time.GetUtcNow(), [.. all.Where(mirror => mirror.Plan.Peer == peer.Site.Fsid)], []);
     }
 
     public async Task SendAsync(

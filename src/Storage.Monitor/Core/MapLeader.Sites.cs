@@ -27,7 +27,7 @@ public sealed partial class MapLeader
         string away = stretch.OtherThan(home);
         if (stretch.Lost is { } lost)
         {
-            // Also if the site that went on is gone now: whatever it did not change can be served.
+            // Also if the site that went on is gone now: an operator may give its writes up.
             if (
                 (link == SiteLink.Steady || (lost == home && now - LeadingSince > Policy.ReportTimeout))
                 && OsdsAt(map, lost).Any(osd => IsBooting(osd, now))

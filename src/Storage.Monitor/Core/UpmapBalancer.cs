@@ -52,17 +52,20 @@ public static class UpmapBalancer
         var counts = new Dictionary<int, int>();
         var held = new Dictionary<int, List<PgId>>();
         var up = new Dictionary<PgId, OsdId[]>();
-        var domains = new Dictionary<long, PoolDomains>();
+        var domains = new Dictionary<long, PoolDomains[]>();
         foreach (PoolInfo pool in map.Pools)
         {
-            var shape = new PoolDomains(map, pool);
-            if (!shape.IsUnderstood)
+            // Each site is evened out by itself.
+            PoolDomains[] parts = map.Stretch is null
+                ? [new(map, pool)]
+                : [new(map, pool, site: 0), new(map, pool, site: 1)];
+            if (!Array.TrueForAll(parts, part => part.IsUnderstood))
             {
                 continue; // rules with several takes, or choices in steps, stay as CRUSH made them
             }
 
-            domains.Add(pool.Id, shape);
-            foreach ((int osd, double share) in shape.Shares())
+            domains.Add(pool.Id, parts);
+            foreach ((int osd, double share) in parts.SelectMany(part => part.Shares()))
             {
                 targets[osd] = targets.GetValueOrDefault(osd) + share;
             }
@@ -151,7 +154,10 @@ public static class UpmapBalancer
                     {
                         if (
                             map.IsUp(new OsdId(to))
-                            && domains[group.Pool].Allows(up[group], new OsdId(from), new OsdId(to))
+                            && map.Stretch?.SiteOf(new OsdId(from)) == map.Stretch?.SiteOf(new OsdId(to))
+                            && Array.Exists(domains[group.Pool], part =>
+                                part.Allows(up[group], new OsdId(from), new OsdId(to))
+                            )
                         )
                         {
                             return new UpmapMove(group, new OsdId(from), new OsdId(to));
@@ -215,7 +221,7 @@ public static class UpmapBalancer
         private readonly Dictionary<int, double> _weights = [];
         private readonly Dictionary<int, int> _domains = [];
 
-        public PoolDomains(ClusterMap map, PoolInfo pool)
+        public PoolDomains(ClusterMap map, PoolInfo pool, int? site = null)
         {
             _pool = pool;
             if (map.Crush.GetRule(pool.RuleId) is not { } rule)
@@ -236,6 +242,11 @@ public static class UpmapBalancer
                                 or CrushStepKind.ChooseLeafIndep
                     ),
             ];
+            if (site is { } at && takes.Length == 2 && choices.Length == 2)
+            {
+                (takes, choices, _pool) = ([takes[at]], [choices[at]], pool with { Size = choices[at].Argument1 });
+            }
+
             if (
                 takes.Length != 1
                 || choices.Length != 1

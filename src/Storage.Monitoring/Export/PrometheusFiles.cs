@@ -48,7 +48,11 @@ internal static class PrometheusFiles
                 http_sd_configs: *daemons
                 relabel_configs:
                   - {source_labels: [role], regex: osd, action: drop}
-                  - {regex: daemon|host|role, action: labeldrop}
+                  - {regex: daemon|host, action: labeldrop}
+                # One series whichever monitor leads: with two, joins on pool_id fail.
+                metric_relabel_configs:
+                  - {source_labels: [role], regex: mon, target_label: instance, replacement: ceph_cluster}
+                  - {regex: role, action: labeldrop}
 
             """;
 

@@ -20,7 +20,7 @@ groups:
           description: Start a majority of the monitors; 'storage mon status' names those that answer.
       - alert: StorageMonitorDown
         expr: >
-          max by (cluster, mon) (storage_mon_in_quorum) == 0 and on (cluster) storage_health_check{code="MON_DOWN"} > 0
+          min by (cluster, mon) (storage_mon_in_quorum) == 0 and on (cluster) storage_health_check{code="MON_DOWN"} > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.mon }} is not in the quorum"

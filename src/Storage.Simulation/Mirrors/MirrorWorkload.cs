@@ -188,7 +188,9 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
     private async Task ReconcileAsync()
     {
         (SimulatedSite home, SimulatedSite away) = (_sites[0], _sites[1]);
-        await InsistAsync(away, "demote", admin => admin.DemoteAsync(Group));
+        await InsistAsync(away, "demote", async admin =>
+            await (await RecordOfAsync(away) is null ? Task.CompletedTask : admin.DemoteAsync(Group))
+        );
         await InsistAsync(home, "promote", admin => admin.PromoteAsync(Group, _usesForce));
         await InsistAsync(away, "resync", admin => admin.ResyncAsync(Group));
         await WriteAsync(home);

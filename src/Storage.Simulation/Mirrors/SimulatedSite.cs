@@ -87,10 +87,10 @@ internal sealed class SimulatedSite(ClientNode node, int number, Action<Exceptio
         await Task.WhenAll(ending);
     }
 
-    public async Task<SiteState> AskAsync(CancellationToken cancellation)
+    public async Task<SiteState> AskAsync(string mirror, CancellationToken cancellation)
     {
         await TravelAsync();
-        byte[] state = MirrorJson.Encode(await new MirrorSource(Other.Steady, AsPeer).TellAsync(cancellation));
+        byte[] state = MirrorJson.Encode(await new MirrorSource(Other.Steady, AsPeer).TellAsync(mirror, cancellation));
         await TravelAsync();
         return MirrorJson.Decode<SiteState>(state);
     }
