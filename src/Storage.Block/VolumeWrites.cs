@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.Reactor;
@@ -14,6 +15,7 @@ internal sealed class VolumeWrites(Volume volume, int most)
 
     private readonly Queue<Task<ResultCode>> _underWay = new();
     private ResultCode _result;
+    private ExceptionDispatchInfo? _failure;
 
     /// <summary>Writes a buffer's beginning; takes over the caller's reference on it. Blocks of zeroes are made
     /// holes.</summary>
@@ -58,6 +60,7 @@ internal sealed class VolumeWrites(Volume volume, int most)
     /// <summary>Throws if a write has failed.</summary>
     public void ThrowIfFailed()
     {
+        _failure?.Throw();
         if (_result != ResultCode.Ok)
         {
             throw new ObjectOperationException(_result, $"cannot write to volume {volume.Info.Name}: {_result}");
@@ -82,7 +85,15 @@ internal sealed class VolumeWrites(Volume volume, int most)
 
     private async ValueTask TakeAsync()
     {
-        ResultCode result = await _underWay.Dequeue();
-        _result = _result == ResultCode.Ok ? result : _result;
+        try
+        {
+            ResultCode result = await _underWay.Dequeue();
+            _result = _result == ResultCode.Ok ? result : _result;
+        }
+        catch (Exception e)
+        {
+            // Kept like a refusal: who notes how far it has come must not take this write for done.
+            _failure ??= ExceptionDispatchInfo.Capture(e);
+        }
     }
 }

@@ -1,38 +1,16 @@
 using Storage.Client;
-using Storage.Cluster;
 using Storage.Messaging;
 
 namespace Storage.Mirror;
 
 /// <summary>Does everything in the name of one owner, so that one fence ends all of it.</summary>
-internal sealed class OwnedClient(IObjectClient client, ulong owner) : IObjectClient
+internal sealed class OwnedClient(IObjectClient client, ulong owner) : ForwardingClient(client)
 {
-    public ClusterMap? Map => client.Map;
-
-    public ulong ClientId => client.ClientId;
-
-    public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>
-        client.WaitForMapAsync(atLeast, cancellation);
-
-    public ValueTask<ClusterMap> ConfirmMapAsync(CancellationToken cancellation = default) =>
-        client.ConfirmMapAsync(cancellation);
-
-    public ValueTask<OperationResult> ExecuteAsync(
+    public override ValueTask<OperationResult> ExecuteAsync(
         long pool,
         string objectName,
         ObjectOperation operation,
         OperationContext context,
         CancellationToken cancellation = default
-    ) => client.ExecuteAsync(pool, objectName, operation, context with { LockOwner = owner }, cancellation);
-
-    public ValueTask<ObjectListing> ListObjectsAsync(
-        long pool,
-        uint groupSeed,
-        ObjectId? after,
-        int limit,
-        CancellationToken cancellation = default
-    ) => client.ListObjectsAsync(pool, groupSeed, after, limit, cancellation);
-
-    ValueTask<StoredPage> IObjectClient.ListStoredAsync(long pool, StoredQuery query, CancellationToken cancellation) =>
-        client.ListStoredAsync(pool, query, cancellation);
+    ) => base.ExecuteAsync(pool, objectName, operation, context with { LockOwner = owner }, cancellation);
 }

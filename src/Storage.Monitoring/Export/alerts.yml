@@ -65,6 +65,7 @@ groups:
           (histogram_quantile(0.5, irate(storage_osd_commit_seconds_bucket[1m])) > 0.05)
           > on (cluster) group_left
           4 * quantile by (cluster) (0.5, histogram_quantile(0.5, irate(storage_osd_commit_seconds_bucket[1m])) > 0)
+          unless on (cluster) max_over_time(storage_health_check{code="OSD_FULL"}[1m]) > 0
         for: 5s
         labels: {severity: warning}
         annotations:

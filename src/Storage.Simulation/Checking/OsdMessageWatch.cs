@@ -201,6 +201,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
 
         if (group.Acting[0] != node.Id && !arrival.IsWrite && node.Map!.Stretch is not null)
         {
+            CheckNearRead(group, reply.Version);
             return; // a near read: the rest is about primaries
         }
 
@@ -278,4 +279,18 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
 
     private PgId? GroupOf(long pool, uint hash) =>
         node.Map?.FindPool(pool) is { } info ? ClusterMap.GroupOf(info, hash) : null;
+
+    private void CheckNearRead(PlacementGroup group, PgVersion shown)
+    {
+        foreach (OsdId member in group.Acting)
+        {
+            OsdNode other = cluster.Osds[member.Value];
+            if (other.FindGroup(group.Id)?.Interval == group.Interval && other.Durable.Of(group.Id).LastUpdate < shown)
+            {
+                throw new SimulationFailedException(
+                    $"{node.Name} shows {shown} of pg {group.Id} before it is durable on {other.Name}"
+                );
+            }
+        }
+    }
 }

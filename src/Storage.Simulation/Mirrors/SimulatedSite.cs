@@ -148,7 +148,7 @@ internal sealed class SimulatedSite(ClientNode node, int number, Action<Exceptio
     private DyingCommand NewLife(int mostSteps) =>
         new(
             node.Cluster,
-            new SiteClient(node.Client!, Name),
+            new SiteClient(node.Client!, Name, () => !IsCalm && mostSteps > 0 && _random.Next(50) == 0),
             IsCalm || mostSteps == 0 ? int.MaxValue : _random.Next(mostSteps)
         );
 

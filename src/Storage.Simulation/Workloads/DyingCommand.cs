@@ -12,7 +12,7 @@ namespace Storage.Simulation.Workloads;
 /// <param name="client">The way.</param>
 /// <param name="steps">Operations and orders that are carried out.</param>
 internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient client, int steps)
-    : IObjectClient,
+    : ForwardingClient(client),
         IVolumeAuthority
 {
     private readonly CommandAuthority _authority = new(cluster);
@@ -21,17 +21,7 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
     /// <summary>It has died.</summary>
     public bool IsDead => _left < 0;
 
-    public ClusterMap? Map => client.Map;
-
-    public ulong ClientId => client.ClientId;
-
-    public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>
-        client.WaitForMapAsync(atLeast, cancellation);
-
-    public ValueTask<ClusterMap> ConfirmMapAsync(CancellationToken cancellation = default) =>
-        client.ConfirmMapAsync(cancellation);
-
-    public ValueTask<OperationResult> ExecuteAsync(
+    public override ValueTask<OperationResult> ExecuteAsync(
         long pool,
         string objectName,
         ObjectOperation operation,
@@ -39,19 +29,8 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
         CancellationToken cancellation = default
     ) =>
         _left-- > 0
-            ? client.ExecuteAsync(pool, objectName, operation, context, cancellation)
+            ? base.ExecuteAsync(pool, objectName, operation, context, cancellation)
             : ValueTask.FromException<OperationResult>(new ObjectDisposedException(nameof(DyingCommand)));
-
-    public ValueTask<ObjectListing> ListObjectsAsync(
-        long pool,
-        uint groupSeed,
-        ObjectId? after,
-        int limit,
-        CancellationToken cancellation = default
-    ) => client.ListObjectsAsync(pool, groupSeed, after, limit, cancellation);
-
-    ValueTask<StoredPage> IObjectClient.ListStoredAsync(long pool, StoredQuery query, CancellationToken cancellation) =>
-        client.ListStoredAsync(pool, query, cancellation);
 
     public ValueTask<ulong> CreateAsync(long pool, ulong request, CancellationToken cancellation)
     {

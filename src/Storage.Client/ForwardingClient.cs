@@ -1,0 +1,37 @@
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Client;
+
+/// <summary>Stands before another client, to change its operations.</summary>
+internal abstract class ForwardingClient(IObjectClient client) : IObjectClient
+{
+    public ClusterMap? Map => client.Map;
+
+    public ulong ClientId => client.ClientId;
+
+    public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>
+        client.WaitForMapAsync(atLeast, cancellation);
+
+    public ValueTask<ClusterMap> ConfirmMapAsync(CancellationToken cancellation = default) =>
+        client.ConfirmMapAsync(cancellation);
+
+    public virtual ValueTask<OperationResult> ExecuteAsync(
+        long pool,
+        string objectName,
+        ObjectOperation operation,
+        OperationContext context,
+        CancellationToken cancellation = default
+    ) => client.ExecuteAsync(pool, objectName, operation, context, cancellation);
+
+    public ValueTask<ObjectListing> ListObjectsAsync(
+        long pool,
+        uint groupSeed,
+        ObjectId? after,
+        int limit,
+        CancellationToken cancellation = default
+    ) => client.ListObjectsAsync(pool, groupSeed, after, limit, cancellation);
+
+    ValueTask<StoredPage> IObjectClient.ListStoredAsync(long pool, StoredQuery query, CancellationToken cancellation) =>
+        client.ListStoredAsync(pool, query, cancellation);
+}
