@@ -70,6 +70,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
     }
 
     [FactWith("chromium")]
+    [Trait("Length", "long")]
     public async Task OpenPagesFollowTheDeathOfAnOsdAndEverybodyCanUseThem()
     {
         await using Browser browser = await OpenAsync();
