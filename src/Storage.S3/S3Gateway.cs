@@ -52,6 +52,7 @@ public sealed partial class S3Gateway
     private readonly WebsiteRequests _websites;
     private readonly AccessLog _log;
     private readonly Notifier _notifier;
+    private readonly EventSender _events;
     private readonly QuotaKeeper _quotas;
     private readonly TimeProvider _time;
     private readonly GarbageCollector _garbage;
@@ -93,7 +94,8 @@ public sealed partial class S3Gateway
             new SessionActions(identities, tokens, new WebTokens(providers, issuers, time), time),
             new TopicActions(topics, webhooks, options.Region)
         );
-        _notifier = new Notifier(topics, webhooks, options.Region, time, logger);
+        _events = new EventSender(indexPool, topics, webhooks, time, logger);
+        _notifier = new Notifier(indexPool, _events, options.Region, time);
         Memory = new MemoryBudget(Math.Max(options.MemoryBytes, options.ChunkBytes * 2L), options.ClientPatience, time);
         _release = new MemoryRelease(Memory, time, Release);
         var data = new ObjectData(dataPool, Memory, options, new ImportSources(indexPool, time));
@@ -151,7 +153,7 @@ public sealed partial class S3Gateway
     }
 
     /// <summary>Does what nobody waits for, round after round: removes what lifecycle rules end and the data of deleted
-    /// and replaced objects, copies objects to other buckets, and writes inventories and usage.</summary>
+    /// and replaced objects, copies objects to other buckets, sends events, and writes inventories and usage.</summary>
     /// <param name="cancellation">Ends it.</param>
     /// <returns>Ends with the cancellation.</returns>
     public Task CollectGarbageAsync(CancellationToken cancellation) =>
@@ -159,7 +161,9 @@ public sealed partial class S3Gateway
             _garbage.RunAsync(_options.GarbageInterval, cancellation),
             _rounds.RunAsync([_lifecycle, .. _reports], cancellation),
             _meter.RunAsync(cancellation),
-            _replicator.RunAsync(cancellation)
+            _replicator.RunAsync(cancellation),
+            _events.RunAsync(cancellation),
+            _log.RunAsync(cancellation)
         );
 
     /// <summary>Copies what replication rules of a bucket want copied and was not yet.</summary>
@@ -209,9 +213,15 @@ public sealed partial class S3Gateway
         using Activity? span = Tracing.IsTurn() ? Tracing.Begin("S3", context.Request.Headers.TraceParent) : null;
         Introduce(context.Response, requestId);
         context.Features.Set<IUserNames>(_users);
+        if (HttpMethods.IsPost(context.Request.Method) || context.Request.Headers.ContainsKey("x-amz-copy-source"))
+        {
+            StoreEventsFirst(context, outcome, requestId);
+        }
+
         try
         {
             await ServeAsync(context, outcome);
+            await _notifier.StoreAsync(context, outcome);
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
         {
@@ -231,8 +241,22 @@ public sealed partial class S3Gateway
 
         _meter.Add(context, outcome, began);
         _log.Add(context, outcome, began);
-        _notifier.Add(context, outcome);
     }
+
+    // For answers with a document, which leave before their request's work returns.
+    private void StoreEventsFirst(HttpContext context, RequestOutcome outcome, string requestId) =>
+        context.Response.OnStarting(async () =>
+        {
+            try
+            {
+                await _notifier.StoreAsync(context, outcome);
+            }
+            catch (S3Exception error)
+            {
+                LogNotServed(_logger, requestId, context.Request.Method, context.Request.Path, error.Message);
+                context.Abort();
+            }
+        });
 
     private async Task ServeAsync(HttpContext context, RequestOutcome outcome)
     {

@@ -67,6 +67,9 @@ public sealed class GatewayFixture : IAsyncLifetime
         await _server!.DisposeAsync();
     }
 
+    /// <summary>Lets a gateway do what nobody waits for, until the result is disposed of.</summary>
+    internal static IAsyncDisposable Upkeep(S3Gateway gateway) => new Running(gateway);
+
     internal async Task<string> NewBucketAsync()
     {
         string name = "b-" + Guid.NewGuid().ToString("N")[..12];
@@ -112,4 +115,19 @@ public sealed class GatewayFixture : IAsyncLifetime
                 MaxErrorRetry = 0,
             }
         );
+
+    private sealed class Running : IAsyncDisposable
+    {
+        private readonly CancellationTokenSource _ending = new();
+        private readonly Task _work;
+
+        internal Running(S3Gateway gateway) => _work = gateway.CollectGarbageAsync(_ending.Token);
+
+        public async ValueTask DisposeAsync()
+        {
+            await _ending.CancelAsync();
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => _work);
+            _ending.Dispose();
+        }
+    }
 }

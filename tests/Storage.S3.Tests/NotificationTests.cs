@@ -4,6 +4,7 @@ using Amazon.S3.Model;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Storage.Messaging;
 using Storage.S3.Events;
 using Storage.S3.Tests.Kit;
 using Xunit;
@@ -51,6 +52,7 @@ public sealed class NotificationTests : IAsyncLifetime
     [Fact]
     public async Task AnObjectThatFitsTheRuleIsToldOf()
     {
+        await using IAsyncDisposable sending = GatewayFixture.Upkeep(Gateway.Gateway);
         string bucket = await Gateway.NewBucketAsync();
         await TellAsync(bucket, Amazon.S3.EventType.ObjectCreatedAll, ".jpg");
         await Gateway.PutAsync(bucket, "notes.txt", "x");
@@ -66,6 +68,7 @@ public sealed class NotificationTests : IAsyncLifetime
     [Fact]
     public async Task EventsComeInOrderAlsoWhenTheFirstIsNotTaken()
     {
+        await using IAsyncDisposable sending = GatewayFixture.Upkeep(Gateway.Gateway);
         string bucket = await Gateway.NewBucketAsync();
         await Gateway.Client.PutBucketVersioningAsync(
             new PutBucketVersioningRequest
@@ -103,6 +106,49 @@ public sealed class NotificationTests : IAsyncLifetime
         );
     }
 
+    [Fact]
+    public async Task OtherGatewaysSendWhatOneHasAnsweredButNeverSent()
+    {
+        string bucket = await Gateway.NewBucketAsync();
+        await TellAsync(bucket, "s3:*", "");
+        await Gateway.PutAsync(bucket, "a", "1");
+        await Gateway.Client.CopyObjectAsync(bucket, "a", bucket, "b");
+        await Gateway.Client.DeleteObjectAsync(bucket, "a");
+
+        await using IAsyncDisposable one = Another(default),
+            other = Another(default);
+        await WaitAsync(() => !HasQueue());
+        Assert.Equal(
+            ["s3:ObjectCreated:Put", "s3:ObjectCreated:Copy", "s3:ObjectRemoved:Delete"],
+            (await HearAsync(3)).Select(heard => heard.GetProperty("EventName").GetString()!)
+        );
+    }
+
+    [Fact]
+    public async Task ARequestWhoseEventCannotBeStoredIsNotAnsweredWell()
+    {
+        string bucket = await Gateway.NewBucketAsync();
+        await Gateway.PutAsync(bucket, "a", "1");
+        await TellAsync(bucket, "s3:*", "");
+        Gateway.Cluster.Fault = (_, name, _) => IsQueue(name) ? ResultCode.NoSpace : ResultCode.Ok;
+        await Assert.ThrowsAsync<Amazon.S3.AmazonS3Exception>(() => Gateway.PutAsync(bucket, "b", "1"));
+        Exception? cut = await Record.ExceptionAsync(() => Gateway.Client.CopyObjectAsync(bucket, "a", bucket, "c"));
+        Assert.True(cut is IOException or HttpRequestException, $"{cut}");
+    }
+
+    [Fact]
+    public async Task EventsAreGivenUpAfterADayAndTheLogSaysSo()
+    {
+        string bucket = await Gateway.NewBucketAsync();
+        await TellAsync(bucket, "s3:*", "");
+        await Gateway.PutAsync(bucket, "a", "1");
+        Assert.True(HasQueue());
+        await using IAsyncDisposable later = Another(TimeSpan.FromHours(25));
+        await WaitAsync(() => !HasQueue());
+        Assert.Empty(_heard);
+        Assert.Contains(Gateway.Log.Entries, entry => entry.Text.Contains("Events lost: 1 ", StringComparison.Ordinal));
+    }
+
     [Theory]
     [InlineData("http://a.test/hook", true)]
     [InlineData("http://a.test/hook/photos?token=x", true)]
@@ -131,6 +177,22 @@ public sealed class NotificationTests : IAsyncLifetime
         );
         Assert.Equal(HttpStatusCode.BadRequest, status);
     }
+
+    private static bool IsQueue(string name) => name.StartsWith(EventQueue.Prefix, StringComparison.Ordinal);
+
+    private static async Task WaitAsync(Func<bool> condition)
+    {
+        for (int i = 0; !condition(); i++)
+        {
+            Assert.True(i < 600, "it did not come about");
+            await Task.Delay(50);
+        }
+    }
+
+    private bool HasQueue() => Gateway.Cluster.Names(1).Any(IsQueue);
+
+    private IAsyncDisposable Another(TimeSpan ahead) =>
+        GatewayFixture.Upkeep(new S3Gateway(Gateway.Cluster, Gateway.Options, new TestClock(ahead, 2), Gateway.Log));
 
     private async Task TellAsync(string bucket, Amazon.S3.EventType events, string suffix)
     {
@@ -171,12 +233,7 @@ public sealed class NotificationTests : IAsyncLifetime
 
     private async Task<List<JsonElement>> HearAsync(int count)
     {
-        for (int i = 0; _heard.Count < count; i++)
-        {
-            Assert.True(i < 600, $"{_heard.Count} events were heard");
-            await Task.Delay(50);
-        }
-
+        await WaitAsync(() => _heard.Count >= count);
         return [.. _heard.Select(text => JsonDocument.Parse(text).RootElement)];
     }
 }

@@ -122,7 +122,6 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
 
     [Theory]
     [InlineData("x-amz-server-side-encryption-context: e30=")]
-    [InlineData("x-amz-website-redirect-location: /other")]
     [InlineData("x-amz-write-offset-bytes: 3")]
     [InlineData("x-amz-checksum-adler32: AAAAAAAAAAA=")]
     [InlineData("x-amz-something-new: yes")]

@@ -2,6 +2,9 @@ using Amazon.S3;
 using Amazon.S3.Model;
 using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Messaging;
+using Storage.S3.Backend;
+using Storage.S3.Buckets;
+using Storage.S3.Tests.Kit;
 using Storage.S3.Users;
 using Xunit;
 using RemoteStore = Storage.S3.Replication.RemoteStore;
@@ -111,6 +114,70 @@ public sealed class ReplicationTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task TagsOfAnOldVersionDoNotMakeItTheNewestInAnotherStore()
+    {
+        string source = await NewBucketAsync(_gateway);
+        string target = await NewBucketAsync(_other);
+        await ReplicateAsync(source, $"arn:aws:s3::other:{target}", "");
+        await _gateway.PutAsync(source, "k", "old");
+        string old = (await HeadAsync(source, "k")).VersionId;
+        await _gateway.PutAsync(source, "k", "new");
+        foreach (string colour in (string[])["before it has arrived", "afterwards"])
+        {
+            await _gateway.Client.PutObjectTaggingAsync(
+                new PutObjectTaggingRequest
+                {
+                    BucketName = source,
+                    Key = "k",
+                    VersionId = old,
+                    Tagging = new Tagging { TagSet = [new Tag { Key = "colour", Value = colour }] },
+                }
+            );
+            await _gateway.Gateway.ReplicateOnceAsync(source, default);
+            Assert.Equal("new", await _other.GetAsync(target, "k"));
+            Assert.Equal(2, (await _other.Client.ListVersionsAsync(target)).Versions.Count);
+        }
+    }
+
+    [Fact]
+    public async Task WhatWaitsArrivesThoughTheIndexGrowsAndItsGatewayDiesAtAnyStep()
+    {
+        var clock = new TestClock(default, 1000);
+        for (int step = 0; ; step += 3)
+        {
+            string source = await NewBucketAsync(_gateway);
+            string target = await NewBucketAsync(_other);
+            await ReplicateAsync(source, $"arn:aws:s3::other:{target}", "");
+            for (int i = 0; i < 8; i++)
+            {
+                await _gateway.PutAsync(source, $"k{i % 4}", $"{i}");
+            }
+
+            var mortal = new MortalClient(_gateway.Cluster, step, Fate.DiesAfter);
+            Exception? death = await Record.ExceptionAsync(async () => Assert.True(await ReshardAsync(mortal, source)));
+            Assert.True(death is null or ObjectDisposedException, $"{death}");
+            var next = new S3Gateway(_gateway.Cluster, _gateway.Options, clock, NullLogger.Instance);
+            var buckets = new OperatorBuckets(_gateway.Cluster, clock, NullLogger.Instance);
+            for (int round = 0; (await buckets.ListBacklogsAsync(default)).Any(one => one.Versions > 0); round++)
+            {
+                Assert.True(round < 10_000, $"step {step}");
+                await next.ReplicateOnceAsync(source, default);
+            }
+
+            for (int i = 4; i < 8; i++)
+            {
+                Assert.Equal($"{i}", await _other.GetAsync(target, $"k{i % 4}"));
+            }
+
+            if (!mortal.IsReached)
+            {
+                Assert.Equal(8, (await _other.Client.ListVersionsAsync(target)).Versions.Count);
+                return;
+            }
+        }
+    }
+
+    [Fact]
     public async Task CopiesAreNotCopiedBack()
     {
         string one = await NewBucketAsync(_gateway);
@@ -158,6 +225,16 @@ public sealed class ReplicationTests : IAsyncLifetime
         );
         return bucket;
     }
+
+    private ValueTask<bool> ReshardAsync(MortalClient client, string bucket) =>
+        new Resharder(
+            Pool.OfIndex(client, _gateway.Options),
+            _gateway.Options with
+            {
+                MostShardEntries = 1,
+            },
+            TimeProvider.System
+        ).CheckAsync(bucket, default);
 
     private Task<GetObjectMetadataResponse> HeadAsync(string bucket, string key) =>
         _gateway.Client.GetObjectMetadataAsync(bucket, key);

@@ -67,6 +67,36 @@ public sealed class WebsiteTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task AnObjectSendsVisitorsElsewhereAndItsCopyDoesNot()
+    {
+        const string Redirect = "x-amz-website-redirect-location";
+        string site = $"{_bucket}.web.test";
+        await PutAsync("moved", $"{Redirect}: /docs/");
+        await PutAsync("copy", $"x-amz-copy-source: {_bucket}/moved");
+
+        WireAnswer visited = await WireClient.SendAsync(_gateway, "GET", "/moved", host: site);
+        Assert.Equal((301, "/docs/"), (visited.Status, visited.Header("Location")));
+        WireAnswer read = await WireClient.SendAsync(_gateway, "GET", $"/{_bucket}/moved");
+        Assert.Equal((200, "/docs/"), (read.Status, read.Header(Redirect)));
+        Assert.Equal(200, await WireClient.StatusAsync(_gateway, "GET", "/copy", host: site));
+        await PutAsync("bad", $"{Redirect}: javascript:alert(1)", 400);
+
+        async Task PutAsync(string key, string header, int status = 200) =>
+            Assert.Equal(
+                status,
+                (
+                    await WireClient.SendAsync(
+                        _gateway,
+                        "PUT",
+                        $"/{_bucket}/{key}",
+                        [header, "x-amz-acl: public-read"],
+                        ""
+                    )
+                ).Status
+            );
+    }
+
+    [Fact]
     public async Task AWebsiteIsReadOnly() =>
         Assert.Equal(405, await WireClient.StatusAsync(_gateway, "PUT", "/k", body: "x", host: $"{_bucket}.web.test"));
 }

@@ -174,6 +174,21 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
         } while (page is { More: true });
     }
 
+    /// <summary>What follows a prefix in the names of the objects that have it.</summary>
+    internal async ValueTask<List<string>> ListNamesAsync(string prefix, CancellationToken cancellation)
+    {
+        var names = new List<string>();
+        await foreach (ObjectId found in client.EnumerateObjectsAsync(await GetIdAsync(cancellation), cancellation))
+        {
+            if (found.Name.StartsWith(prefix, StringComparison.Ordinal))
+            {
+                names.Add(found.Name[prefix.Length..]);
+            }
+        }
+
+        return names;
+    }
+
     internal async ValueTask<byte[]?> ReadWholeAsync(string objectName, CancellationToken cancellation)
     {
         using var operation = new PooledOperation();

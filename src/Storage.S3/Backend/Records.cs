@@ -217,6 +217,9 @@ internal sealed record ChangeRecord : IVersioned
     /// <summary>When the version was written, Unix milliseconds; null from releases before 1.3.</summary>
     public long? Modified { get; init; }
 
+    /// <summary>It is not the version's first note.</summary>
+    public bool MayBeSent { get; init; }
+
     /// <summary>Another one each time that something is said of the version.</summary>
     public required string Nonce { get; init; }
 }

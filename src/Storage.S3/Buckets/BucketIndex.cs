@@ -534,6 +534,7 @@ internal sealed class BucketIndex(Pool pool)
             Key = change.Key,
             VersionId = version,
             Modified = entry.ModifiedUnixMilliseconds,
+            MayBeSent = !change.MakesVersion,
             Nonce = Multipart.NewGarbageId(),
         };
         change.Set(IndexNames.Change(entry), Json.Write(record, RecordContext.Default.ChangeRecord));

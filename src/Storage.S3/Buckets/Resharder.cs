@@ -14,8 +14,9 @@ namespace Storage.S3.Buckets;
 /// <item>The bucket's record names the new index, and asks for notes: from then on every change of a key leaves one in
 /// its shard, in the same operation.</item>
 /// <item>All entries are copied, and then again those of the keys that were noted, until few are left.</item>
-/// <item>The old shards take no more changes (state <c>moving</c>), the last keys are copied, and the record changes to
-/// the new index. This takes some milliseconds, which writers wait for; readers do not.</item>
+/// <item>The old shards take no more changes (state <c>moving</c>), the last keys and the notes for replication are
+/// copied, and the record changes to the new index. This takes some milliseconds, which writers wait for; readers do
+/// not.</item>
 /// </list>
 /// Each step compares what it relies on. So whoever dies, or comes late, leaves the old index as it was: a writer who
 /// has waited for long, or the next attempt, gives the new one up. What nobody uses is removed by the collector.
@@ -35,6 +36,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
 
     private readonly BucketNames _names = new(pool);
     private readonly BucketShards _shards = new(pool);
+    private readonly ReplicationLog _unsent = new(pool);
 
     /// <summary>Gives a bucket more shards if it needs them.</summary>
     /// <param name="name">The bucket's name.</param>
@@ -48,7 +50,6 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             state.Bucket is not { } bucket
             || state.IsBeingRemoved
             || !(pool.Client.Map?.Level >= FormatLevel.S3Settings) // an older gateway would go on with the old index
-            || ReplicationRule.Of(bucket.Settings).Length > 0 // what is to be sent is noted in the shards
         )
         {
             return false;
@@ -72,7 +73,9 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             entries /= 2;
         }
 
-        return shards > bucket.Shards && await ReshardAsync(state, shards, cancellation);
+        return shards > bucket.Shards
+            && await _unsent.ReadAsync(bucket, ShardsOf(bucket), cancellation) is not null // else when it has caught up
+            && await ReshardAsync(state, shards, cancellation);
     }
 
     // Keys are spread by chance, so one shard tells of all.
@@ -188,6 +191,12 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         }
 
         await CatchUpAsync(old, target, cancellation);
+        if (await _unsent.ReadAsync(bucket, old, cancellation) is not { } unsent)
+        {
+            return false;
+        }
+
+        await _unsent.WriteAsync(target, unsent, WhileFilling, cancellation);
         NameState state = await _names.ReadAsync(bucket.Name, cancellation);
         if (state.Bucket is not { } now || now.Id != bucket.Id || now.Next != next || state.IsBeingRemoved)
         {
@@ -223,7 +232,6 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     {
         ObjectOperation operation = new ObjectOperation()
             .AddAttribute(OperationCode.CompareAttribute, BucketShards.StateAttribute, from)
-            .Add(OperationCode.AssertNoOmap, key: "l:"u8)
             .AddAttribute(OperationCode.SetAttribute, BucketShards.StateAttribute, to);
         PoolResult result = await pool.ExecuteAsync(shard, operation, cancellation, evenIfFull: true);
         if (result.Code == ResultCode.GuardFailed)

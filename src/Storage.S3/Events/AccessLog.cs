@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Microsoft.AspNetCore.Http;
@@ -11,7 +10,7 @@ namespace Storage.S3.Events;
 
 /// <summary>
 /// Writes buckets' access logs to the buckets that take them. Lines wait in memory for <see cref="S3Options.LogDelay"/>
-/// and become one object then, so those of a gateway that dies are lost, as S3 has it.
+/// and become one object then, so those of a gateway that is killed are lost, as S3 has it.
 /// </summary>
 /// <param name="buckets">Finds the buckets.</param>
 /// <param name="put">Writes an object: bucket, key and content.</param>
@@ -26,17 +25,31 @@ internal sealed partial class AccessLog(
     ILogger logger
 )
 {
+    // Characters: of one object, and of all that are not written yet.
     private const int LargestBatch = 4 << 20;
-    private readonly ConcurrentDictionary<(LoggingSetting Setting, string Source), Batch> _batches = new();
+    private const int MostWaiting = 32 << 20;
 
-    private sealed class Batch(BucketRecord source)
+    private static readonly TimeSpan s_lastWrite = TimeSpan.FromSeconds(5);
+
+    // Those that take lines; also the lock of the other fields.
+    private readonly Dictionary<(LoggingSetting Setting, string Source), Batch> _open = [];
+    private readonly HashSet<Batch> _unwritten = [];
+    private long _waiting;
+
+    private sealed class Batch((LoggingSetting Setting, string Source) name, BucketRecord source)
     {
+        internal (LoggingSetting Setting, string Source) Name => name;
+
         internal BucketRecord Source => source;
 
         internal StringBuilder Text { get; } = new();
 
-        /// <summary>It is being delivered, and takes nothing more.</summary>
-        internal bool IsClosed { get; set; }
+        internal int RefusedRequests { get; set; }
+
+        /// <summary>Ends its wait.</summary>
+        internal TaskCompletionSource Due { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        internal TaskCompletionSource Ended { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
 
     /// <summary>Notes a request that was answered, if its bucket has a log.</summary>
@@ -53,70 +66,101 @@ internal sealed partial class AccessLog(
         // Sources that share a target and a prefix share its objects, unless each has a folder of its own.
         (LoggingSetting, string) name = (setting, setting.IsPartitioned ? source.Name : "");
         string lines = string.Concat(LogRecord.Of(context, outcome, began, time.GetUtcNow() - began));
-        while (true)
+        Batch? begun = null;
+        lock (_open)
         {
-            var begun = new Batch(source);
-            Batch batch = _batches.GetOrAdd(name, begun);
-            if (batch == begun)
+            if (!_open.TryGetValue(name, out Batch? batch))
             {
-                _ = DeliverAsync(name, batch); // it reports what goes wrong itself
+                _unwritten.Add(_open[name] = batch = begun = new Batch(name, source));
             }
 
-            if (TryAdd(batch, lines))
-            {
-                return;
-            }
+            Append(batch, lines);
+        }
 
-            // It went off in between: the next one takes them.
+        if (begun is not null)
+        {
+            _ = DeliverAsync(begun); // it reports what goes wrong itself
         }
     }
 
-    private static bool TryAdd(Batch batch, string lines)
+    /// <summary>Waits for the gateway's end, and writes then what is left.</summary>
+    internal async Task RunAsync(CancellationToken cancellation)
     {
-        lock (batch.Text)
+        await Task.Delay(Timeout.InfiniteTimeSpan, time, cancellation).Ended();
+        Batch[] left;
+        lock (_open)
         {
-            if (batch.IsClosed)
-            {
-                return false;
-            }
+            left = [.. _unwritten];
+        }
 
-            if (batch.Text.Length + lines.Length <= LargestBatch)
-            {
-                batch.Text.Append(lines);
-            }
+        Array.ForEach(left, batch => batch.Due.TrySetResult());
+        await Task.WhenAll(left.Select(batch => batch.Ended.Task))
+            .WaitAsync(s_lastWrite, time, CancellationToken.None)
+            .Ended();
+    }
 
-            return true;
+    private void Append(Batch batch, string lines)
+    {
+        if (_waiting + lines.Length > MostWaiting)
+        {
+            batch.RefusedRequests++;
+            return;
+        }
+
+        _waiting += lines.Length;
+        if (batch.Text.Append(lines).Length >= LargestBatch)
+        {
+            _open.Remove(batch.Name);
+            batch.Due.TrySetResult();
         }
     }
 
     [SuppressMessage("Design", "CA1031", Justification = "Nobody waits for it: what goes wrong is logged.")]
-    private async Task DeliverAsync((LoggingSetting Setting, string Source) name, Batch batch)
+    private async Task DeliverAsync(Batch batch)
     {
-        await Task.Delay(options.LogDelay, time);
-        _batches.TryRemove(name, out _);
-        LoggingSetting setting = name.Setting;
-        string text;
-        lock (batch.Text)
+        await batch.Due.Task.WaitAsync(options.LogDelay, time).Ended();
+        lock (_open)
         {
-            batch.IsClosed = true;
-            text = batch.Text.ToString();
+            if (_open.GetValueOrDefault(batch.Name) == batch)
+            {
+                _open.Remove(batch.Name);
+            }
+        }
+
+        LoggingSetting setting = batch.Name.Setting;
+        if (batch.RefusedRequests > 0)
+        {
+            LogLost(logger, batch.Source.Name, setting.Target, $"{batch.RefusedRequests} lines found no room to wait");
         }
 
         try
         {
-            BucketRecord target = await buckets.FindNowAsync(setting.Target, CancellationToken.None);
-            if (!setting.IsAllowed(batch.Source, target))
-            {
-                throw new S3Exception(S3Error.AccessDenied, "the target's policy does not allow it any more");
-            }
-
-            string key = setting.KeyOf(batch.Source, options.Region, time.GetUtcNow());
-            await put(setting.Target, key, Encoding.UTF8.GetBytes(text), CancellationToken.None);
+            await (batch.Text.Length > 0 ? WriteAsync(batch, setting) : Task.CompletedTask);
         }
         catch (Exception error)
         {
             LogLost(logger, batch.Source.Name, setting.Target, error.Message);
         }
+
+        lock (_open)
+        {
+            _waiting -= batch.Text.Length;
+            _unwritten.Remove(batch);
+        }
+
+        batch.Ended.SetResult();
+    }
+
+    private async Task WriteAsync(Batch batch, LoggingSetting setting)
+    {
+        BucketRecord target = await buckets.FindNowAsync(setting.Target, CancellationToken.None);
+        if (!setting.IsAllowed(batch.Source, target))
+        {
+            throw new S3Exception(S3Error.AccessDenied, "the target's policy does not allow it any more");
+        }
+
+        string key = setting.KeyOf(batch.Source, options.Region, time.GetUtcNow());
+        await put(setting.Target, key, Encoding.UTF8.GetBytes(batch.Text.ToString()), CancellationToken.None);
     }
 
     [LoggerMessage(

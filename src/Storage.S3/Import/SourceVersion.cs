@@ -28,6 +28,7 @@ internal sealed record SourceVersion(string Key, string? VersionId, bool IsMarke
         "Content-Disposition",
         "Content-Language",
         "Cache-Control",
+        Objects.StoredHeaders.Redirect,
         "Expires",
     ];
 
@@ -108,7 +109,10 @@ internal sealed record SourceVersion(string Key, string? VersionId, bool IsMarke
             Headers = headers
                 .Where(header => s_kept.Contains(header.Key, StringComparer.OrdinalIgnoreCase) || IsMeta(header.Key))
                 .ToDictionary(
-                    header => IsMeta(header.Key) ? header.Key.ToLowerInvariant() : header.Key,
+                    header =>
+                        header.Key.StartsWith("x-amz-", StringComparison.OrdinalIgnoreCase)
+                            ? header.Key.ToLowerInvariant()
+                            : header.Key,
                     header => header.Value,
                     StringComparer.OrdinalIgnoreCase
                 ),

@@ -49,6 +49,7 @@ internal sealed class ObjectCopies(
             && sourceKey == key
             && !replacesHeaders
             && !replacesTags
+            && call.Header(StoredHeaders.Redirect).Length == 0
             && protection?.Kind == source.Encryption
             && storage.Name == source.StorageClass
         )
@@ -69,6 +70,9 @@ internal sealed class ObjectCopies(
 
         // A full copy, also onto itself: no data is shared between objects, so removing one never harms another.
         algorithm ??= source.ChecksumAlgorithm;
+        Dictionary<string, string> headers = replacesHeaders
+            ? StoredHeaders.Of(call.Request)
+            : StoredHeaders.OfCopy(call.Request, source.Headers);
         ObjectEntry entry = await objects.AddAsync(call, bucket, key, protection, storage, source.Size, async segment =>
         {
             Copy copy = await CopyAsync(
@@ -86,7 +90,7 @@ internal sealed class ObjectCopies(
                 ModifiedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
                 Owner = ownership.Owner,
                 Acl = ownership.Acl,
-                Headers = replacesHeaders ? StoredHeaders.Of(call.Request) : source.Headers,
+                Headers = headers,
                 Tags = replacesTags ? tags : source.Tags,
                 StorageClass = storage.Name,
                 Retention = retention,

@@ -20,6 +20,13 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
         call.Outcome.Add(key, entry);
         byte[]? secret = await encryption.OpenAsync(call, entry.Encryption);
         HttpResponse response = call.Response;
+        if (call.IsOfWebsite && entry.Headers.TryGetValue(StoredHeaders.Redirect, out string? place))
+        {
+            response.StatusCode = StatusCodes.Status301MovedPermanently;
+            response.Headers.Location = place;
+            return;
+        }
+
         ObjectLookup.WriteVersion(call, bucket, entry);
         response.Headers.ETag = $"\"{entry.ETag}\"";
         DateTimeOffset modified = DateTimeOffset.FromUnixTimeMilliseconds(entry.ModifiedUnixMilliseconds);

@@ -7,7 +7,11 @@ namespace Storage.S3.Objects;
 /// <summary>Headers that are kept with an object and come back with it.</summary>
 internal static class StoredHeaders
 {
+    /// <summary>Where a website sends who asks for the object.</summary>
+    internal const string Redirect = "x-amz-website-redirect-location";
+
     private const int MostMetadataBytes = 8 << 10;
+    private const int LongestRedirect = 2 << 10;
     private static readonly string[] s_kept =
     [
         "Content-Type",
@@ -48,6 +52,7 @@ internal static class StoredHeaders
             }
         }
 
+        TakeRedirect(request, headers);
         int metadataBytes = 0;
         foreach ((string name, Microsoft.Extensions.Primitives.StringValues value) in request.Headers)
         {
@@ -67,6 +72,15 @@ internal static class StoredHeaders
             };
     }
 
+    /// <summary>Those of a copy that keeps its source's. A redirect is never copied.</summary>
+    internal static Dictionary<string, string> OfCopy(HttpRequest request, Dictionary<string, string> source)
+    {
+        var headers = new Dictionary<string, string>(source);
+        headers.Remove(Redirect);
+        TakeRedirect(request, headers);
+        return headers;
+    }
+
     /// <summary>Adds them to an answer, with what the request wants in their place.</summary>
     internal static void Write(S3Call call, Dictionary<string, string> headers)
     {
@@ -83,5 +97,28 @@ internal static class StoredHeaders
                 call.Response.Headers[header] = HeaderText.Checked(query, value);
             }
         }
+    }
+
+    private static void TakeRedirect(HttpRequest request, Dictionary<string, string> headers)
+    {
+        if (request.Headers[Redirect].ToString() is not { Length: > 0 } place)
+        {
+            return;
+        }
+
+        bool isAddress =
+            place[0] == '/'
+            || place.StartsWith("http://", StringComparison.Ordinal)
+            || place.StartsWith("https://", StringComparison.Ordinal);
+        headers[Redirect] =
+            isAddress && place.Length <= LongestRedirect
+                ? HeaderText.Checked(Redirect, place)
+                : throw new S3Exception(
+                    new S3Error(
+                        "InvalidRedirectLocation",
+                        400,
+                        $"A redirect begins with /, http:// or https://, and has at most {LongestRedirect} characters."
+                    )
+                );
     }
 }

@@ -62,7 +62,8 @@ internal static class OperationTable
     private const string FormResult = "bucket key etag";
 
     private const string Bypass = "x-amz-bypass-governance-retention";
-    private const string Traits = "x-amz-tagging x-amz-object-lock-* x-amz-storage-class " + Encrypted;
+    private const string Traits =
+        "x-amz-tagging x-amz-object-lock-* x-amz-storage-class x-amz-website-redirect-location " + Encrypted;
     private const string Encrypted =
         "x-amz-server-side-encryption x-amz-server-side-encryption-aws-kms-key-id " + CustomerKey;
     private const string CustomerKey =

@@ -19,6 +19,7 @@ internal readonly record struct TouchedObject(
 internal sealed class RequestOutcome
 {
     private readonly List<TouchedObject> _objects = [];
+    private int _told;
 
     /// <summary>What was asked for; null if the request did not come so far.</summary>
     internal BucketAccess? Access { get; set; }
@@ -40,6 +41,17 @@ internal sealed class RequestOutcome
             {
                 return [.. _objects];
             }
+        }
+    }
+
+    /// <summary>Those of <see cref="Objects"/> that no earlier call has returned.</summary>
+    internal List<TouchedObject> TakeUntold()
+    {
+        lock (_objects)
+        {
+            List<TouchedObject> untold = _objects[_told..];
+            _told = _objects.Count;
+            return untold;
         }
     }
 

@@ -20,6 +20,9 @@ internal sealed record S3Call(
     RequestOutcome Outcome
 )
 {
+    /// <summary>A visitor of a website has sent it.</summary>
+    internal bool IsOfWebsite { get; init; }
+
     /// <summary>The user whose buckets it is about.</summary>
     internal string Owner => Caller.Account;
 

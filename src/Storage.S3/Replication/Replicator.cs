@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using Storage.Client;
-using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -32,7 +31,7 @@ internal sealed partial class Replicator(
     private static readonly TimeSpan s_round = TimeSpan.FromSeconds(30);
 
     private readonly ConcurrentDictionary<string, bool> _changed = new(StringComparer.Ordinal);
-    private readonly ReplicationLease _lease = new(pool, time);
+    private readonly WorkLease _lease = new(pool, ReplicationLog.Lease, time);
     private readonly BucketNames _names = new(pool);
 
     /// <summary>Tells that the log of a bucket has grown.</summary>
@@ -48,7 +47,9 @@ internal sealed partial class Replicator(
             try
             {
                 bool isRound = time.GetElapsedTime(round) >= s_round;
-                string[] names = isRound ? await ListAsync(cancellation) : [.. _changed.Keys];
+                List<string> names = isRound
+                    ? await pool.ListNamesAsync(BucketNames.Prefix, cancellation)
+                    : [.. _changed.Keys];
                 round = isRound ? time.GetTimestamp() : round;
                 foreach (string name in names)
                 {
@@ -79,22 +80,6 @@ internal sealed partial class Replicator(
             new ParallelOptions { MaxDegreeOfParallelism = AtOnce, CancellationToken = cancellation },
             async (shard, stop) => await SendAsync(bucket, BucketShards.ShardName(bucket, shard), stop)
         );
-    }
-
-    private async ValueTask<string[]> ListAsync(CancellationToken cancellation)
-    {
-        var names = new List<string>();
-        await foreach (
-            ObjectId found in pool.Client.EnumerateObjectsAsync(await pool.GetIdAsync(cancellation), cancellation)
-        )
-        {
-            if (found.Name.StartsWith(BucketNames.Prefix, StringComparison.Ordinal))
-            {
-                names.Add(found.Name[BucketNames.Prefix.Length..]);
-            }
-        }
-
-        return [.. names];
     }
 
     private async ValueTask SendAsync(BucketRecord bucket, string shard, CancellationToken cancellation)
@@ -154,13 +139,13 @@ internal sealed partial class Replicator(
     {
         try
         {
-            ObjectEntry? entry = await index.FindWholeAsync(
-                bucket with
-                { },
-                change.Key,
-                change.VersionId,
-                cancellation
-            );
+            BucketRecord now = bucket with { };
+            ObjectEntry? entry = await index.FindWholeAsync(now, change.Key, change.VersionId, cancellation);
+            if (now.Generation != bucket.Generation)
+            {
+                return false; // its note is in the new index
+            }
+
             if (entry is null)
             {
                 return true; // removed since
@@ -168,11 +153,14 @@ internal sealed partial class Replicator(
 
             foreach (ReplicaPlace place in ReplicationRule.PlacesOf(bucket.Settings, change.Key, entry))
             {
-                await (
-                    place.Remote.Length == 0
-                        ? here.CopyAsync(bucket, change.Key, entry, place.Bucket, cancellation)
-                        : elsewhere.CopyAsync(bucket, change.Key, entry, place, cancellation)
-                );
+                if (place.Remote.Length == 0)
+                {
+                    await here.CopyAsync(bucket, change.Key, entry, place.Bucket, cancellation);
+                }
+                else if (!change.MayBeSent || !await IsOvertakenAsync(bucket, change.Key, entry, place, cancellation))
+                {
+                    await elsewhere.CopyAsync(bucket, change.Key, entry, place, cancellation);
+                }
             }
 
             return true;
@@ -190,6 +178,25 @@ internal sealed partial class Replicator(
             return false;
         }
     }
+
+    // Whether a newer version has arrived. Another store would take this one for the newest if it came again.
+    private async ValueTask<bool> IsOvertakenAsync(
+        BucketRecord bucket,
+        string key,
+        ObjectEntry entry,
+        ReplicaPlace place,
+        CancellationToken cancellation
+    ) =>
+        await index.FindVersionAsync(
+            bucket,
+            key,
+            other =>
+                other.VersionId is not null && ReplicationRule.PlacesOf(bucket.Settings, key, other).Contains(place),
+            cancellation
+        )
+            is { } newest
+        && newest.Order > entry.Order
+        && !await index.HasAsync(bucket, key, IndexNames.Change(newest), cancellation);
 
     [LoggerMessage(30, LogLevel.Warning, "Replication stopped; it goes on at the next round")]
     private static partial void LogFailed(ILogger logger, Exception error);

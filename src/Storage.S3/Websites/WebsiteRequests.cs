@@ -132,7 +132,7 @@ internal sealed class WebsiteRequests(
         S3Action action = HttpMethods.IsHead(context.Request.Method) ? S3Action.HeadObject : S3Action.GetObject;
         var unsigned = new AuthenticatedRequest("", PayloadMode.Unsigned, "", [], "", "", "");
         using var body = new PayloadReader(Stream.Null, unsigned, 0, "", null);
-        var call = new S3Call(action, context, Caller.Anonymous, body, lists, outcome);
+        var call = new S3Call(action, context, Caller.Anonymous, body, lists, outcome) { IsOfWebsite = true };
         BucketAccess access = call.To(action, bucketName, key) with { Found = bucket => outcome.Bucket = bucket };
         outcome.Access = access;
         await buckets.UseAsync(call, access, bucket => get(call, bucket, key));
