@@ -53,6 +53,7 @@ public sealed partial class PackageTests(ClusterFixture cluster)
         finally
         {
             await Tool.RunAsync("env", "-C", work, tool, "cluster", "down");
+            Directory.Delete(folder, recursive: true);
         }
     }
 

@@ -23,7 +23,7 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
     {
         string packed = Path.Combine(cluster.Root, "tests/released", release);
         (await Tool.RunAsync("tar", "-C", cluster.Folder, "-xJf", packed + ".tar.xz")).Expect();
-        await using OwnCluster own = OwnCluster.Existing(cluster, release, Ports);
+        await using OwnCluster own = OwnCluster.At(cluster, release, Ports);
         (await Tool.RunAsync(Path.Combine(cluster.Root, "cluster/up"), "--data", own.Data)).Expect();
         string tree = cluster.TempFile(release + ".objects");
         (await AwsAsync(own, "s3", "sync", "--no-progress", "s3://photos", tree)).Expect();

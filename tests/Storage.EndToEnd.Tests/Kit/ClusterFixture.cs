@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
 using System.Text.Json;
 
 namespace Storage.EndToEnd.Tests.Kit;
@@ -9,6 +11,7 @@ public sealed class ClusterFixture : IAsyncLifetime
 {
     private static readonly TimeSpan s_healthPatience = TimeSpan.FromSeconds(90);
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(100);
+    private static readonly TcpListener s_claim = ClaimPorts();
 
     public string Root { get; } = FindRoot();
 
@@ -16,8 +19,8 @@ public sealed class ClusterFixture : IAsyncLifetime
 
     public string Data => Path.Combine(Folder, "cluster");
 
-    /// <summary>Below the ports that the kernel gives to outgoing connections.</summary>
-    public int PortBase { get; } = 12000 + (Environment.ProcessId % 200 * 100);
+    /// <summary>The first of 99 ports that no other run of these tests takes.</summary>
+    public int PortBase => ((IPEndPoint)s_claim.LocalEndpoint).Port - 99;
 
     /// <summary>URI of the gateway, without an export's name.</summary>
     public string Nbd { get; private set; } = "";
@@ -64,7 +67,7 @@ public sealed class ClusterFixture : IAsyncLifetime
     {
         string[] first = File.Exists(Path.Combine(Data, "cluster.json"))
             ? []
-            : ["--port-base", $"{PortBase}", "--osd-size", "3GiB"];
+            : ["--port-base", $"{PortBase}", "--osd-size", "1536MiB"];
         (await Tool.RunAsync(Path.Combine(Root, "cluster/up"), ["--data", Data, .. first])).Expect();
     }
 
@@ -164,6 +167,24 @@ public sealed class ClusterFixture : IAsyncLifetime
 
     private async Task ExpectAsync(string verb, string[] daemons) =>
         (await StorageAsync(["daemon", verb, .. daemons])).Expect();
+
+    // Who listens on the last of a hundred ports has them all. They lie below those of outgoing connections.
+    private static TcpListener ClaimPorts()
+    {
+        for (int tried = 0; ; tried++)
+        {
+            var claim = new TcpListener(IPAddress.Loopback, 12099 + ((Environment.ProcessId + tried) % 200 * 100));
+            try
+            {
+                claim.Start();
+                return claim;
+            }
+            catch (SocketException) when (tried < 200)
+            {
+                claim.Dispose();
+            }
+        }
+    }
 
     private static string FindRoot()
     {

@@ -22,10 +22,14 @@ public sealed class OwnCluster : IAsyncDisposable
 
     public int NbdPort => PortBase + 9;
 
-    /// <summary>A cluster whose folder is there already, with the ports that it names; not started yet.</summary>
-    public static OwnCluster Existing(ClusterFixture shared, string name, int portBase) => new(shared, name, portBase);
+    /// <summary>What <c>cluster/up</c> makes it with.</summary>
+    public string[] Making =>
+        ["--data", Data, "--port-base", PortBase.ToString(CultureInfo.InvariantCulture), "--osd-size", "512MiB"];
 
-    /// <param name="portOffset">From the shared cluster's first port; 30 ports are used.</param>
+    /// <summary>A cluster that the test starts itself.</summary>
+    public static OwnCluster At(ClusterFixture shared, string name, int portBase) => new(shared, name, portBase);
+
+    /// <param name="portOffset">From the shared cluster's first port; 29 ports are used.</param>
     public static async Task<OwnCluster> UpAsync(
         ClusterFixture shared,
         string name,
@@ -34,21 +38,23 @@ public sealed class OwnCluster : IAsyncDisposable
     )
     {
         var cluster = new OwnCluster(shared, name, shared.PortBase + portOffset);
-        (
-            await Tool.RunAsync(
-                Path.Combine(shared.Root, "cluster/up"),
-                [
-                    "--data",
-                    cluster.Data,
-                    "--port-base",
-                    cluster.PortBase.ToString(CultureInfo.InvariantCulture),
-                    "--osd-size",
-                    "512MiB",
-                    .. arguments,
-                ]
-            )
-        ).Expect();
-        return cluster;
+        try
+        {
+            (await Tool.RunAsync(Path.Combine(shared.Root, "cluster/up"), [.. cluster.Making, .. arguments])).Expect();
+            return cluster;
+        }
+        catch
+        {
+            await cluster.DisposeAsync(); // or its daemons would keep the next test's ports
+            throw;
+        }
+    }
+
+    /// <summary>Of each daemon.</summary>
+    public async Task<int[]> ProcessesAsync()
+    {
+        using JsonDocument daemons = await JsonAsync("daemons");
+        return [.. daemons.RootElement.EnumerateArray().Select(daemon => daemon.GetProperty("pid").GetInt32())];
     }
 
     public Task<Tool.Result> StorageAsync(params string[] arguments) =>
@@ -70,7 +76,7 @@ public sealed class OwnCluster : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await Tool.RunAsync(Path.Combine(_shared.Root, "cluster/down"), "--data", Data);
-        if (Environment.GetEnvironmentVariable("STORAGE_KEEP") is null)
+        if (Environment.GetEnvironmentVariable("STORAGE_KEEP") is null && Directory.Exists(Data))
         {
             Directory.Delete(Data, recursive: true);
         }
