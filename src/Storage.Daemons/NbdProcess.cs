@@ -72,7 +72,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
                         ),
                 };
                 var endPoint = new IPEndPoint(IPAddress.Parse(address.Host), address.Port);
-                VolumeGateway gateway = store.CreateGateway(
+                VolumeGateway gateway = store.Openers.CreateGateway(
                     $"{context.Name} at {context.Label.Host}, {address}",
                     home.Node is { } node && node.Bind == address.Host
                         ? (address with { Host = node.Address }).ToString()
@@ -167,12 +167,12 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
             await Task.Delay(s_betweenPurges, time);
             try
             {
-                foreach (TrashedVolume volume in await store.PurgeExpiredAsync())
+                foreach (TrashedVolume volume in await store.Trash.PurgeExpiredAsync())
                 {
                     context.Log.LogInformation("volume {Volume} has expired in the trash and is gone", volume.Name);
                 }
 
-                foreach (VolumeName volume in await store.CompleteMapsAsync())
+                foreach (VolumeName volume in await store.Maps.CompleteMapsAsync())
                 {
                     context.Log.LogInformation("volume {Volume} has an object map now", volume);
                 }

@@ -175,7 +175,7 @@ internal sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellatio
             foreach (MomentPart part in turn.Record.Newest!.Parts)
             {
                 made.Add(VolumeName.Parse(part.Volume + TestSuffix));
-                await site.Volumes.CloneAsync(
+                await site.Volumes.Clones.CloneAsync(
                     VolumeName.Parse($"{part.Volume}@{turn.Record.Newest.Name}"),
                     made[^1],
                     cancellation
@@ -191,7 +191,7 @@ internal sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellatio
     {
         foreach (string member in mirror.Members)
         {
-            await site.Volumes.EndRemovalAsync(VolumeName.Parse(member + TestSuffix), cancellation);
+            await site.Volumes.Mirrors.EndRemovalAsync(VolumeName.Parse(member + TestSuffix), cancellation);
         }
 
         List<VolumeName> clones = await FindTestsAsync(mirror);
@@ -219,7 +219,7 @@ internal sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellatio
             if (
                 await site.Volumes.GetAsync(VolumeName.Parse(member + TestSuffix), cancellation).OrNullAsync()
                     is { } clone
-                && await site.Volumes.FindParentAsync(clone, cancellation) is { Name.Snapshot: { } origin }
+                && await site.Volumes.Clones.FindParentAsync(clone, cancellation) is { Name.Snapshot: { } origin }
                 && new MirrorMark(mirror.Id, true).Owns(origin)
             )
             {

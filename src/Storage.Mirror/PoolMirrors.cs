@@ -9,7 +9,7 @@ internal static class PoolMirrors
 
     /// <summary>Notes in a volume's metadata that it is not mirrored with its pool.</summary>
     public static ValueTask LeaveOutAsync(MirrorSite site, VolumeName volume, CancellationToken cancellation) =>
-        site.Volumes.SetMetadataAsync(volume, s_leftOut.Key, s_leftOut.Value, cancellation);
+        site.Volumes.Metadata.SetMetadataAsync(volume, s_leftOut.Key, s_leftOut.Value, cancellation);
 
     /// <exception cref="VolumeException">Some are not mirrored as they should be; the others are.</exception>
     public static async Task EnableAsync(MirrorSite site, string pool, MirrorPlan plan, CancellationToken cancellation)
@@ -17,9 +17,9 @@ internal static class PoolMirrors
         SortedDictionary<string, MirrorRecord> mirrors = await site.Mirrors.ListAsync(cancellation);
         HashSet<string> taken = [.. mirrors.Values.SelectMany(mirror => mirror.Members)];
         string? problem = null;
-        foreach (VolumeGroup group in await site.Volumes.ListGroupsAsync(pool, cancellation))
+        foreach (VolumeGroup group in await site.Volumes.Groups.ListGroupsAsync(pool, cancellation))
         {
-            IReadOnlyList<VolumeInfo> volumes = await site.Volumes.ReadGroupAsync(group, cancellation);
+            IReadOnlyList<VolumeInfo> volumes = await site.Volumes.Groups.ReadGroupAsync(group, cancellation);
             if (
                 mirrors.GetValueOrDefault(group.Name.ToString()) is { IsGroup: true }
                 || await TryAsync(group.Name, true, volumes)
@@ -52,12 +52,12 @@ internal static class PoolMirrors
             {
                 foreach (VolumeInfo volume in volumes)
                 {
-                    if ((await site.Volumes.ListMetadataAsync(volume.Name, cancellation)).Contains(s_leftOut))
+                    if ((await site.Volumes.Metadata.ListMetadataAsync(volume.Name, cancellation)).Contains(s_leftOut))
                     {
                         return false;
                     }
 
-                    site.Volumes.RefuseMirrored(volume);
+                    site.Volumes.Mirrors.RefuseMirrored(volume);
                 }
 
                 await (

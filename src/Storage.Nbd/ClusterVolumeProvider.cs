@@ -32,7 +32,7 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
     /// <param name="holder">Who holds the locks: the gateway's name, unique and the same at each start. Null writes
     /// without locks, and opens volumes without a word.</param>
     public ClusterVolumeProvider(IObjectClient client, VolumeStore store, string? holder = null)
-        : this(client, store, holder is null ? null : store.CreateGateway(holder)) { }
+        : this(client, store, holder is null ? null : store.Openers.CreateGateway(holder)) { }
 
     /// <summary>Creates the provider.</summary>
     /// <param name="client">The client, on the server's loop.</param>

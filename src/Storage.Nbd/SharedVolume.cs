@@ -196,7 +196,7 @@ internal sealed class SharedVolume
         }
 
         byte[] passphrase = await keys.FindAsync(name with { Snapshot = null }, default);
-        byte[] area = await VolumeStore.ReadContainerAsync(Volume);
+        byte[] area = await LuksContainers.ReadContainerAsync(Volume);
         LuksHeader header = LuksHeader.Read(area);
 
         // Takes up to seconds, and is meant to.

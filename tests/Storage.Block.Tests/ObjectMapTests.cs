@@ -87,7 +87,7 @@ public sealed class ObjectMapTests
             {
                 try
                 {
-                    Task<bool> completing = NewStore(steps).CompleteMapAsync(s_disk).AsTask();
+                    Task<bool> completing = NewStore(steps).Maps.CompleteMapAsync(s_disk).AsTask();
                     await WriteAsync(volume, 20 + (steps % 10));
                     await completing;
                     break;
@@ -110,7 +110,7 @@ public sealed class ObjectMapTests
                 );
             }
 
-            Assert.False(await store.CompleteMapAsync(s_disk));
+            Assert.False(await store.Maps.CompleteMapAsync(s_disk));
         });
 
     // As the first release made volumes.

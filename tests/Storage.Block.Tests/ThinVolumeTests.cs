@@ -101,7 +101,7 @@ public sealed class ThinVolumeTests
             );
             await WriteAsync(await CreateAsync(Huge), 0, Huge / 2, Huge - 1);
             (long operations, long listings) = (_client.Operations, _client.Listings);
-            VolumeUsage usage = Assert.Single(await _store.MeasureAsync("volumes", [s_disk]));
+            VolumeUsage usage = Assert.Single(await _store.Usage.MeasureAsync("volumes", [s_disk]));
             Assert.Equal((3, 3 * 4096), (usage.Objects, usage.Bytes));
             Assert.InRange(_client.Operations - operations, 1, 20);
             Assert.InRange(_client.Listings - listings, 3, 20);
@@ -161,14 +161,14 @@ public sealed class ThinVolumeTests
             VolumeInfo empty = await _store.CreateAsync(VolumeName.Parse("empty"), 1 << 20);
             var lost = new Volume(_client, empty with { Id = "00000000000000aa" });
             await WriteAsync(lost, 0);
-            IReadOnlyList<VolumeUsage> usages = await _store.MeasureAsync("volumes");
+            IReadOnlyList<VolumeUsage> usages = await _store.Usage.MeasureAsync("volumes");
             Assert.Equal(
                 [("disk", 3, 3 * 4096L), ("empty", 0, 0L), (null, 1, 4096L)],
                 usages.Select(usage => (usage.Volume?.Name.Name, usage.Objects, usage.TotalBytes))
             );
-            Assert.Equal(3 * 4096, Assert.Single(await _store.MeasureAsync("volumes", [s_disk])).Bytes);
+            Assert.Equal(3 * 4096, Assert.Single(await _store.Usage.MeasureAsync("volumes", [s_disk])).Bytes);
             await Assert.ThrowsAsync<VolumeException>(async () =>
-                await _store.MeasureAsync("volumes", [VolumeName.Parse("nothing")])
+                await _store.Usage.MeasureAsync("volumes", [VolumeName.Parse("nothing")])
             );
         });
 

@@ -32,7 +32,7 @@ public sealed class VolumeCloneTests
         Run(async store =>
         {
             byte[] golden = await MakeGoldenAsync(store, 4 * ObjectBytes);
-            VolumeInfo made = await store.CloneAsync(s_first, s_clone);
+            VolumeInfo made = await store.Clones.CloneAsync(s_first, s_clone);
             Assert.Equal(golden.Length, made.Size);
             Assert.DoesNotContain(await NamesAsync(), name => name.StartsWith(DataOf(made), StringComparison.Ordinal));
             Volume clone = await store.OpenAsync(s_clone);
@@ -62,16 +62,16 @@ public sealed class VolumeCloneTests
         Run(async store =>
         {
             byte[] content = await MakeGoldenAsync(store, ObjectBytes);
-            await store.CloneAsync(s_first, s_clone);
+            await store.Clones.CloneAsync(s_first, s_clone);
             await store.ResizeAsync(s_clone, 8192 + 512, allowShrink: true);
             await store.ResizeAsync(s_clone, ObjectBytes);
             content.AsSpan(8192 + 512).Clear();
             await WriteAsync(await store.OpenAsync(s_clone), content, 8192, ObjectBytes - 8192);
             await store.CreateSnapshotAsync(s_clone with { Snapshot = "cut" });
             var last = new VolumeName("pool", "last");
-            await store.CloneAsync(s_clone with { Snapshot = "cut" }, last);
+            await store.Clones.CloneAsync(s_clone with { Snapshot = "cut" }, last);
 
-            Assert.Null((await store.FlattenAsync(last)).Parent);
+            Assert.Null((await store.Flattener.FlattenAsync(last)).Parent);
             await CompareAsync(await store.OpenAsync(last), content);
         });
 
@@ -80,9 +80,9 @@ public sealed class VolumeCloneTests
         Run(async store =>
         {
             byte[] golden = await MakeGoldenAsync(store, 4 * ObjectBytes);
-            await store.CloneAsync(s_first, s_clone);
+            await store.Clones.CloneAsync(s_first, s_clone);
             await WriteAsync(await store.OpenAsync(s_clone), golden, 8192, 4096);
-            Assert.Equal(4096, (await store.MeasureAsync("pool", [s_clone])).Single().Bytes);
+            Assert.Equal(4096, (await store.Usage.MeasureAsync("pool", [s_clone])).Single().Bytes);
         });
 
     [Fact]
@@ -94,7 +94,7 @@ public sealed class VolumeCloneTests
             await Numbers.WriteAsync(volume, 4096, 1);
             await Numbers.WriteAsync(volume, 2 * ObjectBytes, 1);
             await store.CreateSnapshotAsync(s_first);
-            await store.CloneAsync(s_first, s_clone);
+            await store.Clones.CloneAsync(s_first, s_clone);
             Volume clone = await store.OpenAsync(s_clone);
             await Numbers.WriteAsync(clone, 12288, 1);
             await clone.DiscardAsync(2 * ObjectBytes, 4096);
@@ -108,14 +108,17 @@ public sealed class VolumeCloneTests
         Run(async store =>
         {
             byte[] golden = await MakeGoldenAsync(store, 2 * ObjectBytes);
-            await store.CloneAsync(s_first, s_clone);
+            await store.Clones.CloneAsync(s_first, s_clone);
             VolumeName second = s_clone with { Name = "second" };
-            await store.CloneAsync(s_first, second);
-            Assert.Equal([s_clone, second], (await store.ListClonesAsync(s_golden)).Select(clone => clone.Clone));
+            await store.Clones.CloneAsync(s_first, second);
+            Assert.Equal(
+                [s_clone, second],
+                (await store.Clones.ListClonesAsync(s_golden)).Select(clone => clone.Clone)
+            );
             await store.RemoveSnapshotAsync(s_first);
             Assert.Empty(await store.ListSnapshotsAsync(s_golden));
             await Assert.ThrowsAsync<VolumeException>(async () => await store.OpenAsync(s_first));
-            Assert.Equal((s_first, true), await store.FindParentAsync(await store.GetAsync(s_clone)));
+            Assert.Equal((s_first, true), await store.Clones.FindParentAsync(await store.GetAsync(s_clone)));
 
             // The name is free for another one.
             await store.CreateSnapshotAsync(s_first);
@@ -138,7 +141,7 @@ public sealed class VolumeCloneTests
             for (int i = 0; i < 5; i++)
             {
                 VolumeName next = s_golden with { Name = $"c{i}" };
-                await store.CloneAsync(last with { Snapshot = "v1" }, next);
+                await store.Clones.CloneAsync(last with { Snapshot = "v1" }, next);
                 await WriteAsync(await store.OpenAsync(next), content, i * 10_000, 5000);
                 await store.CreateSnapshotAsync(next with { Snapshot = "v1" });
                 await store.RemoveSnapshotAsync(last with { Snapshot = "v1" });
@@ -160,7 +163,7 @@ public sealed class VolumeCloneTests
         Run(async store =>
         {
             byte[] content = await MakeGoldenAsync(store, 4 * ObjectBytes);
-            await store.CloneAsync(s_first, s_clone);
+            await store.Clones.CloneAsync(s_first, s_clone);
             Volume open = await store.OpenAsync(s_clone);
             await WriteAsync(open, content, 5000, 10_000);
             byte[] before = [.. content];
@@ -170,9 +173,9 @@ public sealed class VolumeCloneTests
                 await WriteAsync(open, content, 0, 6000);
             }
 
-            VolumeInfo flat = await store.FlattenAsync(s_clone);
-            Assert.Null(await store.FindParentAsync(flat));
-            Assert.Empty(await store.ListClonesAsync(s_golden));
+            VolumeInfo flat = await store.Flattener.FlattenAsync(s_clone);
+            Assert.Null(await store.Clones.FindParentAsync(flat));
+            Assert.Empty(await store.Clones.ListClonesAsync(s_golden));
             await store.RemoveSnapshotAsync(s_first);
             await store.RemoveAsync(s_golden);
             await CompareAsync(open, content); // which was open all the time
@@ -181,7 +184,7 @@ public sealed class VolumeCloneTests
             {
                 await CompareAsync(await store.OpenAsync(s_clone with { Snapshot = "old" }), before);
                 await store.RemoveSnapshotAsync(s_clone with { Snapshot = "old" });
-                Assert.Null((await store.FlattenAsync(s_clone)).Parent);
+                Assert.Null((await store.Flattener.FlattenAsync(s_clone)).Parent);
                 await CompareAsync(open, content);
             }
 
@@ -194,7 +197,7 @@ public sealed class VolumeCloneTests
         Run(async store =>
         {
             byte[] content = await MakeGoldenAsync(store, 4 * ObjectBytes);
-            await store.CloneAsync(s_first, s_clone);
+            await store.Clones.CloneAsync(s_first, s_clone);
             await store.CreateSnapshotAsync(s_clone with { Snapshot = "whole" });
             const int Size = ObjectBytes + 5000;
             await store.ResizeAsync(s_clone, Size, allowShrink: true);
@@ -220,18 +223,22 @@ public sealed class VolumeCloneTests
             Assert.Equal(
                 VolumeProblem.NotFound,
                 (
-                    await Assert.ThrowsAsync<VolumeException>(async () => await store.CloneAsync(s_first, s_clone))
+                    await Assert.ThrowsAsync<VolumeException>(async () =>
+                        await store.Clones.CloneAsync(s_first, s_clone)
+                    )
                 ).Problem
             );
             await store.CreateSnapshotAsync(s_first);
-            await store.CloneAsync(s_first, s_clone);
+            await store.Clones.CloneAsync(s_first, s_clone);
             Assert.Equal(
                 VolumeProblem.Exists,
                 (
-                    await Assert.ThrowsAsync<VolumeException>(async () => await store.CloneAsync(s_first, s_clone))
+                    await Assert.ThrowsAsync<VolumeException>(async () =>
+                        await store.Clones.CloneAsync(s_first, s_clone)
+                    )
                 ).Problem
             );
-            Assert.Single(await store.ListClonesAsync(s_golden));
+            Assert.Single(await store.Clones.ListClonesAsync(s_golden));
         });
 
     private static string DataOf(VolumeInfo volume) => $"volume_data.{volume.Id}";

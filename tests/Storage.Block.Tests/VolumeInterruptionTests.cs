@@ -155,7 +155,7 @@ public sealed class VolumeInterruptionTests
     [Fact]
     public void ACloneThatWasInterruptedCanBeRepeatedAndKeepsNothingForEver() =>
         StopEverywhere(
-            async store => await store.CloneAsync(s_snapshot, s_other),
+            async store => await store.Clones.CloneAsync(s_snapshot, s_other),
             RemoveParentFirstAsync,
             VolumeProblem.Exists
         );
@@ -165,15 +165,15 @@ public sealed class VolumeInterruptionTests
     [InlineData(true)]
     public void AFlatteningThatWasInterruptedCanBeRepeated(bool hasSnapshot) =>
         StopEverywhere(
-            async store => await store.FlattenAsync(s_other),
+            async store => await store.Flattener.FlattenAsync(s_other),
             async store =>
             {
-                Assert.Null(await store.FindParentAsync(await store.GetAsync(s_other)));
+                Assert.Null(await store.Clones.FindParentAsync(await store.GetAsync(s_other)));
                 await RemoveParentFirstAsync(store);
             },
             prepare: async store =>
             {
-                await store.CloneAsync(s_snapshot, s_other);
+                await store.Clones.CloneAsync(s_snapshot, s_other);
                 if (hasSnapshot)
                 {
                     await store.CreateSnapshotAsync(s_other with { Snapshot = "old" });
@@ -191,21 +191,21 @@ public sealed class VolumeInterruptionTests
                 await RemoveUnlessGoneAsync(() => store.RemoveAsync(s_disk));
             },
             RemoveParentFirstAsync,
-            prepare: async store => await store.CloneAsync(s_snapshot, s_other)
+            prepare: async store => await store.Clones.CloneAsync(s_snapshot, s_other)
         );
 
     [Fact]
     public void ASnapshotOfAGroupThatWasInterruptedCanBeTakenAgain() =>
         StopEverywhere(
-            async store => await store.CreateGroupSnapshotAsync(s_group),
+            async store => await store.Groups.CreateGroupSnapshotAsync(s_group),
             async store =>
             {
-                Assert.True((await store.GetGroupAsync(s_group)).Find("tuesday")!.IsWhole);
+                Assert.True((await store.Groups.GetGroupAsync(s_group)).Find("tuesday")!.IsWhole);
                 Assert.Equal(9, await ReadAsync(store, s_disk with { Snapshot = "tuesday" }, 0));
                 Assert.Equal(7, await ReadAsync(store, s_other with { Snapshot = "tuesday" }, 0));
-                await store.RemoveGroupSnapshotAsync(s_group);
+                await store.Groups.RemoveGroupSnapshotAsync(s_group);
                 Assert.Empty(await store.ListSnapshotsAsync(s_other));
-                await store.RemoveGroupAsync(s_group);
+                await store.Groups.RemoveGroupAsync(s_group);
             },
             VolumeProblem.Exists,
             MakeGroupAsync
@@ -214,16 +214,16 @@ public sealed class VolumeInterruptionTests
     [Fact]
     public void ARollbackOfAGroupThatWasInterruptedCanBeRepeated() =>
         StopEverywhere(
-            async store => await store.RollBackGroupAsync(s_group),
+            async store => await store.Groups.RollBackGroupAsync(s_group),
             async store =>
             {
                 Assert.Equal((9, 7), (await ReadAsync(store, s_disk, 0), await ReadAsync(store, s_other, 0)));
-                await store.RemoveGroupAsync(s_group);
+                await store.Groups.RemoveGroupAsync(s_group);
             },
             prepare: async store =>
             {
                 await MakeGroupAsync(store);
-                await store.CreateGroupSnapshotAsync(s_group);
+                await store.Groups.CreateGroupSnapshotAsync(s_group);
                 await WriteAsync(store, 0, 10);
                 await Numbers.WriteAsync(await store.OpenAsync(s_other), 0, 11);
             }
@@ -240,7 +240,7 @@ public sealed class VolumeInterruptionTests
             for (int steps = 0; !guest.IsGathering; steps++)
             {
                 await Assert.ThrowsAnyAsync<Exception>(() =>
-                    NewStore(steps).CreateGroupSnapshotAsync(s_group).AsTask()
+                    NewStore(steps).Groups.CreateGroupSnapshotAsync(s_group).AsTask()
                 );
                 await store.RefreshAsync(guest);
             }
@@ -250,14 +250,14 @@ public sealed class VolumeInterruptionTests
             Assert.InRange(_cluster.Loop.TimeProvider.GetElapsedTime(began).TotalSeconds, 4.9, 6);
             Assert.Equal(ResultCode.Ok, await Numbers.WriteAsync(guest, 0, 2));
             Assert.InRange(_cluster.Loop.TimeProvider.GetElapsedTime(began).TotalSeconds, 4.9, 6);
-            Assert.True((await store.CreateGroupSnapshotAsync(s_group)).IsWhole);
+            Assert.True((await store.Groups.CreateGroupSnapshotAsync(s_group)).IsWhole);
         });
 
     private static async Task MakeGroupAsync(VolumeStore store)
     {
         await store.CreateAsync(s_other, 2 * ObjectBytes, VolumeInfo.SmallestObjectOrder);
         await Numbers.WriteAsync(await store.OpenAsync(s_other), 0, 7);
-        await store.CreateGroupAsync(s_group with { Snapshot = null }, [s_disk, s_other]);
+        await store.Groups.CreateGroupAsync(s_group with { Snapshot = null }, [s_disk, s_other]);
     }
 
     private async Task RemoveParentFirstAsync(VolumeStore store)
@@ -304,24 +304,24 @@ public sealed class VolumeInterruptionTests
                 VolumeProblem.HasSnapshots,
                 (
                     await Assert.ThrowsAsync<VolumeException>(() =>
-                        store.TrashAsync(s_disk, TimeSpan.FromDays(1)).AsTask()
+                        store.Trash.TrashAsync(s_disk, TimeSpan.FromDays(1)).AsTask()
                     )
                 ).Problem
             );
-            await store.TrashAsync(s_disk, TimeSpan.FromDays(1), withSnapshots: true);
+            await store.Trash.TrashAsync(s_disk, TimeSpan.FromDays(1), withSnapshots: true);
             Assert.Empty(await store.ListAsync("pool"));
             await store.CreateAsync(s_disk, ObjectBytes, VolumeInfo.SmallestObjectOrder);
-            TrashedVolume trashed = Assert.Single(await store.ListTrashAsync("pool"));
+            TrashedVolume trashed = Assert.Single(await store.Trash.ListTrashAsync("pool"));
             Assert.Equal((s_disk, TimeSpan.FromDays(1)), (trashed.Name, trashed.Expires - trashed.Removed));
             Assert.Equal(
                 VolumeProblem.Exists,
-                (await Assert.ThrowsAsync<VolumeException>(() => store.RestoreAsync(trashed).AsTask())).Problem
+                (await Assert.ThrowsAsync<VolumeException>(() => store.Trash.RestoreAsync(trashed).AsTask())).Problem
             );
-            await store.RestoreAsync(trashed, s_other);
+            await store.Trash.RestoreAsync(trashed, s_other);
             Assert.Equal(1, await ReadAsync(store, s_other with { Snapshot = "monday" }, 0));
-            TrashedVolume again = await store.TrashAsync(s_other, TimeSpan.Zero, withSnapshots: true);
-            await store.PurgeAsync(again);
-            Assert.Empty(await store.ListTrashAsync("pool"));
+            TrashedVolume again = await store.Trash.TrashAsync(s_other, TimeSpan.Zero, withSnapshots: true);
+            await store.Trash.PurgeAsync(again);
+            Assert.Empty(await store.Trash.ListTrashAsync("pool"));
             await store.RemoveAsync(s_disk);
         });
 
@@ -348,11 +348,11 @@ public sealed class VolumeInterruptionTests
                 (await Assert.ThrowsAsync<VolumeException>(() => store.CreateAsync(s_other, 1).AsTask())).Problem
             );
             Assert.Equal(1, await ReadAsync(store, s_other, 0)); // whose name was taken has removed its own header
-            await store.CloneAsync(s_other with { Snapshot = "monday" }, s_disk);
+            await store.Clones.CloneAsync(s_other with { Snapshot = "monday" }, s_disk);
             await store.RemoveSnapshotAsync(s_other with { Snapshot = "monday" });
             await store.RemoveAsync(s_other);
             Assert.Equal(1, await ReadAsync(store, s_disk, 0));
-            await store.FlattenAsync(s_disk);
+            await store.Flattener.FlattenAsync(s_disk);
             await store.RemoveAsync(s_disk);
             Assert.Empty(await store.ListAsync("pool"));
             Assert.Empty(_cluster.Monitor.Map.Blocklist);

@@ -53,12 +53,12 @@ public sealed class VolumeMoveTests
             {
                 VolumeStore store = NewStore();
                 await store.CreateAsync(s_disk, Size, VolumeInfo.SmallestObjectOrder);
-                await store.SetMetadataAsync(s_disk, "owner", "alice");
+                await store.Metadata.SetMetadataAsync(s_disk, "owner", "alice");
                 await WriteAsync(store, s_disk, 0, 1);
                 await WriteAsync(store, s_disk, (2 * ObjectBytes) + 5000, 2);
                 try
                 {
-                    await NewStore(steps).MoveAsync(s_disk, s_moved);
+                    await NewStore(steps).Mover.MoveAsync(s_disk, s_moved);
                     ended = true;
                 }
                 catch (ObjectDisposedException)
@@ -67,7 +67,7 @@ public sealed class VolumeMoveTests
                 }
 
                 long later = await TryWriteAsync(store, (2 * ObjectBytes) + 5100) ? 3 : 0;
-                VolumeInfo info = await store.MoveAsync(s_disk, s_moved);
+                VolumeInfo info = await store.Mover.MoveAsync(s_disk, s_moved);
                 Assert.Equal((s_moved, Size), (info.Name, info.Size));
                 Assert.Null(info.Parent);
                 foreach (VolumeName name in (VolumeName[])[s_disk, s_moved])
@@ -83,7 +83,7 @@ public sealed class VolumeMoveTests
                     );
                 }
 
-                Assert.Equal("alice", Assert.Single(await store.ListMetadataAsync(s_moved)).Value);
+                Assert.Equal("alice", Assert.Single(await store.Metadata.ListMetadataAsync(s_moved)).Value);
                 await foreach (ObjectId id in _cluster.Client.EnumerateObjectsAsync(OsdCluster.Pool))
                 {
                     Assert.False(id.Name.StartsWith("volume_data", StringComparison.Ordinal), id.ToString());
@@ -106,7 +106,7 @@ public sealed class VolumeMoveTests
             await store.CreateAsync(s_disk, Size, VolumeInfo.SmallestObjectOrder);
             Volume old = await NewStore().OpenAsync(s_disk);
             Assert.Equal(ResultCode.Ok, await Numbers.WriteAsync(old, 0, 1));
-            await store.MoveAsync(s_disk, s_moved);
+            await store.Mover.MoveAsync(s_disk, s_moved);
             Assert.NotEqual(ResultCode.Ok, await Numbers.WriteAsync(old, 0, 2));
             Assert.Equal(1, await ReadAsync(store, s_disk, 0));
         });
@@ -121,15 +121,17 @@ public sealed class VolumeMoveTests
             VolumeName snapshot = s_disk with { Snapshot = "golden" };
             await store.CreateSnapshotAsync(snapshot);
             VolumeName clone = s_disk with { Name = "clone" };
-            await store.CloneAsync(snapshot, clone);
+            await store.Clones.CloneAsync(snapshot, clone);
             await WriteAsync(store, clone, ObjectBytes, 2);
             Assert.Equal(
                 VolumeProblem.HasSnapshots,
-                (await Assert.ThrowsAsync<VolumeException>(async () => await store.MoveAsync(s_disk, s_moved))).Problem
+                (
+                    await Assert.ThrowsAsync<VolumeException>(async () => await store.Mover.MoveAsync(s_disk, s_moved))
+                ).Problem
             );
-            await store.MoveAsync(clone, s_moved);
+            await store.Mover.MoveAsync(clone, s_moved);
             Assert.Equal((1, 2), (await ReadAsync(store, clone, 0), await ReadAsync(store, clone, ObjectBytes)));
-            Assert.Empty(await store.ListClonesAsync(s_disk));
+            Assert.Empty(await store.Clones.ListClonesAsync(s_disk));
             await store.RemoveSnapshotAsync(snapshot);
             await store.RemoveAsync(s_disk);
             Assert.Equal(1, await ReadAsync(store, s_moved, 0));
@@ -148,7 +150,7 @@ public sealed class VolumeMoveTests
             }
 
             await (await store.OpenAsync(s_disk)).DiscardAsync(0, 2 * 5000 + 4096);
-            await store.CopyAsync(s_disk, s_moved, withSnapshots: true);
+            await store.Copier.CopyAsync(s_disk, s_moved, withSnapshots: true);
             Assert.Equal(
                 ["s1", "s2", "s3"],
                 (await store.ListSnapshotsAsync(s_moved)).Select(snapshot => snapshot.Name)

@@ -45,8 +45,8 @@ public sealed class VolumeNamespaceTests
         _loop.Run(
             async () =>
             {
-                await _store.CreateNamespaceAsync(s_shop);
-                await _store.CreateNamespaceAsync(s_shop with { Name = "lab" });
+                await _store.Namespaces.CreateNamespaceAsync(s_shop);
+                await _store.Namespaces.CreateNamespaceAsync(s_shop with { Name = "lab" });
                 VolumeName[] names =
                 [
                     .. ((string[])["vm", "volumes/lab/vm", "volumes/shop/vm"]).Select(VolumeName.Parse),
@@ -80,7 +80,7 @@ public sealed class VolumeNamespaceTests
         _loop.Run(
             async () =>
             {
-                await _store.CreateNamespaceAsync(s_shop);
+                await _store.Namespaces.CreateNamespaceAsync(s_shop);
                 await _store.CreateAsync(Name("a"), 6 * Size);
                 Assert.Equal(VolumeProblem.Full, await ProblemAsync(() => _store.CreateAsync(Name("b"), 5 * Size)));
                 await _store.CreateAsync(Name("b"), 2 * Size);
@@ -98,20 +98,25 @@ public sealed class VolumeNamespaceTests
                         return 0;
                     })
                 );
-                TrashedVolume trashed = await _store.TrashAsync(Name("a"), TimeSpan.FromDays(1));
+                TrashedVolume trashed = await _store.Trash.TrashAsync(Name("a"), TimeSpan.FromDays(1));
                 await _store.RenameAsync(outside, Name("c"));
-                Assert.Equal(VolumeProblem.Full, await ProblemAsync(() => _store.RestoreAsync(trashed)));
+                Assert.Equal(VolumeProblem.Full, await ProblemAsync(() => _store.Trash.RestoreAsync(trashed)));
                 await _store.RenameAsync(Name("c"), outside);
-                Assert.Equal(Name("a"), (await _store.RestoreAsync(trashed)).Name);
+                Assert.Equal(Name("a"), (await _store.Trash.RestoreAsync(trashed)).Name);
                 Assert.Equal((2, 10 * Size), await UsageAsync());
 
-                await _store.ChangeNamespaceAsync("volumes", "shop", before => before with { MostBytes = null });
+                await _store.Namespaces.ChangeNamespaceAsync("volumes", "shop", before =>
+                    before with
+                    {
+                        MostBytes = null,
+                    }
+                );
                 await _store.CreateAsync(Name("d"), 100 * Size);
                 Assert.Equal(
                     VolumeProblem.InUse,
                     await ProblemAsync(async () =>
                     {
-                        await _store.RemoveNamespaceAsync("volumes", "shop");
+                        await _store.Namespaces.RemoveNamespaceAsync("volumes", "shop");
                         return 0;
                     })
                 );
@@ -125,7 +130,7 @@ public sealed class VolumeNamespaceTests
             async () =>
             {
                 _client.Gate = async (_, _, _) => await Task.Yield();
-                await _store.CreateNamespaceAsync(s_shop);
+                await _store.Namespaces.CreateNamespaceAsync(s_shop);
                 bool[] made = await Task.WhenAll(
                     Enumerable
                         .Range(0, 12)
@@ -156,7 +161,7 @@ public sealed class VolumeNamespaceTests
 
     private async Task<(int, long)> UsageAsync()
     {
-        NamespaceUsage usage = Assert.Single(await _store.ListNamespacesAsync("volumes"));
+        NamespaceUsage usage = Assert.Single(await _store.Namespaces.ListNamespacesAsync("volumes"));
         return (usage.Volumes, usage.Bytes);
     }
 

@@ -32,14 +32,14 @@ public sealed class VolumeTransferTests
         {
             byte[] content = await MakeAsync(store);
             var image = new MemoryStream();
-            await store.ExportAsync(s_source, image);
+            await store.Export.ExportAsync(s_source, image);
             Assert.Equal(content, image.ToArray());
             foreach (long? size in (long?[])[Size, null])
             {
                 image.Position = 0;
-                Assert.Equal(Size, (await store.ImportAsync(s_copy, image, size)).Size);
+                Assert.Equal(Size, (await store.Import.ImportAsync(s_copy, image, size)).Size);
                 Assert.Equal(content, await ReadAsync(store, s_copy));
-                Assert.True((await store.MeasureAsync("pool", [s_copy])).Single().Bytes < ObjectBytes);
+                Assert.True((await store.Usage.MeasureAsync("pool", [s_copy])).Single().Bytes < ObjectBytes);
                 await store.RemoveAsync(s_copy);
             }
         });
@@ -49,12 +49,14 @@ public sealed class VolumeTransferTests
         Run(async store =>
         {
             var half = new MemoryStream(new byte[ObjectBytes]);
-            await Assert.ThrowsAsync<EndOfStreamException>(async () => await store.ImportAsync(s_copy, half, Size));
+            await Assert.ThrowsAsync<EndOfStreamException>(async () =>
+                await store.Import.ImportAsync(s_copy, half, Size)
+            );
             Assert.Equal(
                 VolumeProblem.Interrupted,
                 (await Assert.ThrowsAsync<VolumeException>(async () => await store.OpenAsync(s_copy))).Problem
             );
-            await store.ImportAsync(s_copy, new MemoryStream(new byte[Size]), Size);
+            await store.Import.ImportAsync(s_copy, new MemoryStream(new byte[Size]), Size);
             Assert.Equal(Size, (await store.OpenAsync(s_copy)).Size);
         });
 
@@ -69,9 +71,9 @@ public sealed class VolumeTransferTests
                 VolumeName snapshot = s_source with { Snapshot = $"s{i}" };
                 await store.CreateSnapshotAsync(snapshot);
                 var stream = new MemoryStream();
-                await store.ExportChangesAsync(snapshot, before, 0, stream);
+                await store.Export.ExportChangesAsync(snapshot, before, 0, stream);
                 stream.Position = 0;
-                VolumeInfo copy = await store.ImportChangesAsync(s_copy, stream);
+                VolumeInfo copy = await store.Import.ImportChangesAsync(s_copy, stream);
                 Assert.Equal(snapshot.Snapshot, copy.Snapshot?.Name);
                 Assert.Equal(content, await ReadAsync(store, s_copy));
                 before = snapshot.Snapshot;
@@ -87,7 +89,7 @@ public sealed class VolumeTransferTests
             VolumeName golden = s_source with { Snapshot = "golden" };
             VolumeName clone = s_source with { Name = "clone" };
             await store.CreateSnapshotAsync(golden);
-            await store.CloneAsync(golden, clone);
+            await store.Clones.CloneAsync(golden, clone);
             await store.CreateSnapshotAsync(clone with { Snapshot = "a" });
             Volume open = await store.OpenAsync(clone);
             await Numbers.WriteAsync(open, 100, 77);
@@ -116,9 +118,9 @@ public sealed class VolumeTransferTests
                 }
 
                 var stream = new MemoryStream();
-                await store.ExportChangesAsync(clone with { Snapshot = to }, from, 0, stream);
+                await store.Export.ExportChangesAsync(clone with { Snapshot = to }, from, 0, stream);
                 stream.Position = 0;
-                await store.ImportChangesAsync(s_copy, stream);
+                await store.Import.ImportChangesAsync(s_copy, stream);
                 Assert.Equal(await ReadAsync(store, clone with { Snapshot = to }), await ReadAsync(store, s_copy));
             }
 
@@ -134,29 +136,29 @@ public sealed class VolumeTransferTests
             byte[] content = await MakeAsync(store);
             await store.CreateSnapshotAsync(s_source with { Snapshot = "s" });
             var stream = new MemoryStream();
-            await store.ExportChangesAsync(s_source with { Snapshot = "s" }, null, 0, stream);
+            await store.Export.ExportChangesAsync(s_source with { Snapshot = "s" }, null, 0, stream);
             byte[] whole = stream.ToArray();
             VolumeException cut = await Assert.ThrowsAsync<VolumeException>(async () =>
-                await store.ImportChangesAsync(s_copy, new MemoryStream(whole[..^500]))
+                await store.Import.ImportChangesAsync(s_copy, new MemoryStream(whole[..^500]))
             );
             Assert.Contains("--start", cut.Message, StringComparison.Ordinal);
             byte[] damaged = [.. whole];
             damaged[^100] ^= 1;
             await Assert.ThrowsAsync<MalformedDataException>(async () =>
-                await store.ImportChangesAsync(s_copy, new MemoryStream(damaged))
+                await store.Import.ImportChangesAsync(s_copy, new MemoryStream(damaged))
             );
             await Assert.ThrowsAsync<VolumeException>(async () => await store.OpenAsync(s_copy));
             Assert.Empty(await store.ListSnapshotsAsync(s_copy));
 
             // Ceph's streams end where ours have a checksum.
-            await store.ImportChangesAsync(s_copy, new MemoryStream(whole[..^8]));
+            await store.Import.ImportChangesAsync(s_copy, new MemoryStream(whole[..^8]));
             Assert.Equal(content, await ReadAsync(store, s_copy));
             Assert.Equal("s", Assert.Single(await store.ListSnapshotsAsync(s_copy)).Name);
             Assert.Equal(
                 VolumeProblem.Exists,
                 (
                     await Assert.ThrowsAsync<VolumeException>(async () =>
-                        await store.ImportChangesAsync(s_copy, new MemoryStream(whole))
+                        await store.Import.ImportChangesAsync(s_copy, new MemoryStream(whole))
                     )
                 ).Problem
             );
@@ -176,7 +178,7 @@ public sealed class VolumeTransferTests
             )
             {
                 await Assert.ThrowsAsync<MalformedDataException>(async () =>
-                    await store.ImportChangesAsync(s_copy, new MemoryStream(bytes))
+                    await store.Import.ImportChangesAsync(s_copy, new MemoryStream(bytes))
                 );
             }
         });

@@ -123,7 +123,7 @@ public sealed class EncryptedVolumeTests
             Volume stored = await _store.OpenAsync(name);
             using var copy = new EncryptedVolume(
                 stored,
-                LuksHeader.Read(await VolumeStore.ReadContainerAsync(stored)),
+                LuksHeader.Read(await LuksContainers.ReadContainerAsync(stored)),
                 key
             );
             Assert.Equal(await ReadAsync(volume, 0, Size), await ReadAsync(copy, 0, (int)copy.Size));
@@ -137,7 +137,7 @@ public sealed class EncryptedVolumeTests
     private async Task<EncryptedVolume> CreateAsync()
     {
         LuksChange container = LuksHeader.Create(s_key, "secret"u8);
-        VolumeInfo info = await _store.CreateEncryptedAsync(s_disk, Size, 16, container);
+        VolumeInfo info = await _store.Containers.CreateEncryptedAsync(s_disk, Size, 16, container);
         Assert.Equal(Size, info.UsableSize);
         return new EncryptedVolume(await _store.OpenAsync(s_disk), container.Header, s_key);
     }

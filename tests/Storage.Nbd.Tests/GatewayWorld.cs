@@ -39,7 +39,7 @@ internal sealed class GatewayWorld
         ObjectClient inner = _cluster.NewClient(++_clients);
         var client = new GatedClient(inner, this);
         var store = new VolumeStore(client, _cluster.Loop.TimeProvider, _random, _authority);
-        VolumeGateway gateway = store.CreateGateway(name);
+        VolumeGateway gateway = store.Openers.CreateGateway(name);
         return new Gateway(new ClusterVolumeProvider(client, store, gateway), gateway.CacheMemory, inner.Dispose);
     }
 

@@ -24,7 +24,7 @@ public sealed class VolumeCacheTests
             Assert.False(await AnswersEarlyAsync(guest));
             await guest.FlushAsync();
             Assert.True(await AnswersEarlyAsync(guest));
-            await _world.Store.SetCacheAsync(s_disk, 0);
+            await _world.Store.Settings.SetCacheAsync(s_disk, 0);
             await _world.WaitAsync(0.1);
             Assert.False(await AnswersEarlyAsync(guest));
         });
@@ -98,7 +98,7 @@ public sealed class VolumeCacheTests
             GatewayWorld.Gateway other = _world.NewGateway(next);
             VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(() => other.OpenAsync(s_disk));
             Assert.Contains("--guest-stopped", refusal.Message, StringComparison.Ordinal);
-            await _world.Store.ForgetUnflushedAsync(s_disk);
+            await _world.Store.Settings.ForgetUnflushedAsync(s_disk);
             Assert.Equal(7, await ReadAsync((await other.OpenAsync(s_disk)).Volume, 0));
         });
 
@@ -107,7 +107,9 @@ public sealed class VolumeCacheTests
         RunCached(async guest =>
         {
             await WriteAsync(guest, 0, 7);
-            await Assert.ThrowsAsync<VolumeException>(async () => await _world.Store.ForgetUnflushedAsync(s_disk));
+            await Assert.ThrowsAsync<VolumeException>(async () =>
+                await _world.Store.Settings.ForgetUnflushedAsync(s_disk)
+            );
             Assert.Equal(ResultCode.Ok, await WriteAsync(guest, 0, 8));
             Assert.Equal(ResultCode.Ok, await guest.FlushAsync());
         });
@@ -197,7 +199,7 @@ public sealed class VolumeCacheTests
         _world.Run(async () =>
         {
             await _world.Store.CreateAsync(s_disk, Pieces * Piece);
-            await _world.Store.SetCacheAsync(s_disk, 1 << 20);
+            await _world.Store.Settings.SetCacheAsync(s_disk, 1 << 20);
             await test((await _gateway.OpenAsync(s_disk)).Volume);
         });
 }

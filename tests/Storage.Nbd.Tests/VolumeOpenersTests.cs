@@ -63,7 +63,7 @@ public sealed class VolumeOpenersTests
     public void GuestsGoOnWhenTheirPoolIsRenamed() =>
         Run(async store =>
         {
-            await store.CreateNamespaceAsync(new VolumeNamespace("pool", "shop", null, null));
+            await store.Namespaces.CreateNamespaceAsync(new VolumeNamespace("pool", "shop", null, null));
             await store.CreateAsync(VolumeName.Parse("pool/shop/disk"), ObjectBytes);
             Gateway gateway = NewGateway("nbd.0");
             using VolumeShare plain = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
@@ -85,9 +85,11 @@ public sealed class VolumeOpenersTests
             Gateway gateway = NewGateway("nbd.0");
             VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             Assert.InRange(await CountReadsAsync(), 1000, int.MaxValue);
-            await store.ChangeLimitsAsync(s_disk, limits => limits.With(LimitKind.ReadOperations, new RateLimit(50)));
+            await store.Settings.ChangeLimitsAsync(s_disk, limits =>
+                limits.With(LimitKind.ReadOperations, new RateLimit(50))
+            );
             Assert.InRange(await CountReadsAsync(), 49, 53);
-            await store.ChangeLimitsAsync(s_disk, _ => VolumeLimits.None);
+            await store.Settings.ChangeLimitsAsync(s_disk, _ => VolumeLimits.None);
             Assert.InRange(await CountReadsAsync(), 1000, int.MaxValue);
             Assert.Empty((await store.GetAsync(s_disk)).Limits.Packed);
             guest.Dispose();
@@ -117,12 +119,12 @@ public sealed class VolumeOpenersTests
                 await Task.Delay(TimeSpan.FromMilliseconds(100), _cluster.Loop.TimeProvider);
             }
 
-            VolumeActivity activity = Assert.Single(await store.ListActivityAsync("pool"));
+            VolumeActivity activity = Assert.Single(await store.Settings.ListActivityAsync("pool"));
             Assert.Equal(("nbd.0", "pool/disk"), (activity.Gateway, activity.Volume));
             Assert.InRange(activity.Counts.Writes / activity.Period.TotalSeconds, 9, 11);
             Assert.Equal(activity.Counts.Writes * 4096, activity.Counts.WriteBytes);
             await Task.Delay(TimeSpan.FromSeconds(3), _cluster.Loop.TimeProvider);
-            Assert.Empty(await store.ListActivityAsync("pool"));
+            Assert.Empty(await store.Settings.ListActivityAsync("pool"));
 
             // What a killed gateway leaves is cleared away by its next life.
             guest.Load!.NoteRead(1, TimeSpan.Zero);
@@ -133,7 +135,7 @@ public sealed class VolumeOpenersTests
             guest = await NewGateway("nbd.0").Volumes.OpenAsync("pool/disk", s_guest, default);
             guest.Load!.NoteRead(1, TimeSpan.Zero);
             await Task.Delay(TimeSpan.FromSeconds(1.5), _cluster.Loop.TimeProvider);
-            Assert.InRange((await store.ListActivityAsync("pool")).Count, 0, 1);
+            Assert.InRange((await store.Settings.ListActivityAsync("pool")).Count, 0, 1);
         });
 
     [Fact]
@@ -209,12 +211,12 @@ public sealed class VolumeOpenersTests
             gateway = NewGateway("nbd.0");
             await gateway.Volumes.ResumeAsync();
             await Task.Delay(TimeSpan.FromSeconds(3), _cluster.Loop.TimeProvider);
-            Assert.Equal(1, Assert.Single(await store.ForgetAbsentAsync(s_disk)).AbsentCount);
+            Assert.Equal(1, Assert.Single(await store.Openers.ForgetAbsentAsync(s_disk)).AbsentCount);
             await gateway.Volumes.WhenIdleAsync();
             Assert.Empty((await store.GetAsync(s_disk)).Openers.All);
 
             await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
-            Assert.Equal(0, Assert.Single(await store.ForgetAbsentAsync(s_disk)).AbsentCount);
+            Assert.Equal(0, Assert.Single(await store.Openers.ForgetAbsentAsync(s_disk)).AbsentCount);
             await RefusedAsync(() => store.RemoveAsync(s_disk).AsTask()); // who is connected stays
         });
 
@@ -342,7 +344,7 @@ public sealed class VolumeOpenersTests
                 guest.Dispose();
             };
             await store.ResizeAsync(s_disk, 9 * ObjectBytes);
-            Assert.Equal("nbd.0", Assert.Single(await store.ReconnectAsync(s_disk)).Gateway);
+            Assert.Equal("nbd.0", Assert.Single(await store.Openers.ReconnectAsync(s_disk)).Gateway);
             Assert.Equal(1, asked);
             await Task.Delay(TimeSpan.FromMinutes(1), _cluster.Loop.TimeProvider);
             // A quiet guest comes back only when it uses its disk.
@@ -352,7 +354,7 @@ public sealed class VolumeOpenersTests
             await Task.Delay(TimeSpan.FromSeconds(1), _cluster.Loop.TimeProvider);
             Assert.Equal(1, Assert.Single((await store.GetAsync(s_disk)).Openers.All).ClientCount);
             Kill(gateway);
-            Assert.Empty(await store.ReconnectAsync(s_disk)); // whose gateway is dead comes back anyway
+            Assert.Empty(await store.Openers.ReconnectAsync(s_disk)); // whose gateway is dead comes back anyway
         });
 
     [Fact]
@@ -382,7 +384,7 @@ public sealed class VolumeOpenersTests
             CutOff(silent);
             await OpenAsync(NewGateway("nbd.1"));
             VolumeInfo info = await store.GetAsync(s_disk);
-            Assert.NotNull(await store.GetLastSeenAsync(info, info.Openers.All[0]));
+            Assert.NotNull(await store.Openers.GetLastSeenAsync(info, info.Openers.All[0]));
             await Task.Delay(TimeSpan.FromSeconds(20), _cluster.Loop.TimeProvider);
             _cluster.Network.HealAll();
             Assert.Equal(1, await ReadAsync(guest, 0));
@@ -518,7 +520,7 @@ public sealed class VolumeOpenersTests
         };
         return _listening[name] = new Gateway(
             client,
-            new ClusterVolumeProvider(client, store, store.CreateGateway(name, address: name))
+            new ClusterVolumeProvider(client, store, store.Openers.CreateGateway(name, address: name))
         );
     }
 

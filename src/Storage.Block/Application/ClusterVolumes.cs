@@ -23,7 +23,7 @@ internal sealed class ClusterVolumes : IAsyncDisposable
         {
             Waiting = _warning,
         };
-        VolumeGateway gateway = Store.CreateGateway(
+        VolumeGateway gateway = Store.Openers.CreateGateway(
             cluster.Options.Name
                 ?? $"{AppDomain.CurrentDomain.FriendlyName} at {Environment.MachineName}, "
                     + $"client.{cluster.Objects.ClientId:x}"

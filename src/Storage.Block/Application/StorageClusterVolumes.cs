@@ -172,7 +172,7 @@ public static class StorageClusterVolumes
     )
     {
         VolumeName clone = VolumeName.Parse(name);
-        return RunAsync(cluster, snapshot, (store, origin) => store.CloneAsync(origin, clone, cancellation));
+        return RunAsync(cluster, snapshot, (store, origin) => store.Clones.CloneAsync(origin, clone, cancellation));
     }
 
     private static async Task<T> RunAsync<T>(

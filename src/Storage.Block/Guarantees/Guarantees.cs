@@ -37,14 +37,14 @@ internal sealed class Guarantees(VolumeStore store, long pool)
     public async ValueTask PromiseAsync(VolumeName name, long operations, CancellationToken cancellation = default)
     {
         VolumeInfo volume = await store.GetAsync(name, cancellation);
-        await store.ExpectSettingsAsync(name, cancellation);
+        await store.Settings.ExpectSettingsAsync(name, cancellation);
         bool rises = operations > volume.GuaranteedOperations;
         while (rises && !await TryReserveAsync(volume, operations, cancellation))
         {
             // Somebody else was promised something meanwhile: count again.
         }
 
-        await store.SetNumberAsync(name, VolumeInfo.GuaranteeAttribute, operations, cancellation);
+        await store.Settings.SetNumberAsync(name, VolumeInfo.GuaranteeAttribute, operations, cancellation);
         if (!rises)
         {
             await TryChangeAsync(Put(new ObjectOperation(), Volumes + volume.Id, operations), cancellation);

@@ -34,7 +34,7 @@ internal static class EncryptedCopy
         int sector = header.SectorSize;
         using var cipher = new XtsCipher(key);
         var buffer = new byte[Piece];
-        return await store.MakeOfPiecesAsync(
+        return await store.Import.MakeOfPiecesAsync(
             target,
             header.DataOffset + Up(source.Size),
             header.DataOffset,

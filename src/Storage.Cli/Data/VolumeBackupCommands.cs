@@ -87,7 +87,7 @@ internal static class VolumeBackupCommands
                         VolumeInfo info = await VolumeCommands
                             .RunOnLoopAsync(run, cancellation, volumes =>
                                 volumes
-                                    .MakeOfPiecesAsync(
+                                    .Import.MakeOfPiecesAsync(
                                         wanted,
                                         content.Size,
                                         content.DataOffset,

@@ -98,11 +98,12 @@ internal sealed class VolumeBackupJob(ClientSession session, VolumeStore volumes
     {
         string prefix = "group-" + SnapshotPrefix;
         name = name with { Snapshot = prefix + BackupName.TimeText(repository.Time.GetUtcNow()) };
-        VolumeGroupSnapshot taken = await OnLoopAsync(() => volumes.CreateGroupSnapshotAsync(name, cancellation))
+        VolumeGroupSnapshot taken = await OnLoopAsync(() => volumes.Groups.CreateGroupSnapshotAsync(name, cancellation))
             .ConfigureAwait(false);
-        VolumeGroup group = await OnLoopAsync(() => volumes.GetGroupAsync(name, cancellation)).ConfigureAwait(false);
+        VolumeGroup group = await OnLoopAsync(() => volumes.Groups.GetGroupAsync(name, cancellation))
+            .ConfigureAwait(false);
         IReadOnlyList<VolumeInfo> members = await OnLoopAsync(() =>
-                volumes.ReadGroupAsync(
+                volumes.Groups.ReadGroupAsync(
                     group with
                     {
                         Members = [.. taken.Parts.Select(part => part.Volume)],
@@ -128,7 +129,9 @@ internal sealed class VolumeBackupJob(ClientSession session, VolumeStore volumes
             {
                 await session
                     .Thread.InvokeAsync(() =>
-                        volumes.RemoveGroupSnapshotAsync(name with { Snapshot = old.Name }, cancellation).AsTask()
+                        volumes
+                            .Groups.RemoveGroupSnapshotAsync(name with { Snapshot = old.Name }, cancellation)
+                            .AsTask()
                     )
                     .ConfigureAwait(false);
             }

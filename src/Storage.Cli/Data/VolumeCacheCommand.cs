@@ -37,13 +37,17 @@ internal static class VolumeCacheCommand
                     if (run.Get(size) is { } text)
                     {
                         await volumes
-                            .SetCacheAsync(wanted, text is "none" or "off" ? 0 : Amount.ParseBytes(text), cancellation)
+                            .Settings.SetCacheAsync(
+                                wanted,
+                                text is "none" or "off" ? 0 : Amount.ParseBytes(text),
+                                cancellation
+                            )
                             .ConfigureAwait(false);
                     }
 
                     if (run.Get(stopped))
                     {
-                        await volumes.ForgetUnflushedAsync(wanted, cancellation).ConfigureAwait(false);
+                        await volumes.Settings.ForgetUnflushedAsync(wanted, cancellation).ConfigureAwait(false);
                     }
 
                     Print(run, await volumes.GetAsync(wanted, cancellation).ConfigureAwait(false));

@@ -77,7 +77,7 @@ internal static class VolumeCloneCommands
         }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
                 {
                     IReadOnlyList<(VolumeSnapshot Snapshot, VolumeName? Clone)> clones = await volumes
-                        .ListClonesAsync(VolumeName.Parse(run.Get(name)), cancellation)
+                        .Clones.ListClonesAsync(VolumeName.Parse(run.Get(name)), cancellation)
                         .ConfigureAwait(false);
                     if (run.Json)
                     {
@@ -118,7 +118,7 @@ internal static class VolumeCloneCommands
                 {
                     info = await VolumeCommands
                         .RunOnLoopAsync(run, cancellation, volumes =>
-                            volumes.FlattenAsync(wanted, progress.Report, cancellation).AsTask()
+                            volumes.Flattener.FlattenAsync(wanted, progress.Report, cancellation).AsTask()
                         )
                         .ConfigureAwait(false);
                 }
@@ -170,7 +170,7 @@ internal static class VolumeCloneCommands
             while (next < names.Length)
             {
                 int index = next++;
-                made[index] = await volumes.CloneAsync(parent, names[index], cancellation).ConfigureAwait(true);
+                made[index] = await volumes.Clones.CloneAsync(parent, names[index], cancellation).ConfigureAwait(true);
             }
         }
     }

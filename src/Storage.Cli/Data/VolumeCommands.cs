@@ -201,15 +201,15 @@ internal static class VolumeCommands
                     foreach (VolumeOpener opener in info.Openers.All)
                     {
                         seen[opener.Session] = await volumes
-                            .GetLastSeenAsync(info, opener, cancellation)
+                            .Openers.GetLastSeenAsync(info, opener, cancellation)
                             .ConfigureAwait(false);
                     }
 
                     VolumeName? moved = info.MovedTo is { } place
-                        ? await volumes.FindMovedAsync(info, place, cancellation).ConfigureAwait(false)
+                        ? await volumes.Mover.FindMovedAsync(info, place, cancellation).ConfigureAwait(false)
                         : null;
                     (VolumeName Name, bool IsRemoved)? parent = await volumes
-                        .FindParentAsync(info, cancellation)
+                        .Clones.FindParentAsync(info, cancellation)
                         .ConfigureAwait(false);
                     Print(
                         run,
@@ -288,7 +288,12 @@ internal static class VolumeCommands
                     else
                     {
                         TrashedVolume trashed = await volumes
-                            .TrashAsync(wanted, Durations.Parse(run.Get(keep)!), run.Get(withSnapshots), cancellation)
+                            .Trash.TrashAsync(
+                                wanted,
+                                Durations.Parse(run.Get(keep)!),
+                                run.Get(withSnapshots),
+                                cancellation
+                            )
                             .ConfigureAwait(false);
                         text +=
                             $"; it stays in the trash until {Time(trashed.Expires.ToUnixTimeMilliseconds())} "

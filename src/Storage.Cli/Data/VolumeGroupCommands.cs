@@ -51,7 +51,7 @@ internal static class VolumeGroupCommands
         }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async store =>
                 {
                     VolumeGroup group = await store
-                        .CreateGroupAsync(VolumeName.Parse(run.Get(name)), Parse(run, volumes), cancellation)
+                        .Groups.CreateGroupAsync(VolumeName.Parse(run.Get(name)), Parse(run, volumes), cancellation)
                         .ConfigureAwait(false);
                     await PrintAsync(run, store, group, cancellation).ConfigureAwait(false);
                 }));
@@ -68,7 +68,7 @@ internal static class VolumeGroupCommands
         }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async store =>
                 {
                     VolumeGroup group = await store
-                        .ChangeGroupAsync(VolumeName.Parse(run.Get(name)), Parse(run, volumes), [], cancellation)
+                        .Groups.ChangeGroupAsync(VolumeName.Parse(run.Get(name)), Parse(run, volumes), [], cancellation)
                         .ConfigureAwait(false);
                     await PrintAsync(run, store, group, cancellation).ConfigureAwait(false);
                 }));
@@ -100,13 +100,13 @@ internal static class VolumeGroupCommands
                     if (doomed.Length > 0)
                     {
                         VolumeGroup left = await store
-                            .ChangeGroupAsync(group, [], doomed, cancellation)
+                            .Groups.ChangeGroupAsync(group, [], doomed, cancellation)
                             .ConfigureAwait(false);
                         await PrintAsync(run, store, left, cancellation).ConfigureAwait(false);
                         return;
                     }
 
-                    await store.RemoveGroupAsync(group, cancellation).ConfigureAwait(false);
+                    await store.Groups.RemoveGroupAsync(group, cancellation).ConfigureAwait(false);
                     if (!run.Json)
                     {
                         run.Out.WriteLine($"group {group} removed; its volumes are as before");
@@ -129,11 +129,13 @@ internal static class VolumeGroupCommands
                     var groups = new List<(VolumeGroup Group, IReadOnlyList<VolumeInfo> Volumes)>();
                     foreach (
                         VolumeGroup group in await store
-                            .ListGroupsAsync(run.Get(pool), cancellation)
+                            .Groups.ListGroupsAsync(run.Get(pool), cancellation)
                             .ConfigureAwait(false)
                     )
                     {
-                        groups.Add((group, await store.ReadGroupAsync(group, cancellation).ConfigureAwait(false)));
+                        groups.Add(
+                            (group, await store.Groups.ReadGroupAsync(group, cancellation).ConfigureAwait(false))
+                        );
                     }
 
                     if (run.Json)
@@ -185,14 +187,14 @@ internal static class VolumeGroupCommands
                     VolumeName wanted = VolumeName.Parse(run.Get(name));
                     if (run.Get(remove))
                     {
-                        await store.RemoveGroupSnapshotAsync(wanted, cancellation).ConfigureAwait(false);
+                        await store.Groups.RemoveGroupSnapshotAsync(wanted, cancellation).ConfigureAwait(false);
                     }
                     else
                     {
-                        await store.CreateGroupSnapshotAsync(wanted, cancellation).ConfigureAwait(false);
+                        await store.Groups.CreateGroupSnapshotAsync(wanted, cancellation).ConfigureAwait(false);
                     }
 
-                    VolumeGroup group = await store.GetGroupAsync(wanted, cancellation).ConfigureAwait(false);
+                    VolumeGroup group = await store.Groups.GetGroupAsync(wanted, cancellation).ConfigureAwait(false);
                     if (run.Json)
                     {
                         await PrintAsync(run, store, group, cancellation).ConfigureAwait(false);
@@ -222,13 +224,15 @@ internal static class VolumeGroupCommands
                     using (var progress = new Progress("rolling back"))
                     {
                         volumes = await store
-                            .RollBackGroupAsync(wanted, progress.Report, cancellation)
+                            .Groups.RollBackGroupAsync(wanted, progress.Report, cancellation)
                             .ConfigureAwait(false);
                     }
 
                     if (run.Json)
                     {
-                        VolumeGroup group = await store.GetGroupAsync(wanted, cancellation).ConfigureAwait(false);
+                        VolumeGroup group = await store
+                            .Groups.GetGroupAsync(wanted, cancellation)
+                            .ConfigureAwait(false);
                         await PrintAsync(run, store, group, cancellation).ConfigureAwait(false);
                     }
                     else
@@ -245,7 +249,9 @@ internal static class VolumeGroupCommands
         CancellationToken cancellation
     )
     {
-        IReadOnlyList<VolumeInfo> volumes = await store.ReadGroupAsync(group, cancellation).ConfigureAwait(false);
+        IReadOnlyList<VolumeInfo> volumes = await store
+            .Groups.ReadGroupAsync(group, cancellation)
+            .ConfigureAwait(false);
         if (run.Json)
         {
             Console.Out.WriteLine(MessageJson.Write(writer => Write(writer, group, volumes)));

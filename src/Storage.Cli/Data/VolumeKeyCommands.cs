@@ -50,7 +50,7 @@ internal static class VolumeKeyCommands
         byte[] passphrase = ReadPassphrase(run.Get(KeyFile), $"passphrase for volume {name}", twice: true);
         byte[] key = RandomNumberGenerator.GetBytes(LuksHeader.KeyLength);
         return await volumes
-            .CreateEncryptedAsync(name, size, order, LuksHeader.Create(key, passphrase), cancellation)
+            .Containers.CreateEncryptedAsync(name, size, order, LuksHeader.Create(key, passphrase), cancellation)
             .ConfigureAwait(false);
     }
 
@@ -77,7 +77,7 @@ internal static class VolumeKeyCommands
 
         async Task<EncryptedVolume> UnlockAsync()
         {
-            byte[] area = await VolumeStore.ReadContainerAsync(source, cancellation).ConfigureAwait(true);
+            byte[] area = await LuksContainers.ReadContainerAsync(source, cancellation).ConfigureAwait(true);
             LuksHeader header = LuksHeader.Read(area);
             byte[]? old = await Task.Run(() =>
                     header.TryUnlock(ReadPassphrase(run.Get(KeyFile), $"passphrase of volume {from}"), area)
@@ -137,12 +137,12 @@ internal static class VolumeKeyCommands
                         ?? throw new OperatorException($"that is no passphrase of volume {wanted}.");
                     byte[] passphrase = ReadPassphrase(run.Get(NewKeyFile), "new passphrase", twice: true);
                     LuksChange change = header.AddSlot(key, passphrase);
-                    await VolumeStore.ChangeContainerAsync(volume, change, cancellation).ConfigureAwait(false);
+                    await LuksContainers.ChangeContainerAsync(volume, change, cancellation).ConfigureAwait(false);
                     if (replaces)
                     {
                         // Only now: whenever this is interrupted, one of the two opens the volume.
                         LuksChange removal = change.Header.RemoveSlot(header.FindSlot(known, area)!.Value);
-                        await VolumeStore.ChangeContainerAsync(volume, removal, cancellation).ConfigureAwait(false);
+                        await LuksContainers.ChangeContainerAsync(volume, removal, cancellation).ConfigureAwait(false);
                     }
 
                     Console.Out.WriteLine(
@@ -177,7 +177,7 @@ internal static class VolumeKeyCommands
                             area
                         )
                         ?? throw new OperatorException($"that is no passphrase of volume {wanted}.");
-                    await VolumeStore
+                    await LuksContainers
                         .ChangeContainerAsync(volume, header.RemoveSlot(removed), cancellation)
                         .ConfigureAwait(false);
                     Console.Out.WriteLine(
@@ -200,7 +200,7 @@ internal static class VolumeKeyCommands
         }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
                 {
                     VolumeInfo info = await volumes
-                        .AdoptContainerAsync(VolumeName.Parse(run.Get(name)), cancellation)
+                        .Containers.AdoptContainerAsync(VolumeName.Parse(run.Get(name)), cancellation)
                         .ConfigureAwait(false);
                     VolumeCommands.Print(
                         run,
@@ -220,7 +220,7 @@ internal static class VolumeKeyCommands
         VolumeName wanted = VolumeName.Parse(run.Get(name));
         Volume volume = await volumes.OpenAsync(wanted, null, cancellation).ConfigureAwait(false);
         return volume.Info.DataOffset > 0
-            ? (wanted, volume, await VolumeStore.ReadContainerAsync(volume, cancellation).ConfigureAwait(false))
+            ? (wanted, volume, await LuksContainers.ReadContainerAsync(volume, cancellation).ConfigureAwait(false))
             : throw new OperatorException($"volume {wanted} is not encrypted.");
     }
 

@@ -107,7 +107,7 @@ internal static class VolumeLimitCommands
             if (options.Any(run.Has))
             {
                 await volumes
-                    .ChangeLimitsAsync(info.Name, before => Change(run, before), cancellation)
+                    .Settings.ChangeLimitsAsync(info.Name, before => Change(run, before), cancellation)
                     .ConfigureAwait(false);
             }
         }
@@ -122,10 +122,17 @@ internal static class VolumeLimitCommands
             VolumeNamespace wanted = VolumeNamespaceCommands.Parse(shared);
             VolumeLimits limits = options.Any(run.Has)
                 ? await volumes
-                    .ChangeGroupLimitsAsync(wanted.Pool, wanted.Name, before => Change(run, before), cancellation)
+                    .Namespaces.ChangeGroupLimitsAsync(
+                        wanted.Pool,
+                        wanted.Name,
+                        before => Change(run, before),
+                        cancellation
+                    )
                     .ConfigureAwait(false)
                 : (
-                    await volumes.GetNamespaceAsync(wanted.Pool, wanted.Name, cancellation).ConfigureAwait(false)
+                    await volumes
+                        .Namespaces.GetNamespaceAsync(wanted.Pool, wanted.Name, cancellation)
+                        .ConfigureAwait(false)
                 ).Limits;
             if (run.Json)
             {

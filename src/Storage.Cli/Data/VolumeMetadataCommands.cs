@@ -28,7 +28,12 @@ internal static class VolumeMetadataCommands
             (run, cancellation) =>
                 VolumeCommands.RunAsync(run, cancellation, volumes =>
                     volumes
-                        .SetMetadataAsync(VolumeName.Parse(run.Get(name)), run.Get(key), run.Get(value), cancellation)
+                        .Metadata.SetMetadataAsync(
+                            VolumeName.Parse(run.Get(name)),
+                            run.Get(key),
+                            run.Get(value),
+                            cancellation
+                        )
                         .AsTask()
                 )
         );
@@ -45,7 +50,9 @@ internal static class VolumeMetadataCommands
         }.Does(
             (run, cancellation) =>
                 VolumeCommands.RunAsync(run, cancellation, volumes =>
-                    volumes.SetMetadataAsync(VolumeName.Parse(run.Get(name)), run.Get(key), null, cancellation).AsTask()
+                    volumes
+                        .Metadata.SetMetadataAsync(VolumeName.Parse(run.Get(name)), run.Get(key), null, cancellation)
+                        .AsTask()
                 )
         );
     }
@@ -57,7 +64,7 @@ internal static class VolumeMetadataCommands
             (run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
                 {
                     IReadOnlyList<KeyValuePair<string, string>> all = await volumes
-                        .ListMetadataAsync(VolumeName.Parse(run.Get(name)), cancellation)
+                        .Metadata.ListMetadataAsync(VolumeName.Parse(run.Get(name)), cancellation)
                         .ConfigureAwait(false);
                     if (run.Json)
                     {

@@ -30,7 +30,7 @@ internal static class VolumeMoveCommands
                 {
                     info = await VolumeCommands
                         .RunOnLoopAsync(run, cancellation, volumes =>
-                            volumes.MoveAsync(from, to, progress.Report, cancellation).AsTask()
+                            volumes.Mover.MoveAsync(from, to, progress.Report, cancellation).AsTask()
                         )
                         .ConfigureAwait(false);
                 }
@@ -90,7 +90,7 @@ internal static class VolumeMoveCommands
                             encrypts
                                 ? VolumeKeyCommands.CopyAsync(run, volumes, from, to, progress.Report, cancellation)
                                 : volumes
-                                    .CopyAsync(from, to, run.Get(snapshots), progress.Report, cancellation)
+                                    .Copier.CopyAsync(from, to, run.Get(snapshots), progress.Report, cancellation)
                                     .AsTask()
                         )
                         .ConfigureAwait(false);

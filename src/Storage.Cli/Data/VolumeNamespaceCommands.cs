@@ -51,7 +51,7 @@ internal static class VolumeNamespaceCommands
         }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
                 {
                     VolumeNamespace made = Limit(run, Parse(run.Get(name)));
-                    await volumes.CreateNamespaceAsync(made, cancellation).ConfigureAwait(false);
+                    await volumes.Namespaces.CreateNamespaceAsync(made, cancellation).ConfigureAwait(false);
                     Print(run, [new NamespaceUsage(made, 0, 0)]);
                 }));
     }
@@ -72,13 +72,20 @@ internal static class VolumeNamespaceCommands
                 {
                     VolumeNamespace wanted = Parse(run.Get(name));
                     await volumes
-                        .ChangeNamespaceAsync(wanted.Pool, wanted.Name, before => Limit(run, before), cancellation)
+                        .Namespaces.ChangeNamespaceAsync(
+                            wanted.Pool,
+                            wanted.Name,
+                            before => Limit(run, before),
+                            cancellation
+                        )
                         .ConfigureAwait(false);
                     Print(
                         run,
-                        (await volumes.ListNamespacesAsync(wanted.Pool, cancellation).ConfigureAwait(false)).Where(
-                            usage => usage.Namespace.Name == wanted.Name
-                        )
+                        (
+                            await volumes
+                                .Namespaces.ListNamespacesAsync(wanted.Pool, cancellation)
+                                .ConfigureAwait(false)
+                        ).Where(usage => usage.Namespace.Name == wanted.Name)
                     );
                 }));
     }
@@ -96,7 +103,10 @@ internal static class VolumeNamespaceCommands
         }.Does(
             (run, cancellation) =>
                 VolumeCommands.RunAsync(run, cancellation, async volumes =>
-                    Print(run, await volumes.ListNamespacesAsync(run.Get(pool), cancellation).ConfigureAwait(false))
+                    Print(
+                        run,
+                        await volumes.Namespaces.ListNamespacesAsync(run.Get(pool), cancellation).ConfigureAwait(false)
+                    )
                 )
         );
     }
@@ -110,7 +120,9 @@ internal static class VolumeNamespaceCommands
         }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
                 {
                     VolumeNamespace wanted = Parse(run.Get(name));
-                    await volumes.RemoveNamespaceAsync(wanted.Pool, wanted.Name, cancellation).ConfigureAwait(false);
+                    await volumes
+                        .Namespaces.RemoveNamespaceAsync(wanted.Pool, wanted.Name, cancellation)
+                        .ConfigureAwait(false);
                     if (!run.Json)
                     {
                         run.Out.WriteLine($"namespace {wanted} removed");

@@ -31,7 +31,7 @@ internal static class VolumeOpenerCommands
     )
     {
         using QemuMonitor guest = await QemuMonitor.ConnectAsync(monitor, cancellation).ConfigureAwait(false);
-        await volumes.ReconnectAsync(info.Name, cancellation).ConfigureAwait(false);
+        await volumes.Openers.ReconnectAsync(info.Name, cancellation).ConfigureAwait(false);
         await guest.ResizeAsync(info.Name.ToString(), info.UsableSize, cancellation).ConfigureAwait(false);
     }
 
@@ -50,7 +50,7 @@ internal static class VolumeOpenerCommands
                 {
                     VolumeName wanted = VolumeName.Parse(run.Get(name));
                     IReadOnlyList<VolumeOpener> asked = await volumes
-                        .ReconnectAsync(wanted, cancellation)
+                        .Openers.ReconnectAsync(wanted, cancellation)
                         .ConfigureAwait(false);
                     if (run.Json)
                     {
@@ -82,7 +82,7 @@ internal static class VolumeOpenerCommands
                 {
                     VolumeName wanted = VolumeName.Parse(run.Get(name));
                     IReadOnlyList<VolumeOpener> asked = await volumes
-                        .ForgetAbsentAsync(wanted, cancellation)
+                        .Openers.ForgetAbsentAsync(wanted, cancellation)
                         .ConfigureAwait(false);
                     List<VolumeOpener> forgotten = [.. asked.Where(opener => opener.AbsentCount > 0)];
                     if (run.Json)

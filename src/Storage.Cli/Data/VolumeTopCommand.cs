@@ -56,7 +56,7 @@ internal static class VolumeTopCommand
                             async page =>
                             {
                                 IReadOnlyList<VolumeActivity> now = await volumes
-                                    .ListActivityAsync(wanted, cancellation)
+                                    .Settings.ListActivityAsync(wanted, cancellation)
                                     .ConfigureAwait(false);
                                 page.Write(Table(Moved(before, now)));
                                 before = now;
@@ -87,8 +87,8 @@ internal static class VolumeTopCommand
 
         async Task<IReadOnlyList<VolumeActivity>> LookAsync() =>
             [
-                .. (await volumes.ListActivityAsync(pool, cancellation).ConfigureAwait(false)).Where(activity =>
-                    isWanted(activity.Session)
+                .. (await volumes.Settings.ListActivityAsync(pool, cancellation).ConfigureAwait(false)).Where(
+                    activity => isWanted(activity.Session)
                 ),
             ];
     }

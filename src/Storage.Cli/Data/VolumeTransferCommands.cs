@@ -34,7 +34,9 @@ internal static class VolumeTransferCommands
                     await VolumeCommands
                         .RunOnLoopAsync(run, cancellation, async volumes =>
                         {
-                            await volumes.ExportAsync(volume, to, progress.Report, cancellation).ConfigureAwait(true);
+                            await volumes
+                                .Export.ExportAsync(volume, to, progress.Report, cancellation)
+                                .ConfigureAwait(true);
                             return true;
                         })
                         .ConfigureAwait(false);
@@ -75,7 +77,7 @@ internal static class VolumeTransferCommands
                     using var progress = new Progress($"importing {volume}");
                     VolumeInfo info = await VolumeCommands
                         .RunOnLoopAsync(run, cancellation, volumes =>
-                            volumes.ImportAsync(volume, from, bytes, progress.Report, cancellation).AsTask()
+                            volumes.Import.ImportAsync(volume, from, bytes, progress.Report, cancellation).AsTask()
                         )
                         .ConfigureAwait(false);
                     VolumeCommands.Print(run, info, $"volume {volume} has {Amount.Bytes(info.Size)}");
@@ -119,7 +121,7 @@ internal static class VolumeTransferCommands
                         .RunOnLoopAsync(run, cancellation, async volumes =>
                         {
                             await volumes
-                                .ExportChangesAsync(
+                                .Export.ExportChangesAsync(
                                     volume,
                                     run.Get(from),
                                     run.Get(start),
@@ -163,7 +165,7 @@ internal static class VolumeTransferCommands
                     using var progress = new Progress($"importing {volume}");
                     VolumeInfo info = await VolumeCommands
                         .RunOnLoopAsync(run, cancellation, volumes =>
-                            volumes.ImportChangesAsync(volume, from, progress.Report, cancellation).AsTask()
+                            volumes.Import.ImportChangesAsync(volume, from, progress.Report, cancellation).AsTask()
                         )
                         .ConfigureAwait(false);
                     VolumeCommands.Print(

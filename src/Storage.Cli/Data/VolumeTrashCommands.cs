@@ -30,7 +30,7 @@ internal static class VolumeTrashCommands
             (run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
                 {
                     IReadOnlyList<TrashedVolume> all = await volumes
-                        .ListTrashAsync(run.Get(pool)!, cancellation)
+                        .Trash.ListTrashAsync(run.Get(pool)!, cancellation)
                         .ConfigureAwait(false);
                     if (run.Json)
                     {
@@ -83,7 +83,9 @@ internal static class VolumeTrashCommands
                     VolumeName wanted = VolumeName.Parse(run.Get(name));
                     TrashedVolume found = await FindAsync(volumes, wanted, cancellation).ConfigureAwait(false);
                     VolumeName? other = run.Get(target) is { } text ? found.Name.ParseBeside(text) : null;
-                    VolumeInfo info = await volumes.RestoreAsync(found, other, cancellation).ConfigureAwait(false);
+                    VolumeInfo info = await volumes
+                        .Trash.RestoreAsync(found, other, cancellation)
+                        .ConfigureAwait(false);
                     VolumeCommands.Print(run, info, $"volume {info.Name} is back");
                 }));
     }
@@ -111,14 +113,14 @@ internal static class VolumeTrashCommands
                         ? [await FindAsync(volumes, VolumeName.Parse(text), cancellation).ConfigureAwait(false)]
                         :
                         [
-                            .. (await volumes.ListTrashAsync(run.Get(pool)!, cancellation).ConfigureAwait(false)).Where(
-                                volume => volume.Expires <= DateTimeOffset.UtcNow
-                            ),
+                            .. (
+                                await volumes.Trash.ListTrashAsync(run.Get(pool)!, cancellation).ConfigureAwait(false)
+                            ).Where(volume => volume.Expires <= DateTimeOffset.UtcNow),
                         ];
                     foreach (TrashedVolume volume in doomed)
                     {
                         using var progress = new Progress($"removing {volume.Name}");
-                        await volumes.PurgeAsync(volume, progress.Report, cancellation).ConfigureAwait(false);
+                        await volumes.Trash.PurgeAsync(volume, progress.Report, cancellation).ConfigureAwait(false);
                     }
 
                     if (!run.Json)
@@ -138,7 +140,7 @@ internal static class VolumeTrashCommands
     {
         TrashedVolume[] found =
         [
-            .. (await volumes.ListTrashAsync(wanted.Pool, cancellation).ConfigureAwait(false)).Where(volume =>
+            .. (await volumes.Trash.ListTrashAsync(wanted.Pool, cancellation).ConfigureAwait(false)).Where(volume =>
                 volume.Id == wanted.Name || volume.Name == wanted
             ),
         ];

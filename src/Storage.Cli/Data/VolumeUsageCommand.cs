@@ -48,14 +48,14 @@ internal static class VolumeUsageCommand
                     if (wanted.Length == 0)
                     {
                         usages.AddRange(
-                            await volumes.MeasureAsync(run.Get(pool)!, null, cancellation).ConfigureAwait(false)
+                            await volumes.Usage.MeasureAsync(run.Get(pool)!, null, cancellation).ConfigureAwait(false)
                         );
                     }
 
                     foreach (IGrouping<string, VolumeName> group in wanted.Distinct().GroupBy(name => name.Pool))
                     {
                         usages.AddRange(
-                            await volumes.MeasureAsync(group.Key, [.. group], cancellation).ConfigureAwait(false)
+                            await volumes.Usage.MeasureAsync(group.Key, [.. group], cancellation).ConfigureAwait(false)
                         );
                     }
 

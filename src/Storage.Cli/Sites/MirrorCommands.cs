@@ -134,7 +134,8 @@ internal static class MirrorCommands
             ? whole
             : throw new OperatorException($"{text} is a snapshot: name its volume.");
         var admin = new MirrorAdmin(site, cancellation);
-        bool isGroup = !onlyVolume && await site.Volumes.GetGroupAsync(name, cancellation).OrNullAsync() is not null;
+        bool isGroup =
+            !onlyVolume && await site.Volumes.Groups.GetGroupAsync(name, cancellation).OrNullAsync() is not null;
         if (pool == text && (isGroup || await site.Volumes.GetAsync(name, cancellation).OrNullAsync() is not null))
         {
             await admin.EnableAsync(name.ToString(), isGroup, plan);

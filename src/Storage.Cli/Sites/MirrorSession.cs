@@ -67,9 +67,9 @@ internal static class MirrorSession
         var store = new VolumeStore(client, TimeProvider.System, ClientSession.NewRandom());
         VolumeInfo[] marked =
         [
-            .. (await store.ReadGroupAsync(await store.GetGroupAsync(group, cancellation), cancellation)).Where(one =>
-                one.Mirror.IsSome && (volumes.Length == 0 || volumes.Contains(one.Name))
-            ),
+            .. (
+                await store.Groups.ReadGroupAsync(await store.Groups.GetGroupAsync(group, cancellation), cancellation)
+            ).Where(one => one.Mirror.IsSome && (volumes.Length == 0 || volumes.Contains(one.Name))),
         ];
         if (
             marked.Length > 0

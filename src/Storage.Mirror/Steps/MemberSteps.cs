@@ -26,14 +26,14 @@ internal static class MemberSteps
         var name = VolumeName.Parse(turn.Record.Name);
         IReadOnlyList<VolumeInfo> wanted = !turn.Record.IsGroup
             ? [await turn.Volumes.GetAsync(name, turn.Cancellation)]
-            : await turn.Volumes.ReadGroupAsync(
-                await turn.Volumes.GetGroupAsync(name, turn.Cancellation),
+            : await turn.Volumes.Groups.ReadGroupAsync(
+                await turn.Volumes.Groups.GetGroupAsync(name, turn.Cancellation),
                 turn.Cancellation
             );
         foreach (VolumeInfo info in wanted.Where(one => one.Mirror.Id != turn.Record.Id))
         {
             await turn.EnterAsync(info.Name.ToString());
-            await turn.Volumes.MarkAsync(info, new MirrorMark(turn.Record.Id, false), turn.Cancellation);
+            await turn.Volumes.Mirrors.MarkAsync(info, new MirrorMark(turn.Record.Id, false), turn.Cancellation);
         }
     }
 
@@ -64,7 +64,7 @@ internal static class MemberSteps
             turn.Site.Time.GetUtcNow().ToUnixTimeMilliseconds(),
             false
         );
-        await turn.Volumes.CreateCopyAsync(
+        await turn.Volumes.Mirrors.CreateCopyAsync(
             wanted with
             {
                 DataOffset = part.DataOffset,
@@ -80,9 +80,9 @@ internal static class MemberSteps
         var name = VolumeName.Parse(turn.Record.Name);
         VolumeName[] volumes = [.. moment.Parts.Select(part => VolumeName.Parse(part.Volume))];
         await (
-            await turn.Volumes.GetGroupAsync(name, turn.Cancellation).OrNullAsync() is null
-                ? turn.Volumes.CreateGroupAsync(name, volumes, turn.Cancellation)
-                : turn.Volumes.ChangeGroupAsync(name, volumes, [], turn.Cancellation)
+            await turn.Volumes.Groups.GetGroupAsync(name, turn.Cancellation).OrNullAsync() is null
+                ? turn.Volumes.Groups.CreateGroupAsync(name, volumes, turn.Cancellation)
+                : turn.Volumes.Groups.ChangeGroupAsync(name, volumes, [], turn.Cancellation)
         );
     }
 
@@ -95,7 +95,7 @@ internal static class MemberSteps
             VolumeInfo? info = await turn.FindAsync(name);
             if (info is null)
             {
-                await turn.Volumes.EndRemovalAsync(VolumeName.Parse(name), turn.Cancellation);
+                await turn.Volumes.Mirrors.EndRemovalAsync(VolumeName.Parse(name), turn.Cancellation);
             }
             else if (info.Mirror == new MirrorMark(turn.Record.Id, true))
             {
@@ -118,15 +118,15 @@ internal static class MemberSteps
             is not { } last
         )
         {
-            await turn.Volumes.PurgeCopyAsync(copy, turn.Cancellation);
+            await turn.Volumes.Mirrors.PurgeCopyAsync(copy, turn.Cancellation);
             return;
         }
 
         copy = await turn.Volumes.RollBackAsync(copy.Name with { Snapshot = last.Name }, null, turn.Cancellation);
         await turn
-            .Volumes.ChangeGroupAsync(VolumeName.Parse(turn.Record.Name), [], [copy.Name], turn.Cancellation)
+            .Volumes.Groups.ChangeGroupAsync(VolumeName.Parse(turn.Record.Name), [], [copy.Name], turn.Cancellation)
             .OrNullAsync();
-        await turn.Volumes.MarkAsync(copy, default, turn.Cancellation);
+        await turn.Volumes.Mirrors.MarkAsync(copy, default, turn.Cancellation);
     }
 
     private static Task<VolumeInfo?> FindAsync(this MirrorTurn turn, string volume) =>

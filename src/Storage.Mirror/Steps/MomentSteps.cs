@@ -28,7 +28,11 @@ internal static class MomentSteps
             CultureInfo.InvariantCulture,
             $"{members[0].Mirror.Prefix}{now:yyyyMMddTHHmmss}Z.{turn.Site.Random.Next():x8}"
         );
-        await turn.Volumes.CreateSnapshotsAsync([.. members.Select(member => member.Name)], name, turn.Cancellation);
+        await turn.Volumes.Mirrors.CreateSnapshotsAsync(
+            [.. members.Select(member => member.Name)],
+            name,
+            turn.Cancellation
+        );
         var parts = new List<MomentPart>();
         long bytes = 0;
         foreach (VolumeInfo member in members)
@@ -36,7 +40,7 @@ internal static class MomentSteps
             Volume volume = await turn.Volumes.OpenAsync(member.Name with { Snapshot = name }, null, turn.Cancellation);
             parts.Add(new MomentPart(member.Name.ToString(), volume.Size, member.ObjectOrder, member.DataOffset));
             await foreach (
-                List<VolumeExtent> some in VolumeStore.ListAsync(
+                List<VolumeExtent> some in VolumePieces.ListAsync(
                     volume,
                     member.Snapshots.Find(turn.Record.Newest?.Name ?? ""),
                     0,
@@ -105,7 +109,7 @@ internal static class MomentSteps
             {
                 if (name == record.Diverged?.Name)
                 {
-                    await turn.Volumes.RenameSnapshotAsync(
+                    await turn.Volumes.Mirrors.RenameSnapshotAsync(
                         member.Name,
                         name,
                         KeptName(record.Diverged),

@@ -72,7 +72,7 @@ internal static class RoleSteps
     {
         foreach (VolumeInfo member in await turn.ReadMembersAsync())
         {
-            await turn.Volumes.MarkAsync(member, mark, turn.Cancellation);
+            await turn.Volumes.Mirrors.MarkAsync(member, mark, turn.Cancellation);
         }
     }
 }

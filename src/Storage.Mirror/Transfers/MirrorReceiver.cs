@@ -72,7 +72,11 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
         MomentPart part = at.Target.Parts[at.Part];
         string? since = turn.Record.Newest is { } before && before.Has(part.Volume) ? before.Name : null;
         await turn.ProvideAsync(part);
-        Volume copy = await turn.Volumes.OpenCopyAsync(VolumeName.Parse(part.Volume), part.Size, turn.Cancellation);
+        Volume copy = await turn.Volumes.Mirrors.OpenCopyAsync(
+            VolumeName.Parse(part.Volume),
+            part.Size,
+            turn.Cancellation
+        );
         var writes = new VolumeWrites(copy, WritesUnderWay);
         long saved = turn.Site.Time.GetTimestamp();
         bool goesOn = true;
@@ -130,7 +134,7 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
     {
         foreach ((long offset, ReadOnlyMemory<byte> data, int zeroes) in ranges)
         {
-            await VolumeStore.AddCopyAsync(writes, offset, data);
+            await VolumePieces.AddCopyAsync(writes, offset, data);
             await (zeroes > 0 ? writes.ZeroAsync(offset + data.Length, zeroes) : default);
         }
 
@@ -140,7 +144,7 @@ internal sealed class MirrorReceiver(MirrorTurn turn, IPeerLink link, Func<int, 
     // A whole volume is told without its holes.
     private async Task EmptyAsync(Volume copy, VolumeWrites writes)
     {
-        await foreach (List<VolumeExtent> some in VolumeStore.ListAsync(copy, null, 0, copy.Size, turn.Cancellation))
+        await foreach (List<VolumeExtent> some in VolumePieces.ListAsync(copy, null, 0, copy.Size, turn.Cancellation))
         {
             foreach (VolumeExtent extent in some.Where(extent => extent.IsAllocated))
             {

@@ -36,7 +36,7 @@ internal sealed class MirrorSource(MirrorSite site, MirrorPeer peer)
         frame.Begin(request.Start);
         for (long at = request.Start; at < volume.Size; at += LongestStretch)
         {
-            await VolumeStore.ForEachPieceAsync(volume, since, at, AddAsync, null, cancellation, at + LongestStretch);
+            await VolumePieces.ForEachPieceAsync(volume, since, at, AddAsync, null, cancellation, at + LongestStretch);
             await FlushAsync(Math.Min(volume.Size, at + LongestStretch));
         }
 

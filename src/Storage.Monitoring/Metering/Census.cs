@@ -23,7 +23,9 @@ internal sealed record Census(
         foreach (PoolInfo pool in map.Pools.Where(VolumeName.MayHoldVolumes))
         {
             volumes.AddRange(
-                (await store.MeasureAsync(pool.Name, null, cancellation)).Where(one => one.Volume is { MovedTo: null })
+                (await store.Usage.MeasureAsync(pool.Name, null, cancellation)).Where(one =>
+                    one.Volume is { MovedTo: null }
+                )
             );
         }
 

@@ -61,7 +61,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
             await store.CreateAsync(name, MirroredGuest.Size, MirroredGuest.ObjectOrder);
         }
 
-        await store.CreateGroupAsync(VolumeName.Parse(Group), MirroredGuest.Volumes);
+        await store.Groups.CreateGroupAsync(VolumeName.Parse(Group), MirroredGuest.Volumes);
         await InsistAsync(_sites[0], "enable", admin =>
             admin.EnableAsync(
                 Group,
@@ -96,7 +96,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
     private async Task GrowAsync(SimulatedSite site)
     {
         _hasGrown = true;
-        await site.Steady.Volumes.ChangeGroupAsync(VolumeName.Parse(Group), [s_latecomer], []);
+        await site.Steady.Volumes.Groups.ChangeGroupAsync(VolumeName.Parse(Group), [s_latecomer], []);
     }
 
     private async Task WriteAsync(SimulatedSite site)
@@ -214,7 +214,7 @@ internal sealed class MirrorWorkload(ClientNode node, Action<Exception> failed)
         {
             await (
                 await store.GetAsync(name).OrNullAsync() is { } volume
-                    ? store.PurgeCopyAsync(volume, default)
+                    ? store.Mirrors.PurgeCopyAsync(volume, default)
                     : store.RemoveAsync(name)
             );
         }

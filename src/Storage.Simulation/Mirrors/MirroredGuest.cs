@@ -93,7 +93,7 @@ internal sealed class MirroredGuest
         byte[] data = new byte[BlockSize];
         MemoryMarshal.Cast<byte, long>(data.AsSpan()).Fill(number);
         var writes = new VolumeWrites(volume, 0);
-        await VolumeStore.AddCopyAsync(writes, block % Blocks * BlockSize, data);
+        await VolumePieces.AddCopyAsync(writes, block % Blocks * BlockSize, data);
         return state;
     }
 

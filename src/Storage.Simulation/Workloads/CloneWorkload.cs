@@ -280,10 +280,10 @@ internal sealed class CloneWorkload(
         VolumeName group = NextName();
         VolumeName shot = group with { Snapshot = string.Create(CultureInfo.InvariantCulture, $"s{++_names}") };
         await CommandAsync(
-            store => store.CreateGroupAsync(group, [.. members.Select(disk => disk.Name)]).AsTask(),
+            store => store.Groups.CreateGroupAsync(group, [.. members.Select(disk => disk.Name)]).AsTask(),
             VolumeProblem.Exists
         );
-        await CommandAsync(store => store.CreateGroupSnapshotAsync(shot).AsTask(), VolumeProblem.Exists);
+        await CommandAsync(store => store.Groups.CreateGroupSnapshotAsync(shot).AsTask(), VolumeProblem.Exists);
         foreach (Disk disk in members)
         {
             disk.Snapshots.Add(shot.Snapshot!, [.. disk.Content]);
@@ -297,7 +297,7 @@ internal sealed class CloneWorkload(
                 await WriteAsync(disk);
             }
 
-            await CommandAsync(store => store.RollBackGroupAsync(shot).AsTask());
+            await CommandAsync(store => store.Groups.RollBackGroupAsync(shot).AsTask());
             foreach (Disk disk in members)
             {
                 disk.Content = [.. disk.Snapshots[shot.Snapshot!]];
@@ -306,7 +306,7 @@ internal sealed class CloneWorkload(
             }
         }
 
-        await CommandAsync(store => store.RemoveGroupAsync(group).AsTask(), VolumeProblem.NotFound);
+        await CommandAsync(store => store.Groups.RemoveGroupAsync(group).AsTask(), VolumeProblem.NotFound);
     }
 
     private async Task ClearAsync(Disk disk)
@@ -336,7 +336,7 @@ internal sealed class CloneWorkload(
         (string snapshot, byte[] content) = DrawSnapshot(disk);
         VolumeName clone = NextName();
         await CommandAsync(
-            store => store.CloneAsync(disk.Name with { Snapshot = snapshot }, clone).AsTask(),
+            store => store.Clones.CloneAsync(disk.Name with { Snapshot = snapshot }, clone).AsTask(),
             VolumeProblem.Exists
         );
         _disks.Add(new Disk(clone, [.. content], disk.Depth + 1));
@@ -376,7 +376,7 @@ internal sealed class CloneWorkload(
     // Guests go on meanwhile.
     private async Task FlattenAsync(Disk disk)
     {
-        Task flattening = CommandAsync(store => store.FlattenAsync(disk.Name).AsTask());
+        Task flattening = CommandAsync(store => store.Flattener.FlattenAsync(disk.Name).AsTask());
         while (!flattening.IsCompleted)
         {
             await PauseAsync(TimeSpan.FromMilliseconds(20));

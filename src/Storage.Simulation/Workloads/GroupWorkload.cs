@@ -128,7 +128,7 @@ internal sealed class GroupWorkload(
     private async Task OperatorAsync()
     {
         VolumeName[] volumes = [.. Enumerable.Range(0, writes.Volumes).Select(VolumeOf)];
-        await CommandAsync(store => store.CreateGroupAsync(s_group, volumes).AsTask(), VolumeProblem.Exists);
+        await CommandAsync(store => store.Groups.CreateGroupAsync(s_group, volumes).AsTask(), VolumeProblem.Exists);
         string? kept = null;
         for (int i = 0; !IsStopped; i++)
         {
@@ -147,7 +147,7 @@ internal sealed class GroupWorkload(
         {
             // Guests detach first; until then it is refused.
             writes.IsOver = true;
-            await CommandAsync(store => store.RollBackGroupAsync(s_group with { Snapshot = kept }).AsTask());
+            await CommandAsync(store => store.Groups.RollBackGroupAsync(s_group with { Snapshot = kept }).AsTask());
             long[] then = Check(await ReadAsync(kept), $"snapshot {kept}");
             long[] now = Check(await ReadAsync(null), "the group that was rolled back");
             if (!then.AsSpan().SequenceEqual(now) && !cluster.IsDataGivenUp)
@@ -165,7 +165,7 @@ internal sealed class GroupWorkload(
     {
         long[] before = writes.Acknowledged;
         await CommandAsync(
-            store => store.CreateGroupSnapshotAsync(s_group with { Snapshot = snapshot }).AsTask(),
+            store => store.Groups.CreateGroupSnapshotAsync(s_group with { Snapshot = snapshot }).AsTask(),
             VolumeProblem.Exists
         );
         long[] after = writes.Acknowledged;
@@ -228,7 +228,7 @@ internal sealed class GroupWorkload(
 
     private Task RemoveAsync(string snapshot) =>
         CommandAsync(
-            store => store.RemoveGroupSnapshotAsync(s_group with { Snapshot = snapshot }).AsTask(),
+            store => store.Groups.RemoveGroupSnapshotAsync(s_group with { Snapshot = snapshot }).AsTask(),
             VolumeProblem.NotFound
         );
 

@@ -59,7 +59,7 @@ internal sealed class GuestWorkload(
 
     private async Task GuestAsync()
     {
-        _gateway = _store.CreateGateway(name);
+        _gateway = _store.Openers.CreateGateway(name);
         VolumeRegistration? open = null;
         while (!IsStopped)
         {

@@ -41,9 +41,9 @@ internal sealed class VolumeNames(IObjectClient client)
             )
         )
         {
-            if (key.StartsWith(VolumeStore.KeptKeys, StringComparison.Ordinal))
+            if (key.StartsWith(VolumeClones.KeptKeys, StringComparison.Ordinal))
             {
-                names[key[VolumeStore.KeptKeys.Length..]] = new VolumeName(
+                names[key[VolumeClones.KeptKeys.Length..]] = new VolumeName(
                     poolName,
                     Encoding.UTF8.GetString(value.AsSpan(1))
                 );

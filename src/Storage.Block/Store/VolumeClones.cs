@@ -7,16 +7,18 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// Clones. A clone has its own header from the beginning and no data: its parent's snapshot shows what it has not
-// written to. The parent's header names its clones, and neither the snapshot nor the volume goes before them: what is
-// removed loses its name only, and its data goes with the last clone.
-public sealed partial class VolumeStore
+/// <summary>
+/// Clones. A clone has its own header from the beginning and no data: its parent's snapshot shows what it has not
+/// written to. The parent's header names its clones, and neither the snapshot nor the volume goes before them: what is
+/// removed loses its name only, and its data goes with the last clone.
+/// </summary>
+internal sealed class VolumeClones(VolumeStore store)
 {
     // Volumes that were removed and whose snapshots clones still need: key .kept/ID in the directory, with the name.
     internal const string KeptKeys = ".kept/";
 
     // Of a clone's header: the number in whose name it is made. Who dies before the clone has its name is fenced.
-    private const string MakerAttribute = "maker";
+    internal const string MakerAttribute = "maker";
 
     private readonly Dictionary<(long Pool, string Volume, ulong Snapshot), Task<Volume>> _parents = [];
 
@@ -36,10 +38,10 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        string wanted = NeedSnapshot(parent);
-        RefuseSnapshot(name);
-        PoolInfo pool = await FindPoolAsync(name, cancellation);
-        ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
+        string wanted = VolumeStore.NeedSnapshot(parent);
+        VolumeStore.RefuseSnapshot(name);
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         if (map.Level < FormatLevel.GrowingMap)
         {
             throw new VolumeException(
@@ -49,42 +51,42 @@ public sealed partial class VolumeStore
             );
         }
 
-        VolumeInfo origin = await GetAsync(parent with { Snapshot = null }, cancellation);
-        VolumeSnapshot snapshot = AtSnapshot(origin, wanted).Snapshot!;
+        VolumeInfo origin = await store.GetAsync(parent with { Snapshot = null }, cancellation);
+        VolumeSnapshot snapshot = VolumeStore.AtSnapshot(origin, wanted).Snapshot!;
         var clone = new VolumeInfo(
             name,
-            NewId(),
+            store.NewId(),
             pool.Id,
             snapshot.Size,
             origin.ObjectOrder,
-            _time.GetUtcNow().ToUnixTimeMilliseconds(),
+            store.Time.GetUtcNow().ToUnixTimeMilliseconds(),
             false
         )
         {
             Parent = new VolumeParent(origin.PoolId, origin.Id, snapshot.Id, snapshot.Size),
             DataOffset = origin.DataOffset, // the keys too are its parent's
         };
-        clone = await WithMapAsync(clone, cancellation);
+        clone = await store.Maps.WithMapAsync(clone, cancellation);
 
         // The parent knows of the clone before anybody can use it. A clone that it knows and that has no header, or
         // another parent, is none.
-        ulong maker = NewNumber();
-        await WriteHeaderAsync(clone, cancellation, maker);
+        ulong maker = store.NewNumber();
+        await store.WriteHeaderAsync(clone, cancellation, maker);
         while (!await TryEnterCloneAsync(origin, clone, maker, cancellation))
         {
             try
             {
-                origin = await GetAsync(parent with { Snapshot = null }, cancellation);
-                _ = AtSnapshot(origin, wanted);
+                origin = await store.GetAsync(parent with { Snapshot = null }, cancellation);
+                _ = VolumeStore.AtSnapshot(origin, wanted);
             }
             catch (VolumeException)
             {
-                await DropAsync(clone, cancellation);
+                await store.DropAsync(clone, cancellation);
                 throw;
             }
         }
 
-        await EnterAsync(clone, cancellation, maker);
+        await store.EnterAsync(clone, cancellation, maker);
         return clone;
     }
 
@@ -98,8 +100,8 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        VolumeInfo info = await GetAsync(name, cancellation);
-        var names = new VolumeNames(_client);
+        VolumeInfo info = await store.GetAsync(name, cancellation);
+        var names = new VolumeNames(store.Client);
         var clones = new List<(VolumeSnapshot, VolumeName?)>();
         foreach (
             VolumeClone clone in await ReadClonesAsync(
@@ -136,9 +138,9 @@ public sealed partial class VolumeStore
             return null;
         }
 
-        VolumeName name = await new VolumeNames(_client).FindAsync(parent.PoolId, parent.VolumeId, cancellation)
+        VolumeName name = await new VolumeNames(store.Client).FindAsync(parent.PoolId, parent.VolumeId, cancellation)
             ?? NameWithout(parent.PoolId, parent.VolumeId);
-        VolumeInfo? info = await ReadHeaderAsync(parent.PoolId, name, parent.VolumeId, cancellation);
+        VolumeInfo? info = await store.ReadHeaderAsync(parent.PoolId, name, parent.VolumeId, cancellation);
         VolumeSnapshot? snapshot = info?.Snapshots.All.FirstOrDefault(known => known.Id == parent.SnapshotId);
         return (name with { Snapshot = snapshot?.FormerName }, snapshot is null or { IsKept: true });
     }
@@ -161,14 +163,14 @@ public sealed partial class VolumeStore
         async Task<Volume> OpenAsync()
         {
             // The barrier before the list: nothing that was published up to it is left out.
-            ClusterMap map = await _client.WaitForMapAsync(Epoch.None, default);
+            ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, default);
             ulong barrier = map.FindPool(parent.PoolId)?.SnapshotBarrier ?? 0;
             VolumeName name = NameWithout(parent.PoolId, parent.VolumeId);
-            VolumeInfo info = await ReadHeaderAsync(parent.PoolId, name, parent.VolumeId, default)
+            VolumeInfo info = await store.ReadHeaderAsync(parent.PoolId, name, parent.VolumeId, default)
                 ?? throw new VolumeException(VolumeProblem.NotFound, $"volume {name}, which clones need, is gone");
             if (!parent.IsOwnCopy)
             {
-                info = At(
+                info = VolumeStore.At(
                     info,
                     info.Snapshots.All.FirstOrDefault(snapshot =>
                         snapshot.Id == parent.SnapshotId && snapshot.State == SnapshotState.Ready
@@ -180,13 +182,13 @@ public sealed partial class VolumeStore
                 );
             }
 
-            return new Volume(_client, info, await MakeContextAsync(info, barrier, default), this);
+            return new Volume(store.Client, info, await store.MakeContextAsync(info, barrier, default), store);
         }
     }
 
     // For messages about volumes that are known by their ids.
-    private VolumeName NameWithout(long pool, string id) =>
-        new(_client.Map?.FindPool(pool)?.Name ?? string.Create(CultureInfo.InvariantCulture, $"{pool}"), "." + id);
+    internal VolumeName NameWithout(long pool, string id) =>
+        new(store.Client.Map?.FindPool(pool)?.Name ?? string.Create(CultureInfo.InvariantCulture, $"{pool}"), "." + id);
 
     // False if the parent is not as it was read.
     private async ValueTask<bool> TryEnterCloneAsync(
@@ -211,14 +213,14 @@ public sealed partial class VolumeStore
             operation.AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, after.EncodeHeader());
         }
 
-        ResultCode result = await TryRunAsync(
+        ResultCode result = await store.TryRunAsync(
             origin.PoolId,
             origin.HeaderObject,
             operation,
             cancellation,
             owner: maker
         );
-        ThrowUnless(
+        VolumeStore.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed or ResultCode.NotFound,
             result,
             $"enter clone {clone.Name} at volume {origin.Name}"
@@ -233,7 +235,7 @@ public sealed partial class VolumeStore
     ) =>
         [
             .. (
-                await _client.ReadOmapAsync(
+                await store.Client.ReadOmapAsync(
                     info.PoolId,
                     info.HeaderObject,
                     $"list the clones of volume {info.Name}",
@@ -245,9 +247,9 @@ public sealed partial class VolumeStore
 
     // Whether there is a clone that needs the snapshot. Forgets those that are none, and removes those whose making was
     // interrupted.
-    private async ValueTask<bool> HasClonesAsync(VolumeInfo info, ulong snapshot, CancellationToken cancellation)
+    internal async ValueTask<bool> HasClonesAsync(VolumeInfo info, ulong snapshot, CancellationToken cancellation)
     {
-        var names = new VolumeNames(_client);
+        var names = new VolumeNames(store.Client);
         foreach (VolumeClone clone in await ReadClonesAsync(info, VolumeClone.KeysOf(snapshot), cancellation))
         {
             if (await ReadCloneAsync(info, clone, cancellation) is not { } there)
@@ -272,7 +274,12 @@ public sealed partial class VolumeStore
         VolumeClone clone,
         CancellationToken cancellation
     ) =>
-        await ReadHeaderAsync(clone.PoolId, NameWithout(clone.PoolId, clone.VolumeId), clone.VolumeId, cancellation)
+        await store.ReadHeaderAsync(
+            clone.PoolId,
+            NameWithout(clone.PoolId, clone.VolumeId),
+            clone.VolumeId,
+            cancellation
+        )
             is { Parent: { } parent } there
         && (parent.PoolId, parent.VolumeId, parent.SnapshotId) == (info.PoolId, info.Id, clone.SnapshotId)
             ? there
@@ -283,28 +290,32 @@ public sealed partial class VolumeStore
     private async ValueTask<bool> TryRemoveUnfinishedAsync(VolumeInfo clone, CancellationToken cancellation)
     {
         bool isFenced = false;
-        for (long began = _time.GetTimestamp(); ; )
+        for (long began = store.Time.GetTimestamp(); ; )
         {
-            if (await new VolumeNames(_client).FindAsync(clone.PoolId, clone.Id, cancellation) is not null)
+            if (await new VolumeNames(store.Client).FindAsync(clone.PoolId, clone.Id, cancellation) is not null)
             {
                 return false;
             }
 
             if (isFenced)
             {
-                await RemoveObjectsAsync(new Volume(_client, clone, null, this), null, cancellation);
-                await DropAsync(clone, cancellation);
+                await store.Objects.RemoveObjectsAsync(
+                    new Volume(store.Client, clone, null, store),
+                    null,
+                    cancellation
+                );
+                await store.DropAsync(clone, cancellation);
                 return true;
             }
 
-            if (_time.GetElapsedTime(began) < LockTimes.Patience)
+            if (store.Time.GetElapsedTime(began) < store.LockTimes.Patience)
             {
-                await Task.Delay(s_glance, _time, cancellation);
+                await Task.Delay(OpenerCalls.s_glance, store.Time, cancellation);
                 continue;
             }
 
             var look = new ObjectOperation().AddAttribute(OperationCode.GetAttribute, MakerAttribute);
-            using OperationResult maker = await _client.ExecuteAsync(
+            using OperationResult maker = await store.Client.ExecuteAsync(
                 clone.PoolId,
                 clone.HeaderObject,
                 look,
@@ -316,11 +327,11 @@ public sealed partial class VolumeStore
             }
 
             maker.ThrowIfFailed($"read who makes clone {clone.Name}");
-            Epoch epoch = await Authority.FenceAsync(
+            Epoch epoch = await store.Authority.FenceAsync(
                 BinaryPrimitives.ReadUInt64LittleEndian(maker.InlineOf(0)),
                 cancellation
             );
-            await _client.WaitForMapAsync(epoch, cancellation);
+            await store.Client.WaitForMapAsync(epoch, cancellation);
             isFenced = true;
         }
     }
@@ -335,23 +346,27 @@ public sealed partial class VolumeStore
         var operation = new ObjectOperation()
             .Add(OperationCode.AssertExists)
             .Add(OperationCode.RemoveOmap, key: Encoding.UTF8.GetBytes(clone.Key));
-        ResultCode result = await TryRunAsync(pool, headerObject, operation, cancellation, evenIfFull: true);
-        ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"forget clone {clone.VolumeId}");
+        ResultCode result = await store.TryRunAsync(pool, headerObject, operation, cancellation, evenIfFull: true);
+        VolumeStore.ThrowUnless(
+            result is ResultCode.Ok or ResultCode.NotFound,
+            result,
+            $"forget clone {clone.VolumeId}"
+        );
     }
 
     // A parent that a clone needs no longer: what was kept for that clone alone goes.
-    private async ValueTask LeaveAsync(VolumeInfo clone, VolumeParent parent, CancellationToken cancellation)
+    internal async ValueTask LeaveAsync(VolumeInfo clone, VolumeParent parent, CancellationToken cancellation)
     {
         bool wasMoved = parent.IsOwnCopy && parent.PoolId != clone.PoolId;
         if (wasMoved)
         {
-            await RemoveCopyAsync(parent.PoolId, parent.VolumeId, cancellation);
+            await store.Flattener.RemoveCopyAsync(parent.PoolId, parent.VolumeId, cancellation);
         }
 
-        string copy = parent.IsOwnCopy && !wasMoved ? parent.VolumeId : CopyIdOf(clone, parent);
+        string copy = parent.IsOwnCopy && !wasMoved ? parent.VolumeId : CloneFlattener.CopyIdOf(clone, parent);
         if (clone.IsRemoving || clone.Parent?.VolumeId != copy)
         {
-            await RemoveCopyAsync(clone.PoolId, copy, cancellation);
+            await store.Flattener.RemoveCopyAsync(clone.PoolId, copy, cancellation);
         }
 
         if (!parent.IsOwnCopy)
@@ -366,7 +381,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private async ValueTask LeaveParentsAsync(VolumeInfo clone, CancellationToken cancellation)
+    internal async ValueTask LeaveParentsAsync(VolumeInfo clone, CancellationToken cancellation)
     {
         if (clone.FormerParent is { } former)
         {
@@ -384,7 +399,7 @@ public sealed partial class VolumeStore
     {
         VolumeName name = NameWithout(pool, id);
         if (
-            await ReadHeaderAsync(pool, name, id, cancellation) is not { } info
+            await store.ReadHeaderAsync(pool, name, id, cancellation) is not { } info
             || await HasKeptAsync(info, cancellation)
         )
         {
@@ -393,19 +408,25 @@ public sealed partial class VolumeStore
 
         byte[] key = Encoding.UTF8.GetBytes(KeptKeys + id);
         var look = new ObjectOperation().Add(OperationCode.GetOmap, key: key);
-        if (await TryRunAsync(pool, Directory, look, cancellation) != ResultCode.Ok)
+        if (await store.TryRunAsync(pool, VolumeStore.Directory, look, cancellation) != ResultCode.Ok)
         {
             await ForgetClonesAsync(info, cancellation);
             return; // it still has its name
         }
 
         info = info with { IsRemoving = true };
-        var volume = new Volume(_client, info, null, this);
-        await RemoveObjectsAsync(volume, null, cancellation);
-        await DropAsync(info, cancellation);
+        var volume = new Volume(store.Client, info, null, store);
+        await store.Objects.RemoveObjectsAsync(volume, null, cancellation);
+        await store.DropAsync(info, cancellation);
         var forget = new ObjectOperation().Add(OperationCode.RemoveOmap, key: key);
-        ResultCode result = await TryRunAsync(pool, Directory, forget, cancellation, evenIfFull: true);
-        ThrowUnless(result == ResultCode.Ok, result, $"forget volume {name}");
+        ResultCode result = await store.TryRunAsync(
+            pool,
+            VolumeStore.Directory,
+            forget,
+            cancellation,
+            evenIfFull: true
+        );
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"forget volume {name}");
     }
 
     // Without clones the volume is one that older builds know as well.
@@ -417,14 +438,14 @@ public sealed partial class VolumeStore
             .Add(OperationCode.AssertNoOmap, key: Encoding.UTF8.GetBytes(VolumeClone.AllKeys))
             .AddAttribute(OperationCode.CompareAttribute, VolumeInfo.HeaderAttribute, info.EncodeHeader())
             .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, after.EncodeHeader());
-        ResultCode result = await TryRunAsync(
+        ResultCode result = await store.TryRunAsync(
             info.PoolId,
             info.HeaderObject,
             operation,
             cancellation,
             evenIfFull: true
         );
-        ThrowUnless(
+        VolumeStore.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed or ResultCode.NotFound,
             result,
             $"change the header of volume {info.Name}"
@@ -446,14 +467,14 @@ public sealed partial class VolumeStore
             bool isMarked = kept.State == SnapshotState.Removing;
             while (
                 !isMarked
-                && await ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation) is { } now
+                && await store.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation) is { } now
                 && now.Snapshots.Find(kept.Name) is { State: SnapshotState.Ready } same
             )
             {
-                isMarked = await TryMarkAsync(now, same, cancellation);
+                isMarked = await store.TryMarkAsync(now, same, cancellation);
             }
 
-            await ForgetAsync(info, kept.Id, cancellation);
+            await store.ForgetAsync(info, kept.Id, cancellation);
         }
 
         return has;
@@ -461,7 +482,7 @@ public sealed partial class VolumeStore
 
     // A volume that is being removed, and has no data but what snapshots keep for clones, loses its name. False if
     // nobody needs it.
-    private async ValueTask<bool> TryKeepAsync(VolumeInfo info, byte[] entry, CancellationToken cancellation)
+    internal async ValueTask<bool> TryKeepAsync(VolumeInfo info, byte[] entry, CancellationToken cancellation)
     {
         if (!info.HasClones || !await HasKeptAsync(info, cancellation))
         {
@@ -472,10 +493,20 @@ public sealed partial class VolumeStore
         byte[] name = Encoding.UTF8.GetBytes(TrashedVolume.Decode(info.Name, entry)?.Name.Name ?? info.Name.Name);
         var operation = new ObjectOperation()
             .Add(OperationCode.CompareOmap, key: key, value: entry)
-            .Add(OperationCode.SetOmap, key: Encoding.UTF8.GetBytes(KeptKeys + info.Id), value: [EntryVersion, .. name])
+            .Add(
+                OperationCode.SetOmap,
+                key: Encoding.UTF8.GetBytes(KeptKeys + info.Id),
+                value: [VolumeStore.EntryVersion, .. name]
+            )
             .Add(OperationCode.RemoveOmap, key: key);
-        ResultCode result = await TryRunAsync(info.PoolId, Directory, operation, cancellation, evenIfFull: true);
-        ThrowUnless(
+        ResultCode result = await store.TryRunAsync(
+            info.PoolId,
+            VolumeStore.Directory,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
+        VolumeStore.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed,
             result,
             $"remove volume {info.Name} from the directory"
@@ -487,11 +518,11 @@ public sealed partial class VolumeStore
     }
 
     // Before a clone becomes smaller: what is cut off must not come back from the parent.
-    private async ValueTask CutParentAsync(Volume volume, long size, CancellationToken cancellation)
+    internal async ValueTask CutParentAsync(Volume volume, long size, CancellationToken cancellation)
     {
         if (volume.Info.Parent is { } parent && parent.Overlap > size)
         {
-            await ReplaceHeaderAsync(
+            await store.ReplaceHeaderAsync(
                 volume.Info,
                 volume.Info with
                 {

@@ -109,7 +109,7 @@ internal sealed class VolumeRegistration
         int entered;
         while (true)
         {
-            VolumeHead head = await _gateway.Store.WaitForCommandAsync(_steps, Volume.Info.Name, default);
+            VolumeHead head = await _gateway.Store.Openers.WaitForCommandAsync(_steps, Volume.Info.Name, default);
             before = head.Openers;
             if (before.All.Count >= VolumeOpeners.Most)
             {

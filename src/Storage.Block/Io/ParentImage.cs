@@ -31,7 +31,7 @@ internal sealed class ParentImage(VolumeStore store, VolumeParent parent)
         CancellationToken cancellation
     ) =>
         await OpenAsync(cancellation) is { } volume
-            ? await store.ParentCache.ReadAsync(volume, offset, length, into, cancellation)
+            ? await store.Clones.ParentCache.ReadAsync(volume, offset, length, into, cancellation)
             : ResultCode.IoError;
 
     /// <summary>Says which parts of a range below <see cref="Size"/> hold data.</summary>
@@ -60,7 +60,7 @@ internal sealed class ParentImage(VolumeStore store, VolumeParent parent)
 
         try
         {
-            return _volume = await store.OpenParentAsync(parent, cancellation);
+            return _volume = await store.Clones.OpenParentAsync(parent, cancellation);
         }
         catch (VolumeException)
         {

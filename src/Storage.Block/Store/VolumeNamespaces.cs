@@ -5,9 +5,11 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// Namespaces. A volume's key in its pool's directory is NAMESPACE/NAME; whatever brings one there looks at the limits,
-// and changes the namespace's own entry in the same step.
-public sealed partial class VolumeStore
+/// <summary>
+/// Namespaces. A volume's key in its pool's directory is NAMESPACE/NAME; whatever brings one there looks at the limits,
+/// and changes the namespace's own entry in the same step.
+/// </summary>
+internal sealed class VolumeNamespaces(VolumeStore store)
 {
     /// <summary>Makes a namespace.</summary>
     /// <exception cref="VolumeException">It exists, or its name is not valid, or there is no such pool.</exception>
@@ -66,7 +68,7 @@ public sealed partial class VolumeStore
         await Task.WhenAll(
             (await ReadMembersAsync(after, cancellation))
                 .Where(volume => volume.Openers.All.Count > 0)
-                .Select(volume => AskAsync(volume.Name, GatewayRequest.Look, cancellation).AsTask())
+                .Select(volume => store.Openers.AskAsync(volume.Name, GatewayRequest.Look, cancellation).AsTask())
         );
         return after.Limits;
     }
@@ -101,12 +103,12 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        PoolInfo info = await FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         var usages = new List<NamespaceUsage>();
         foreach (
-            (string key, byte[] value) in await _client.ReadOmapAsync(
+            (string key, byte[] value) in await store.Client.ReadOmapAsync(
                 info.Id,
-                Directory,
+                VolumeStore.Directory,
                 $"list the namespaces of pool {pool}",
                 cancellation,
                 VolumeNamespace.Keys
@@ -127,7 +129,7 @@ public sealed partial class VolumeStore
     /// <param name="volume">The volume with the name that it is to have.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="VolumeException">There is no such namespace, or it is full.</exception>
-    private async ValueTask AddToNamespaceAsync(
+    internal async ValueTask AddToNamespaceAsync(
         ObjectOperation operation,
         VolumeInfo volume,
         CancellationToken cancellation
@@ -171,17 +173,23 @@ public sealed partial class VolumeStore
     }
 
     // Before a volume's header says that it is larger.
-    private async ValueTask GrowInNamespaceAsync(VolumeInfo after, CancellationToken cancellation)
+    internal async ValueTask GrowInNamespaceAsync(VolumeInfo after, CancellationToken cancellation)
     {
         ResultCode result = after.Name.Namespace is null ? ResultCode.Ok : ResultCode.GuardFailed;
         while (result == ResultCode.GuardFailed)
         {
             var operation = new ObjectOperation();
             await AddToNamespaceAsync(operation, after, cancellation);
-            result = await TryRunAsync(after.PoolId, Directory, operation, cancellation, evenIfFull: true);
+            result = await store.TryRunAsync(
+                after.PoolId,
+                VolumeStore.Directory,
+                operation,
+                cancellation,
+                evenIfFull: true
+            );
         }
 
-        ThrowUnless(result == ResultCode.Ok, result, $"change the namespace of volume {after.Name}");
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the namespace of volume {after.Name}");
     }
 
     internal async ValueTask<VolumeNamespace> GetNamespaceAsync(
@@ -191,8 +199,8 @@ public sealed partial class VolumeStore
     )
     {
         var key = new VolumeName(pool, VolumeNamespace.Keys + name);
-        PoolInfo info = await FindPoolAsync(key, cancellation);
-        return await TryFindEntryAsync(info.Id, key, cancellation) is { } entry
+        PoolInfo info = await store.FindPoolAsync(key, cancellation);
+        return await store.TryFindEntryAsync(info.Id, key, cancellation) is { } entry
             ? VolumeNamespace.Decode(pool, key.Name, entry)
             : throw new VolumeException(
                 VolumeProblem.NotFound,
@@ -205,10 +213,10 @@ public sealed partial class VolumeStore
         CancellationToken cancellation
     )
     {
-        PoolInfo pool = await FindPoolAsync(new VolumeName(of.Pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await _client.ReadOmapAsync(
+        PoolInfo pool = await store.FindPoolAsync(new VolumeName(of.Pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
             pool.Id,
-            Directory,
+            VolumeStore.Directory,
             $"list the volumes of namespace {of}",
             cancellation,
             of.Name + "/"
@@ -217,7 +225,9 @@ public sealed partial class VolumeStore
             entries.Select(entry =>
             {
                 var name = new VolumeName(of.Pool, entry.Key);
-                return ReadHeaderAsync(pool.Id, name, DecodeEntry(name, entry.Value), cancellation).AsTask();
+                return store
+                    .ReadHeaderAsync(pool.Id, name, VolumeStore.DecodeEntry(name, entry.Value), cancellation)
+                    .AsTask();
             })
         );
         return [.. volumes.OfType<VolumeInfo>()];
@@ -230,7 +240,7 @@ public sealed partial class VolumeStore
     )
     {
         VolumeNamespace known = (before ?? after)!;
-        PoolInfo pool = await FindPoolAsync(new VolumeName(known.Pool, ""), cancellation);
+        PoolInfo pool = await store.FindPoolAsync(new VolumeName(known.Pool, ""), cancellation);
         byte[] key = Encoding.UTF8.GetBytes(known.Key);
         var operation = new ObjectOperation().Add(OperationCode.CompareOmap, key: key, value: before?.Encode() ?? []);
         _ = after is null
@@ -240,8 +250,14 @@ public sealed partial class VolumeStore
                 key: key,
                 value: (after with { Changes = known.Changes + 1 }).Encode()
             );
-        ResultCode result = await TryRunAsync(pool.Id, Directory, operation, cancellation, evenIfFull: true);
-        ThrowUnless(result is ResultCode.Ok or ResultCode.GuardFailed, result, $"change namespace {known}");
+        ResultCode result = await store.TryRunAsync(
+            pool.Id,
+            VolumeStore.Directory,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
+        VolumeStore.ThrowUnless(result is ResultCode.Ok or ResultCode.GuardFailed, result, $"change namespace {known}");
         return result == ResultCode.Ok;
     }
 }

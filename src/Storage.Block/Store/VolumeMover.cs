@@ -7,11 +7,13 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// Moving a volume to another pool while a guest uses it. The new one begins as a clone without data whose parent is the
-// old one itself: reads fall through, writes go to the new place, and flattening brings the rest. Between the two lies
-// one step: the old header says where the volume is now. Nobody has it open at that moment, and who comes afterwards is
-// led on.
-public sealed partial class VolumeStore
+/// <summary>
+/// Moving a volume to another pool while a guest uses it. The new one begins as a clone without data whose parent is
+/// the old one itself: reads fall through, writes go to the new place, and flattening brings the rest. Between the two
+/// lies one step: the old header says where the volume is now. Nobody has it open at that moment, and who comes
+/// afterwards is led on.
+/// </summary>
+internal sealed class VolumeMover(VolumeStore store)
 {
     private static readonly TimeSpan s_untilClientsHaveLeft = TimeSpan.FromSeconds(10);
 
@@ -30,24 +32,25 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        RefuseSnapshot(name);
-        RefuseSnapshot(target);
-        VolumeInfo source = await GetAsync(name, cancellation);
+        VolumeStore.RefuseSnapshot(name);
+        VolumeStore.RefuseSnapshot(target);
+        VolumeInfo source = await store.GetAsync(name, cancellation);
         if (source.MovedTo is null)
         {
             source = await SwitchAsync(source, target, cancellation);
         }
 
         VolumePlace place = source.MovedTo!;
-        VolumeName? known = await new VolumeNames(_client).FindAsync(place.PoolId, place.Id, cancellation);
+        VolumeName? known = await new VolumeNames(store.Client).FindAsync(place.PoolId, place.Id, cancellation);
         if (known is null)
         {
-            VolumeInfo moved = await ReadHeaderAsync(place.PoolId, target, place.Id, cancellation) ?? throw Gone(name);
-            await EnterNameAsync(moved, cancellation);
+            VolumeInfo moved = await store.ReadHeaderAsync(place.PoolId, target, place.Id, cancellation)
+                ?? throw Gone(name);
+            await store.EnterNameAsync(moved, cancellation);
             known = target;
         }
 
-        return await FlattenAsync(known, progress, cancellation);
+        return await store.Flattener.FlattenAsync(known, progress, cancellation);
     }
 
     /// <summary>Finds the present name of a volume that was moved.</summary>
@@ -57,9 +60,9 @@ public sealed partial class VolumeStore
         VolumePlace place,
         CancellationToken cancellation = default
     ) =>
-        await new VolumeNames(_client).FindAsync(place.PoolId, place.Id, cancellation)
+        await new VolumeNames(store.Client).FindAsync(place.PoolId, place.Id, cancellation)
         ?? (
-            await ReadHeaderAsync(place.PoolId, old.Name, place.Id, cancellation) is null
+            await store.ReadHeaderAsync(place.PoolId, old.Name, place.Id, cancellation) is null
                 ? throw Gone(old.Name)
                 : throw new VolumeException(
                     VolumeProblem.Interrupted,
@@ -76,8 +79,8 @@ public sealed partial class VolumeStore
         CancellationToken cancellation
     )
     {
-        RefuseUnlessWhole(source);
-        PoolInfo pool = await FindPoolAsync(target, cancellation);
+        store.RefuseUnlessWhole(source);
+        PoolInfo pool = await store.FindPoolAsync(target, cancellation);
         if (pool.Id == source.PoolId)
         {
             throw new VolumeException(
@@ -86,8 +89,8 @@ public sealed partial class VolumeStore
             );
         }
 
-        await ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
-        if (await TryFindEntryAsync(pool.Id, target, cancellation) is not null)
+        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        if (await store.TryFindEntryAsync(pool.Id, target, cancellation) is not null)
         {
             throw new VolumeException(VolumeProblem.Exists, $"volume {target} exists");
         }
@@ -104,15 +107,15 @@ public sealed partial class VolumeStore
         RefuseWithPast(source);
         if (source.Openers.All.Count > 0)
         {
-            await AskAsync(source.Name, GatewayRequest.Leave, cancellation);
+            await store.Openers.AskAsync(source.Name, GatewayRequest.Leave, cancellation);
         }
 
-        var volume = new Volume(_client, source, null, this);
-        for (long began = _time.GetTimestamp(); ; )
+        var volume = new Volume(store.Client, source, null, store);
+        for (long began = store.Time.GetTimestamp(); ; )
         {
             try
             {
-                await RunLockedAsync(
+                await store.RunLockedAsync(
                     volume,
                     async () => source = await SwitchAsync(volume, target, pool.Id, cancellation),
                     cancellation
@@ -122,17 +125,17 @@ public sealed partial class VolumeStore
             catch (VolumeException exception)
                 when (exception.Problem == VolumeProblem.InUse
                     && volume.Info.Openers.All.Count > 0
-                    && _time.GetElapsedTime(began) < s_untilClientsHaveLeft
+                    && store.Time.GetElapsedTime(began) < s_untilClientsHaveLeft
                 )
             {
-                await Task.Delay(s_glance, _time, cancellation); // they are still leaving
+                await Task.Delay(OpenerCalls.s_glance, store.Time, cancellation); // they are still leaving
             }
         }
     }
 
     private void RefuseWithPast(VolumeInfo volume)
     {
-        RefuseWithDependents(volume);
+        store.RefuseWithDependents(volume);
         if (volume.Snapshots.All.Count > 0)
         {
             throw new VolumeException(
@@ -151,7 +154,7 @@ public sealed partial class VolumeStore
         CancellationToken cancellation
     )
     {
-        VolumeInfo before = await GetWholeAsync(volume.Info.Name, cancellation);
+        VolumeInfo before = await store.GetWholeAsync(volume.Info.Name, cancellation);
         RefuseWithPast(before);
         if (before.UnflushedBy != 0)
         {
@@ -172,19 +175,23 @@ public sealed partial class VolumeStore
 
         // What an earlier try has left is nobody's yet. It is removed as it is: the source stays.
         ulong owner = volume.Maintenance?.Owner ?? 0;
-        ResultCode result = await TryRunAsync(
+        ResultCode result = await store.TryRunAsync(
             pool,
             after.HeaderObject,
             new ObjectOperation().Add(OperationCode.Remove),
             cancellation,
             owner: owner
         );
-        ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"prepare the place of volume {target}");
-        await WriteHeaderAsync(after, cancellation, owner);
+        VolumeStore.ThrowUnless(
+            result is ResultCode.Ok or ResultCode.NotFound,
+            result,
+            $"prepare the place of volume {target}"
+        );
+        await store.WriteHeaderAsync(after, cancellation, owner);
         await CopyNotesAsync(before, after, owner, cancellation);
 
         // From this step on the volume is there.
-        before = await ReplaceHeaderAsync(
+        before = await store.ReplaceHeaderAsync(
             before,
             before with
             {
@@ -193,7 +200,7 @@ public sealed partial class VolumeStore
             volume.Maintenance,
             cancellation
         );
-        await MakeAllLookAsync(volume, cancellation);
+        await store.MakeAllLookAsync(volume, cancellation);
         return before;
     }
 
@@ -201,31 +208,31 @@ public sealed partial class VolumeStore
     private async ValueTask CopyNotesAsync(VolumeInfo from, VolumeInfo to, ulong owner, CancellationToken cancellation)
     {
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        Put(operation, VolumeLimits.Attribute, from.Limits.Packed);
-        Put(operation, VolumeInfo.CacheAttribute, HeaderNumber.Encode((ulong)from.CacheBytes));
+        VolumeStore.Put(operation, VolumeLimits.Attribute, from.Limits.Packed);
+        VolumeStore.Put(operation, VolumeInfo.CacheAttribute, HeaderNumber.Encode((ulong)from.CacheBytes));
         foreach (
-            (string key, byte[] value) in await _client.ReadOmapAsync(
+            (string key, byte[] value) in await store.Client.ReadOmapAsync(
                 from.PoolId,
                 from.HeaderObject,
                 $"read the notes about volume {from.Name}",
                 cancellation,
-                MetadataKeys
+                VolumeMetadata.MetadataKeys
             )
         )
         {
             operation.Add(OperationCode.SetOmap, key: Encoding.UTF8.GetBytes(key), value: value);
         }
 
-        ResultCode result = await TryRunAsync(to.PoolId, to.HeaderObject, operation, cancellation, owner: owner);
-        ThrowUnless(result == ResultCode.Ok, result, $"copy the notes about volume {from.Name}");
+        ResultCode result = await store.TryRunAsync(to.PoolId, to.HeaderObject, operation, cancellation, owner: owner);
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"copy the notes about volume {from.Name}");
     }
 
     // What is left of a volume that was moved holds data until the other one has all of it.
-    private async ValueTask RefuseWhileNeededAsync(VolumeInfo info, CancellationToken cancellation)
+    internal async ValueTask RefuseWhileNeededAsync(VolumeInfo info, CancellationToken cancellation)
     {
         if (
             info.MovedTo is { } place
-            && await ReadHeaderAsync(place.PoolId, info.Name, place.Id, cancellation) is { } moved
+            && await store.ReadHeaderAsync(place.PoolId, info.Name, place.Id, cancellation) is { } moved
             && (moved.Parent?.VolumeId == info.Id || moved.FormerParent?.VolumeId == info.Id)
         )
         {

@@ -6,7 +6,7 @@ namespace Storage.Block;
 /// A process that opens volumes for others, such as a gateway, as it is known to the cluster: each volume's header
 /// names it for as long as it has the volume open, so that nobody removes, shrinks or rolls back what a guest uses.
 /// Lives on the client's loop; made by
-/// <see cref="VolumeStore.CreateGateway"/>.
+/// <see cref="OpenerCalls.CreateGateway"/>.
 /// </summary>
 internal sealed class VolumeGateway
 {

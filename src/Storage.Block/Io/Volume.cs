@@ -61,7 +61,7 @@ public sealed partial class Volume : IVolume
         _client = client;
         _store = store;
         _stale = new WaitingParts(this, LearnSnapshotsAsync);
-        _held = new WaitingParts(this, _ => _store!.WaitForGroupAsync(this));
+        _held = new WaitingParts(this, _ => _store!.Groups.WaitForGroupAsync(this));
         Info = info;
         KnowParent();
         Know(snapshots);

@@ -16,7 +16,7 @@ namespace Storage.Block;
 public sealed partial class VolumeStore
 {
     internal const string Directory = "volume_directory";
-    private const byte EntryVersion = 1;
+    internal const byte EntryVersion = 1;
     private readonly IObjectClient _client;
     private readonly TimeProvider _time;
     private readonly Random _random;
@@ -39,11 +39,25 @@ public sealed partial class VolumeStore
     /// <summary>The clock that it was given.</summary>
     internal TimeProvider Time => _time;
 
+    /// <summary>The randomness that it was given.</summary>
+    internal Random Random => _random;
+
     /// <summary>The client that it was given.</summary>
     internal IObjectClient Client => _client;
 
     /// <summary>The pace of exclusive locks.</summary>
     public VolumeLockTimes LockTimes { get; init; } = new();
+
+    /// <summary>Told whom a command waits for, when it does so for longer than a second; may be null.</summary>
+    internal Action<string>? Waiting { get; init; }
+
+    /// <summary>Calls other gateways: one that is alive then hands a lock over within milliseconds, and one that was
+    /// killed loses it within seconds, not after <see cref="VolumeLockTimes.Patience"/>. Null if gateways cannot be
+    /// called.</summary>
+    internal GatewayCall? CallGateway { get; init; }
+
+    /// <summary>In whose name this store works for a mirror; 0 if it does not.</summary>
+    internal ulong MirrorOwner { get; init; }
 
     /// <summary>Creates an empty volume; takes no space until it is written to.</summary>
     /// <param name="name">Its name, without a snapshot.</param>
@@ -60,7 +74,7 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     ) => CreateAsync(name, size, objectOrder, 0, null, cancellation);
 
-    private async ValueTask<VolumeInfo> CreateAsync(
+    internal async ValueTask<VolumeInfo> CreateAsync(
         VolumeName name,
         long size,
         int objectOrder,
@@ -94,16 +108,16 @@ public sealed partial class VolumeStore
             DataOffset = dataOffset,
             RollingBackTo = rollingBackTo,
         };
-        info = await WithMapAsync(info, cancellation);
+        info = await Maps.WithMapAsync(info, cancellation);
         await WriteHeaderAsync(info, cancellation);
         await EnterAsync(info, cancellation);
         return info;
     }
 
-    private string NewId() => _random.NextInt64().ToString("x16", CultureInfo.InvariantCulture);
+    internal string NewId() => _random.NextInt64().ToString("x16", CultureInfo.InvariantCulture);
 
     // The header first: a crash in between leaves a small object that nothing points to, not a name without a volume.
-    private async ValueTask WriteHeaderAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
+    internal async ValueTask WriteHeaderAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
     {
         var header = new ObjectOperation()
             .Add(OperationCode.AssertMissing)
@@ -131,7 +145,7 @@ public sealed partial class VolumeStore
 
         if (maker != 0)
         {
-            header.AddAttribute(OperationCode.SetAttribute, MakerAttribute, HeaderNumber.Encode(maker));
+            header.AddAttribute(OperationCode.SetAttribute, VolumeClones.MakerAttribute, HeaderNumber.Encode(maker));
         }
 
         ResultCode result = await TryRunAsync(info.PoolId, info.HeaderObject, header, cancellation, owner: maker);
@@ -143,7 +157,7 @@ public sealed partial class VolumeStore
     }
 
     // Removes the volume if its name is taken.
-    private async ValueTask EnterAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
+    internal async ValueTask EnterAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
     {
         try
         {
@@ -156,7 +170,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private async ValueTask EnterNameAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
+    internal async ValueTask EnterNameAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
     {
         byte[] key = Encoding.UTF8.GetBytes(info.Name.Name);
         ResultCode result;
@@ -165,7 +179,7 @@ public sealed partial class VolumeStore
             var entry = new ObjectOperation()
                 .Add(OperationCode.CompareOmap, key: key)
                 .Add(OperationCode.SetOmap, key: key, value: EncodeEntry(info.Id));
-            await AddToNamespaceAsync(entry, info, cancellation);
+            await Namespaces.AddToNamespaceAsync(entry, info, cancellation);
             result = await TryRunAsync(info.PoolId, Directory, entry, cancellation, owner: maker);
         } while (
             result == ResultCode.GuardFailed
@@ -182,10 +196,10 @@ public sealed partial class VolumeStore
     }
 
     // Removes a volume that has no data.
-    private async ValueTask DropAsync(VolumeInfo info, CancellationToken cancellation)
+    internal async ValueTask DropAsync(VolumeInfo info, CancellationToken cancellation)
     {
-        await LeaveParentsAsync(info, cancellation);
-        await RemoveMapAsync(info, cancellation);
+        await Clones.LeaveParentsAsync(info, cancellation);
+        await Maps.RemoveMapAsync(info, cancellation);
         await TryRunAsync(
             info.PoolId,
             info.HeaderObject,
@@ -242,7 +256,7 @@ public sealed partial class VolumeStore
         if (info.MovedTo is { } place)
         {
             // Guests know it by its old name.
-            VolumeName moved = await FindMovedAsync(info, place, cancellation);
+            VolumeName moved = await Mover.FindMovedAsync(info, place, cancellation);
             return await OpenAsync(moved with { Snapshot = name.Snapshot }, holder, cancellation);
         }
 
@@ -299,9 +313,9 @@ public sealed partial class VolumeStore
         await RemoveEntryAsync(name, progress, cancellation);
     }
 
-    private void RefuseWithDependents(VolumeInfo info)
+    internal void RefuseWithDependents(VolumeInfo info)
     {
-        RefuseMirrored(info);
+        Mirrors.RefuseMirrored(info);
         IReadOnlyList<VolumeSnapshot> snapshots = info.Snapshots.Visible;
         if (snapshots.Count > 0)
         {
@@ -315,7 +329,7 @@ public sealed partial class VolumeStore
     }
 
     // Also what has no name that users could give: its key in the directory stands in its place.
-    private async ValueTask RemoveEntryAsync(VolumeName name, Action<double>? progress, CancellationToken cancellation)
+    internal async ValueTask RemoveEntryAsync(VolumeName name, Action<double>? progress, CancellationToken cancellation)
     {
         PoolInfo pool = await FindPoolAsync(name, cancellation);
         byte[] found = await FindEntryAsync(pool.Id, name, cancellation);
@@ -323,7 +337,7 @@ public sealed partial class VolumeStore
         if (await ReadHeaderAsync(pool.Id, name, id, cancellation) is { } info)
         {
             RefuseWithDependents(info);
-            await RefuseWhileNeededAsync(info, cancellation);
+            await Mover.RefuseWhileNeededAsync(info, cancellation);
 
             // Snapshots that clones need keep their data.
             SnapshotContext? kept =
@@ -349,15 +363,15 @@ public sealed partial class VolumeStore
                     }
 
                     await MakeAllLookAsync(volume, cancellation);
-                    await RemoveObjectsAsync(volume, progress, cancellation);
-                    isKept = await TryKeepAsync(info, found, cancellation);
+                    await Objects.RemoveObjectsAsync(volume, progress, cancellation);
+                    isKept = await Clones.TryKeepAsync(info, found, cancellation);
                     if (isKept)
                     {
                         return;
                     }
 
-                    await LeaveParentsAsync(info with { IsRemoving = true }, cancellation);
-                    await RemoveMapAsync(info, cancellation);
+                    await Clones.LeaveParentsAsync(info with { IsRemoving = true }, cancellation);
+                    await Maps.RemoveMapAsync(info, cancellation);
                     ResultCode removed = await TryRunAsync(
                         pool.Id,
                         info.HeaderObject,
@@ -432,11 +446,11 @@ public sealed partial class VolumeStore
         if (_authority is not null)
         {
             // It may be one that shrinks the volume.
-            await WaitForCommandAsync(new VolumeLockSteps(_client, info), name, cancellation);
+            await Openers.WaitForCommandAsync(new VolumeLockSteps(_client, info), name, cancellation);
         }
 
         VolumeInfo after = info with { Size = size };
-        await GrowInNamespaceAsync(after, cancellation);
+        await Namespaces.GrowInNamespaceAsync(after, cancellation);
         return await ReplaceHeaderAsync(info, after, null, cancellation, unlessCommand: true);
     }
 
@@ -455,14 +469,14 @@ public sealed partial class VolumeStore
     }
 
     // With a command's lock.
-    private async ValueTask<VolumeInfo> CutAsync(Volume volume, long size, CancellationToken cancellation)
+    internal async ValueTask<VolumeInfo> CutAsync(Volume volume, long size, CancellationToken cancellation)
     {
-        await CutParentAsync(volume, size, cancellation);
+        await Clones.CutParentAsync(volume, size, cancellation);
         await MakeAllLookAsync(volume, cancellation);
         await RefreshAsync(volume, cancellation);
 
         // Before the header changes: if it were after, a crash in between and a later growth would bring old data back.
-        await TrimAsync(volume, size, cancellation);
+        await Objects.TrimAsync(volume, size, cancellation);
         return await ReplaceHeaderAsync(
             volume.Info,
             volume.Info with
@@ -495,7 +509,7 @@ public sealed partial class VolumeStore
 
         // A guest that comes back after a while asks for the name that it knows.
         var volume = new Volume(_client, await GetAsync(name, cancellation), null, this);
-        RefuseMirrored(volume.Info);
+        Mirrors.RefuseMirrored(volume.Info);
         await RunLockedAsync(volume, () => RenameAsync(volume, newName, cancellation), cancellation);
     }
 
@@ -510,7 +524,7 @@ public sealed partial class VolumeStore
             .Add(OperationCode.CompareOmap, key: newKey);
         if (newName.Namespace != name.Namespace)
         {
-            await AddToNamespaceAsync(operation, info with { Name = newName }, cancellation);
+            await Namespaces.AddToNamespaceAsync(operation, info with { Name = newName }, cancellation);
         }
 
         operation
@@ -540,9 +554,9 @@ public sealed partial class VolumeStore
         result.ThrowIfFailed($"rename volume {name} to {newName}");
     }
 
-    private static byte[] EncodeEntry(string id) => [EntryVersion, .. Encoding.ASCII.GetBytes(id)];
+    internal static byte[] EncodeEntry(string id) => [EntryVersion, .. Encoding.ASCII.GetBytes(id)];
 
-    private static void CheckSize(long size)
+    internal static void CheckSize(long size)
     {
         if (size is < 0 or > VolumeInfo.LargestSize)
         {
@@ -553,7 +567,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private static void RefuseSnapshot(VolumeName name)
+    internal static void RefuseSnapshot(VolumeName name)
     {
         if (!name.IsValid)
         {
@@ -567,9 +581,9 @@ public sealed partial class VolumeStore
     }
 
     // Snapshots can be read also while their volume is being rolled back.
-    private void RefuseUnlessWhole(VolumeInfo info)
+    internal void RefuseUnlessWhole(VolumeInfo info)
     {
-        RefuseCopy(info);
+        Mirrors.RefuseCopy(info);
         if (info.IsRemoving)
         {
             throw new VolumeException(VolumeProblem.Removing, $"volume {info.Name} is being removed");
@@ -602,7 +616,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private static void ThrowUnless(bool good, ResultCode result, string action)
+    internal static void ThrowUnless(bool good, ResultCode result, string action)
     {
         if (!good)
         {
@@ -610,7 +624,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private async ValueTask<PoolInfo> FindPoolAsync(VolumeName name, CancellationToken cancellation)
+    internal async ValueTask<PoolInfo> FindPoolAsync(VolumeName name, CancellationToken cancellation)
     {
         ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
         return map.FindPool(name.Pool)
@@ -624,11 +638,11 @@ public sealed partial class VolumeStore
     private async ValueTask<string> FindIdAsync(long pool, VolumeName name, CancellationToken cancellation) =>
         DecodeEntry(name, await FindEntryAsync(pool, name, cancellation));
 
-    private async ValueTask<byte[]> FindEntryAsync(long pool, VolumeName name, CancellationToken cancellation) =>
+    internal async ValueTask<byte[]> FindEntryAsync(long pool, VolumeName name, CancellationToken cancellation) =>
         await TryFindEntryAsync(pool, name, cancellation)
         ?? throw new VolumeException(VolumeProblem.NotFound, $"no volume {name with { Snapshot = null }}");
 
-    private async ValueTask<byte[]?> TryFindEntryAsync(long pool, VolumeName name, CancellationToken cancellation)
+    internal async ValueTask<byte[]?> TryFindEntryAsync(long pool, VolumeName name, CancellationToken cancellation)
     {
         var operation = new ObjectOperation().Add(OperationCode.GetOmap, key: Encoding.UTF8.GetBytes(name.Name));
         using OperationResult result = await _client.ExecuteAsync(pool, Directory, operation, cancellation);
@@ -645,10 +659,10 @@ public sealed partial class VolumeStore
     {
         var reader = new WireReader(entry);
         reader.ReadVersion(EntryVersion, $"directory entry of volume {name}");
-        return Encoding.ASCII.GetString(reader.ReadRaw(Math.Min(reader.Remaining, IdLength)));
+        return Encoding.ASCII.GetString(reader.ReadRaw(Math.Min(reader.Remaining, UsageSurvey.IdLength)));
     }
 
-    private async ValueTask<ResultCode> TryRunAsync(
+    internal async ValueTask<ResultCode> TryRunAsync(
         long pool,
         string name,
         ObjectOperation operation,

@@ -4,10 +4,10 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// What volumes take.
-public sealed partial class VolumeStore
+/// <summary>What volumes take.</summary>
+internal sealed class UsageSurvey(VolumeStore store)
 {
-    private const int IdLength = 16;
+    internal const int IdLength = 16;
     private const int ObjectsAskedAtOnce = 64;
 
     /// <summary>Finds out what volumes take. Time goes by what is stored in the pool, not by the volumes'
@@ -23,13 +23,13 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        PoolInfo info = await FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         var volumes = new List<VolumeInfo>();
-        foreach (VolumeName name in names ?? await ListAsync(pool, cancellation))
+        foreach (VolumeName name in names ?? await store.ListAsync(pool, cancellation))
         {
             try
             {
-                volumes.Add(await GetAsync(name with { Snapshot = null }, cancellation));
+                volumes.Add(await store.GetAsync(name with { Snapshot = null }, cancellation));
             }
             catch (VolumeException exception)
                 when (names is null && exception.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
@@ -74,7 +74,7 @@ public sealed partial class VolumeStore
             var marked = new ObjectIndexes();
             if (
                 volume.Map == ObjectMapState.Whole
-                && await ObjectMap.ReadAsync(_client, volume, 0, long.MaxValue, 0, default, marked, cancellation)
+                && await ObjectMap.ReadAsync(store.Client, volume, 0, long.MaxValue, 0, default, marked, cancellation)
                     == ResultCode.Ok
             )
             {
@@ -132,7 +132,7 @@ public sealed partial class VolumeStore
         var found = new List<StoredObject>();
         for (ObjectId? from = ObjectId.FirstAt(place); from is not null && from.SortHash == place; )
         {
-            StoredPage page = await _client.ListStoredAsync(
+            StoredPage page = await store.Client.ListStoredAsync(
                 pool,
                 new StoredQuery(from, place, name, VolumeSnapshots.Most, Measure: true),
                 cancellation
@@ -155,7 +155,9 @@ public sealed partial class VolumeStore
         var counts = new Dictionary<string, Count>(StringComparer.Ordinal);
         double share = 0;
         long lookedAt = 0;
-        await foreach (StoredStretch stretch in _client.EnumerateStoredAsync(pool, prefix, measure: true, cancellation))
+        await foreach (
+            StoredStretch stretch in store.Client.EnumerateStoredAsync(pool, prefix, measure: true, cancellation)
+        )
         {
             foreach (StoredObject found in stretch.Objects)
             {

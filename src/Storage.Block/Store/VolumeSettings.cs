@@ -1,11 +1,10 @@
-using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 
 namespace Storage.Block;
 
-// What clients may do, and what they do.
-public sealed partial class VolumeStore
+/// <summary>What clients may do, and what they do.</summary>
+internal sealed class VolumeSettings(VolumeStore store)
 {
     /// <summary>Changes how fast clients of a volume may be, also of those that have it open.</summary>
     /// <param name="name">The volume.</param>
@@ -24,7 +23,7 @@ public sealed partial class VolumeStore
         await ExpectSettingsAsync(name, cancellation);
         while (true)
         {
-            VolumeInfo info = await GetAsync(name, cancellation);
+            VolumeInfo info = await store.GetAsync(name, cancellation);
             VolumeLimits after = change(info.Limits);
             ObjectOperation operation = new ObjectOperation()
                 .Add(OperationCode.AssertExists)
@@ -33,7 +32,7 @@ public sealed partial class VolumeStore
                 after.Packed.Length == 0
                     ? operation.AddAttribute(OperationCode.RemoveAttribute, VolumeLimits.Attribute)
                     : operation.AddAttribute(OperationCode.SetAttribute, VolumeLimits.Attribute, after.Packed);
-            ResultCode result = await TryRunAsync(
+            ResultCode result = await store.TryRunAsync(
                 info.PoolId,
                 info.HeaderObject,
                 operation,
@@ -42,12 +41,12 @@ public sealed partial class VolumeStore
             );
             if (result == ResultCode.Ok)
             {
-                await AskAsync(name, GatewayRequest.Look, cancellation);
+                await store.Openers.AskAsync(name, GatewayRequest.Look, cancellation);
                 return after;
             }
 
             // Somebody else changed them, or removed the volume: look again.
-            ThrowUnless(
+            VolumeStore.ThrowUnless(
                 result is ResultCode.GuardFailed or ResultCode.NotFound,
                 result,
                 $"change the limits of volume {name}"
@@ -70,9 +69,9 @@ public sealed partial class VolumeStore
     /// <exception cref="VolumeException">No such volume.</exception>
     internal async ValueTask ForgetUnflushedAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        if (await GetAsync(name, cancellation) is { UnflushedBy: not 0 } info)
+        if (await store.GetAsync(name, cancellation) is { UnflushedBy: not 0 } info)
         {
-            IReadOnlyList<VolumeOpener> alive = await AskAsync(name, GatewayRequest.Look, cancellation);
+            IReadOnlyList<VolumeOpener> alive = await store.Openers.AskAsync(name, GatewayRequest.Look, cancellation);
             if (alive.FirstOrDefault(opener => opener.Session == info.UnflushedBy) is { } holder)
             {
                 throw new VolumeException(
@@ -81,7 +80,7 @@ public sealed partial class VolumeStore
                 );
             }
 
-            await BreakLockAsync(name, cancellation); // a gateway that only seems dead must not bring them later
+            await store.BreakLockAsync(name, cancellation); // a gateway that only seems dead must not bring them later
             await PutNumberAsync(name, UnflushedMark.Attribute, 0, cancellation);
         }
     }
@@ -95,14 +94,14 @@ public sealed partial class VolumeStore
     )
     {
         await PutNumberAsync(name, attribute, number, cancellation);
-        await AskAsync(name, GatewayRequest.Look, cancellation);
+        await store.Openers.AskAsync(name, GatewayRequest.Look, cancellation);
     }
 
     /// <summary>Refuses what can have no settings: a snapshot, or a volume that older gateways may serve.</summary>
     internal ValueTask ExpectSettingsAsync(VolumeName name, CancellationToken cancellation)
     {
-        RefuseSnapshot(name);
-        return ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        VolumeStore.RefuseSnapshot(name);
+        return store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
     }
 
     private async ValueTask PutNumberAsync(
@@ -113,17 +112,17 @@ public sealed partial class VolumeStore
     )
     {
         await ExpectSettingsAsync(name, cancellation);
-        VolumeInfo info = await GetAsync(name, cancellation);
+        VolumeInfo info = await store.GetAsync(name, cancellation);
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        Put(operation, attribute, HeaderNumber.Encode((ulong)number));
-        ResultCode result = await TryRunAsync(
+        VolumeStore.Put(operation, attribute, HeaderNumber.Encode((ulong)number));
+        ResultCode result = await store.TryRunAsync(
             info.PoolId,
             info.HeaderObject,
             operation,
             cancellation,
             evenIfFull: true
         );
-        ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {name}");
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {name}");
     }
 
     /// <summary>Reads what clients did with a pool's volumes during about the last second, as gateways have reported
@@ -138,8 +137,8 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     ) =>
         await VolumeActivity.ListAsync(
-            _client,
-            (await FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id,
+            store.Client,
+            (await store.FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id,
             cancellation
         );
 }

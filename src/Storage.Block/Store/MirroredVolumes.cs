@@ -2,12 +2,9 @@ using Storage.Cluster;
 
 namespace Storage.Block;
 
-// What mirrors do to their volumes, and what others may not. Each step can be repeated.
-public sealed partial class VolumeStore
+/// <summary>What mirrors do to their volumes, and what others may not. Each step can be repeated.</summary>
+internal sealed class MirroredVolumes(VolumeStore store)
 {
-    /// <summary>In whose name this store works for a mirror; 0 if it does not.</summary>
-    internal ulong MirrorOwner { get; init; }
-
     /// <summary>Gives a volume to a mirror, makes it a copy or usable again, or gives it free.</summary>
     /// <exception cref="VolumeException">It is another mirror's, or is to be a copy and is in use.</exception>
     internal async ValueTask MarkAsync(VolumeInfo info, MirrorMark mark, CancellationToken cancellation)
@@ -19,33 +16,33 @@ public sealed partial class VolumeStore
 
         if (mark.IsCopy)
         {
-            var volume = new Volume(_client, info, null, this);
-            await RunLockedAsync(
+            var volume = new Volume(store.Client, info, null, store);
+            await store.RunLockedAsync(
                 volume,
                 async () =>
                 {
-                    await ChangeHeaderAsync(
+                    await store.ChangeHeaderAsync(
                         info.Name,
                         now => now with { Mirror = mark },
                         cancellation,
                         volume.Maintenance
                     );
-                    await MakeAllLookAsync(volume, cancellation);
+                    await store.MakeAllLookAsync(volume, cancellation);
                 },
                 cancellation
             );
         }
         else if (info.Mirror != mark)
         {
-            await WaitForCommandAsync(new VolumeLockSteps(_client, info), info.Name, cancellation);
-            await ReplaceHeaderAsync(info, info with { Mirror = mark }, null, cancellation, unlessCommand: true);
+            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, info), info.Name, cancellation);
+            await store.ReplaceHeaderAsync(info, info with { Mirror = mark }, null, cancellation, unlessCommand: true);
         }
     }
 
     /// <summary>Makes an empty copy, and its namespace if there is none.</summary>
     internal async ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation)
     {
-        PoolInfo pool = await FindPoolAsync(wanted.Name, cancellation);
+        PoolInfo pool = await store.FindPoolAsync(wanted.Name, cancellation);
         if (!VolumeName.MayHoldVolumes(pool))
         {
             throw new VolumeException($"pool {pool.Name} is not for volumes here: its application is not 'block'");
@@ -53,16 +50,30 @@ public sealed partial class VolumeStore
 
         if (
             wanted.Name.Namespace is { } inside
-            && await TryFindEntryAsync(pool.Id, new VolumeName(pool.Name, VolumeNamespace.Keys + inside), cancellation)
+            && await store.TryFindEntryAsync(
+                pool.Id,
+                new VolumeName(pool.Name, VolumeNamespace.Keys + inside),
+                cancellation
+            )
                 is null
         )
         {
-            await CreateNamespaceAsync(new VolumeNamespace(pool.Name, inside, null, null), cancellation);
+            await store.Namespaces.CreateNamespaceAsync(
+                new VolumeNamespace(pool.Name, inside, null, null),
+                cancellation
+            );
         }
 
-        VolumeInfo info = await WithMapAsync(wanted with { Id = NewId(), PoolId = pool.Id }, cancellation);
-        await WriteHeaderAsync(info, cancellation);
-        await EnterAsync(info, cancellation);
+        VolumeInfo info = await store.Maps.WithMapAsync(
+            wanted with
+            {
+                Id = store.NewId(),
+                PoolId = pool.Id,
+            },
+            cancellation
+        );
+        await store.WriteHeaderAsync(info, cancellation);
+        await store.EnterAsync(info, cancellation);
     }
 
     /// <summary>Removes a copy with its snapshots.</summary>
@@ -70,30 +81,30 @@ public sealed partial class VolumeStore
     {
         foreach (VolumeSnapshot snapshot in copy.Snapshots.Visible)
         {
-            await RemoveSnapshotAsync(copy.Name with { Snapshot = snapshot.Name }, cancellation);
+            await store.RemoveSnapshotAsync(copy.Name with { Snapshot = snapshot.Name }, cancellation);
         }
 
-        await RemoveAsync(copy.Name, null, cancellation);
+        await store.RemoveAsync(copy.Name, null, cancellation);
     }
 
     /// <summary>Removes a name that an interrupted removal has left without a volume.</summary>
     internal async ValueTask EndRemovalAsync(VolumeName name, CancellationToken cancellation)
     {
         if (
-            _client.Map!.FindPool(name.Pool) is { } pool
-            && await TryFindEntryAsync(pool.Id, name, cancellation) is { } entry
-            && await ReadHeaderAsync(pool.Id, name, DecodeEntry(name, entry), cancellation) is null
+            store.Client.Map!.FindPool(name.Pool) is { } pool
+            && await store.TryFindEntryAsync(pool.Id, name, cancellation) is { } entry
+            && await store.ReadHeaderAsync(pool.Id, name, VolumeStore.DecodeEntry(name, entry), cancellation) is null
         )
         {
-            await RemoveAsync(name, null, cancellation);
+            await store.RemoveAsync(name, null, cancellation);
         }
     }
 
     /// <summary>Opens a copy for writing, with the size of the moment that it is to become.</summary>
     internal async ValueTask<Volume> OpenCopyAsync(VolumeName name, long size, CancellationToken cancellation)
     {
-        Volume volume = await OpenAsync(name, null, cancellation);
-        await SetSizeAsync(volume, size, cancellation);
+        Volume volume = await store.OpenAsync(name, null, cancellation);
+        await store.Import.SetSizeAsync(volume, size, cancellation);
         return volume;
     }
 
@@ -107,7 +118,7 @@ public sealed partial class VolumeStore
     {
         if (names is [var only])
         {
-            await CreateSnapshotAsync(only with { Snapshot = snapshot }, cancellation); // no writer has to wait
+            await store.CreateSnapshotAsync(only with { Snapshot = snapshot }, cancellation); // no writer has to wait
             return;
         }
 
@@ -115,26 +126,26 @@ public sealed partial class VolumeStore
         var parts = new List<(VolumeGroupMember, ulong)>();
         foreach (VolumeName name in names)
         {
-            await WaitForCommandAsync(
-                new VolumeLockSteps(_client, await GetAsync(name, cancellation)),
+            await store.Openers.WaitForCommandAsync(
+                new VolumeLockSteps(store.Client, await store.GetAsync(name, cancellation)),
                 name,
                 cancellation
             );
-            VolumeInfo volume = await GetWholeAsync(name, cancellation);
-            RefuseTooManySnapshots(volume);
+            VolumeInfo volume = await store.GetWholeAsync(name, cancellation);
+            VolumeStore.RefuseTooManySnapshots(volume);
             volumes.Add(volume);
             parts.Add(
                 (
                     new VolumeGroupMember(volume.PoolId, volume.Id),
-                    await Authority.CreateAsync(volume.PoolId, NewNumber(), cancellation)
+                    await store.Authority.CreateAsync(volume.PoolId, store.NewNumber(), cancellation)
                 )
             );
         }
 
         if (
-            !await TryGatherAsync(
+            !await store.Groups.TryGatherAsync(
                 volumes,
-                new VolumeGroupSnapshot(snapshot, _time.GetUtcNow().ToUnixTimeMilliseconds(), false, parts),
+                new VolumeGroupSnapshot(snapshot, store.Time.GetUtcNow().ToUnixTimeMilliseconds(), false, parts),
                 cancellation
             )
         )
@@ -153,7 +164,7 @@ public sealed partial class VolumeStore
         string to,
         CancellationToken cancellation
     ) =>
-        await ChangeHeaderAsync(
+        await store.ChangeHeaderAsync(
             volume,
             info =>
                 info.Snapshots.Find(from) is { } snapshot
@@ -168,7 +179,7 @@ public sealed partial class VolumeStore
     /// <summary>Refuses what would take a volume away from under its mirror.</summary>
     internal void RefuseMirrored(VolumeInfo info)
     {
-        if (info.Mirror.IsSome && MirrorOwner == 0)
+        if (info.Mirror.IsSome && store.MirrorOwner == 0)
         {
             throw Mirrored(info);
         }
@@ -180,9 +191,9 @@ public sealed partial class VolumeStore
             $"volume {info.Name} is mirrored, alone or in a group: 'storage mirror disable' ends that"
         );
 
-    private void RefuseCopy(VolumeInfo info)
+    internal void RefuseCopy(VolumeInfo info)
     {
-        if (info is { Mirror.IsCopy: true, Snapshot: null } && MirrorOwner == 0)
+        if (info is { Mirror.IsCopy: true, Snapshot: null } && store.MirrorOwner == 0)
         {
             throw new VolumeException(
                 VolumeProblem.InUse,
@@ -192,9 +203,9 @@ public sealed partial class VolumeStore
         }
     }
 
-    private void RefuseMirrorsSnapshot(VolumeInfo info, string snapshot)
+    internal void RefuseMirrorsSnapshot(VolumeInfo info, string snapshot)
     {
-        if (info.Mirror.Owns(snapshot) && MirrorOwner == 0)
+        if (info.Mirror.Owns(snapshot) && store.MirrorOwner == 0)
         {
             throw new VolumeException(
                 VolumeProblem.InUse,

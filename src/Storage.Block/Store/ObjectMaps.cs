@@ -4,19 +4,19 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// Object maps: new volumes have one from the beginning, others get one while they are in use.
-public sealed partial class VolumeStore
+/// <summary>Object maps: new volumes have one from the beginning, others get one while they are in use.</summary>
+internal sealed class ObjectMaps(VolumeStore store)
 {
     /// <summary>Gives the volumes of all pools their object maps that have none yet. Guests go on meanwhile.</summary>
     /// <param name="cancellation">Gives up; the next call goes on.</param>
     /// <returns>The volumes that have a map now.</returns>
     internal async ValueTask<IReadOnlyList<VolumeName>> CompleteMapsAsync(CancellationToken cancellation = default)
     {
-        ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         var done = new List<VolumeName>();
         foreach (PoolInfo pool in map.Pools.Where(VolumeName.MayHoldVolumes))
         {
-            foreach (VolumeName name in await ListAsync(pool.Name, cancellation))
+            foreach (VolumeName name in await store.ListAsync(pool.Name, cancellation))
             {
                 try
                 {
@@ -43,7 +43,7 @@ public sealed partial class VolumeStore
     /// <exception cref="VolumeException">No such volume, or somebody is changing it as a whole.</exception>
     internal async ValueTask<bool> CompleteMapAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        VolumeInfo info = await GetWholeAsync(name, cancellation);
+        VolumeInfo info = await store.GetWholeAsync(name, cancellation);
         if (info.Map == ObjectMapState.Whole || (await WithMapAsync(info, cancellation)).Map == ObjectMapState.None)
         {
             return false;
@@ -51,7 +51,7 @@ public sealed partial class VolumeStore
 
         if (info.Map == ObjectMapState.None)
         {
-            info = await ReplaceHeaderAsync(
+            info = await store.ReplaceHeaderAsync(
                 info,
                 info with
                 {
@@ -65,14 +65,14 @@ public sealed partial class VolumeStore
 
         // Whoever has the volume open marks what it changes from here on: OSDs refuse those who have not read the
         // header since. What was there before is found by looking.
-        ClusterMap map = await _client.WaitForMapAsync(
-            await Authority.PublishAsync(info.PoolId, cancellation),
+        ClusterMap map = await store.Client.WaitForMapAsync(
+            await store.Authority.PublishAsync(info.PoolId, cancellation),
             cancellation
         );
-        await ReachGroupsAsync(info, map, cancellation);
-        Volume volume = await OpenAsync(name, null, cancellation);
+        await store.ReachGroupsAsync(info, map, cancellation);
+        Volume volume = await store.OpenAsync(name, null, cancellation);
         await foreach (
-            StoredStretch stretch in _client.EnumerateStoredAsync(
+            StoredStretch stretch in store.Client.EnumerateStoredAsync(
                 info.PoolId,
                 VolumeInfo.DataPrefixOf(info.Id),
                 cancellation: cancellation
@@ -91,35 +91,35 @@ public sealed partial class VolumeStore
             await volume.MarkAsync(found, cancellation);
         }
 
-        await ChangeHeaderAsync(
+        await store.ChangeHeaderAsync(
             name,
             now => now.Map == ObjectMapState.Growing ? now with { Map = ObjectMapState.Whole } : now,
             cancellation
         );
-        await MakeAllLookAsync(volume, cancellation); // who has it open uses the map from now on
+        await store.MakeAllLookAsync(volume, cancellation); // who has it open uses the map from now on
         return true;
     }
 
-    private async ValueTask<VolumeInfo> WithMapAsync(VolumeInfo made, CancellationToken cancellation) =>
+    internal async ValueTask<VolumeInfo> WithMapAsync(VolumeInfo made, CancellationToken cancellation) =>
         made with
         {
             Map =
-                (await _client.WaitForMapAsync(Epoch.None, cancellation)).Level >= FormatLevel.VolumeMaps
+                (await store.Client.WaitForMapAsync(Epoch.None, cancellation)).Level >= FormatLevel.VolumeMaps
                     ? ObjectMapState.Whole
                     : ObjectMapState.None,
         };
 
     // Of a volume that has no data any more.
-    private async ValueTask RemoveMapAsync(VolumeInfo info, CancellationToken cancellation)
+    internal async ValueTask RemoveMapAsync(VolumeInfo info, CancellationToken cancellation)
     {
-        ResultCode result = await TryRunAsync(
+        ResultCode result = await store.TryRunAsync(
             info.PoolId,
             ObjectMap.NameOf(info.Id),
             new ObjectOperation().Add(OperationCode.Remove),
             cancellation,
             evenIfFull: true
         );
-        ThrowUnless(
+        VolumeStore.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound,
             result,
             $"remove the object map of volume {info.Name}"

@@ -5,13 +5,14 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// A clone gets all data of its own. Its guests may go on meanwhile: what the parent has is filled in where the clone
-// has nothing, which changes nothing for who reads. The clone's own snapshots cannot be filled in: for their sake the
-// clone gets a copy of its parent, as a volume without a name, and shares it with them.
-public sealed partial class VolumeStore
+/// <summary>
+/// A clone gets all data of its own. Its guests may go on meanwhile: what the parent has is filled in where the clone
+/// has nothing, which changes nothing for who reads. The clone's own snapshots cannot be filled in: for their sake the
+/// clone gets a copy of its parent, as a volume without a name, and shares it with them.
+/// </summary>
+internal sealed class CloneFlattener(VolumeStore store)
 {
     private const int CopiesUnderWay = 8;
-    private const long LookedAtOnce = 1L << 30;
 
     /// <summary>Makes a clone independent of its parent: what it has not written to is copied. It may be in use. May be
     /// called again after it was interrupted.</summary>
@@ -26,12 +27,12 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        RefuseSnapshot(name);
+        VolumeStore.RefuseSnapshot(name);
         while (true)
         {
-            Volume volume = await OpenAsync(name, null, cancellation);
+            Volume volume = await store.OpenAsync(name, null, cancellation);
             VolumeInfo before = volume.Info;
-            await WaitForCommandAsync(new VolumeLockSteps(_client, before), name, cancellation);
+            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, before), name, cancellation);
             if (before.FormerParent is not null)
             {
                 await LeaveFormerParentAsync(volume, cancellation);
@@ -56,7 +57,7 @@ public sealed partial class VolumeStore
 
             // Somebody may have taken a snapshot meanwhile, and gone back to it: then some of what was filled in is
             // gone again.
-            VolumeInfo now = await GetWholeAsync(name, cancellation);
+            VolumeInfo now = await store.GetWholeAsync(name, cancellation);
             if (
                 now.Parent is { } same
                 && (same with { Overlap = 0 }) == (before.Parent with { Overlap = 0 })
@@ -64,7 +65,7 @@ public sealed partial class VolumeStore
             )
             {
                 // The next turn tells the parent, or whoever repeats this.
-                await TryReplaceHeaderAsync(
+                await store.TryReplaceHeaderAsync(
                     now,
                     now with
                     {
@@ -84,7 +85,7 @@ public sealed partial class VolumeStore
         VolumeParent parent = clone.Info.Parent!;
         try
         {
-            await CopyAsync(new ParentImage(this, parent), clone, OperationCode.Fill, progress, cancellation);
+            await CopyAsync(new ParentImage(store, parent), clone, OperationCode.Fill, progress, cancellation);
             return true;
         }
         catch (VolumeException) when (clone.Info.Parent != parent)
@@ -96,9 +97,9 @@ public sealed partial class VolumeStore
     private async ValueTask LeaveFormerParentAsync(Volume volume, CancellationToken cancellation)
     {
         // Whoever has it open looks for the parent no longer.
-        await MakeAllLookAsync(volume, cancellation);
-        await LeaveAsync(volume.Info, volume.Info.FormerParent!, cancellation);
-        await TryReplaceHeaderAsync(volume.Info, volume.Info with { FormerParent = null }, cancellation);
+        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Clones.LeaveAsync(volume.Info, volume.Info.FormerParent!, cancellation);
+        await store.TryReplaceHeaderAsync(volume.Info, volume.Info with { FormerParent = null }, cancellation);
     }
 
     // Makes the volume without a name that has what the parent has, or goes on with it.
@@ -109,11 +110,11 @@ public sealed partial class VolumeStore
     )
     {
         VolumeParent parent = clone.Parent!;
-        ulong barrier = (await FindPoolAsync(clone.Name, cancellation)).SnapshotBarrier;
+        ulong barrier = (await store.FindPoolAsync(clone.Name, cancellation)).SnapshotBarrier;
         long size = Math.Max(parent.Overlap, clone.Snapshots.All.Max(snapshot => snapshot.ParentOverlap));
         string id = CopyIdOf(clone, parent);
         var copy = new VolumeInfo(
-            NameWithout(clone.PoolId, id),
+            store.Clones.NameWithout(clone.PoolId, id),
             id,
             clone.PoolId,
             size,
@@ -121,15 +122,15 @@ public sealed partial class VolumeStore
             clone.CreatedUnixMilliseconds,
             false
         );
-        copy = await WithMapAsync(copy, cancellation);
+        copy = await store.Maps.WithMapAsync(copy, cancellation);
         var header = new ObjectOperation()
             .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, copy.EncodeHeader())
             .AddAttribute(OperationCode.SetAttribute, VolumeSnapshots.Attribute, copy.Snapshots.Encode());
-        ResultCode result = await TryRunAsync(clone.PoolId, copy.HeaderObject, header, cancellation);
-        ThrowUnless(result == ResultCode.Ok, result, $"create a copy of the parent of volume {clone.Name}");
+        ResultCode result = await store.TryRunAsync(clone.PoolId, copy.HeaderObject, header, cancellation);
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"create a copy of the parent of volume {clone.Name}");
         await CopyAsync(
-            new ParentImage(this, parent with { Overlap = size }),
-            new Volume(_client, copy, await MakeContextAsync(copy, barrier, cancellation), this),
+            new ParentImage(store, parent with { Overlap = size }),
+            new Volume(store.Client, copy, await store.MakeContextAsync(copy, barrier, cancellation), store),
             OperationCode.Write,
             progress,
             cancellation
@@ -139,21 +140,21 @@ public sealed partial class VolumeStore
 
     // The copy that a clone had, or that it was about to get when a flattening was interrupted; nothing if there is
     // none.
-    private async ValueTask RemoveCopyAsync(long pool, string id, CancellationToken cancellation)
+    internal async ValueTask RemoveCopyAsync(long pool, string id, CancellationToken cancellation)
     {
-        if (await ReadHeaderAsync(pool, NameWithout(pool, id), id, cancellation) is { } copy)
+        if (await store.ReadHeaderAsync(pool, store.Clones.NameWithout(pool, id), id, cancellation) is { } copy)
         {
-            await RemoveObjectsAsync(new Volume(_client, copy, null, this), null, cancellation);
+            await store.Objects.RemoveObjectsAsync(new Volume(store.Client, copy, null, store), null, cancellation);
             if (copy.MovedTo is null)
             {
-                await DropAsync(copy, cancellation);
+                await store.DropAsync(copy, cancellation);
                 return;
             }
 
             // Its old name still leads to the volume.
-            await RemoveMapAsync(copy, cancellation);
-            await LeaveParentsAsync(copy with { IsRemoving = true }, cancellation);
-            await TryReplaceHeaderAsync(
+            await store.Maps.RemoveMapAsync(copy, cancellation);
+            await store.Clones.LeaveParentsAsync(copy with { IsRemoving = true }, cancellation);
+            await store.TryReplaceHeaderAsync(
                 copy,
                 copy with
                 {
@@ -167,7 +168,7 @@ public sealed partial class VolumeStore
     }
 
     // Follows from the clone and its parent: who is interrupted need not have written it down.
-    private static string CopyIdOf(VolumeInfo clone, VolumeParent parent)
+    internal static string CopyIdOf(VolumeInfo clone, VolumeParent parent)
     {
         string text = string.Create(
             CultureInfo.InvariantCulture,
@@ -188,16 +189,16 @@ public sealed partial class VolumeStore
         var underWay = new Queue<Task>();
         try
         {
-            for (long at = 0; at < from.Size; at += LookedAtOnce)
+            for (long at = 0; at < from.Size; at += VolumePieces.LookedAtOnce)
             {
                 var extents = new List<VolumeExtent>();
                 ResultCode result = await from.ListExtentsAsync(
                     at,
-                    Math.Min(LookedAtOnce, from.Size - at),
+                    Math.Min(VolumePieces.LookedAtOnce, from.Size - at),
                     extents,
                     cancellation
                 );
-                ThrowUnless(result == ResultCode.Ok, result, $"read the parent of volume {to.Info.Name}");
+                VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"read the parent of volume {to.Info.Name}");
                 foreach (
                     IGrouping<long, VolumeExtent> one in Split(extents, to.Info)
                         .GroupBy(extent => extent.Offset >> to.Info.ObjectOrder)
@@ -258,7 +259,7 @@ public sealed partial class VolumeStore
             foreach (VolumeExtent extent in extents)
             {
                 ResultCode brought = await from.ReadAsync(extent.Offset, (int)extent.Length, read, cancellation);
-                ThrowUnless(brought == ResultCode.Ok, brought, $"read the parent of volume {to.Info.Name}");
+                VolumeStore.ThrowUnless(brought == ResultCode.Ok, brought, $"read the parent of volume {to.Info.Name}");
                 read.CutOnlyAt(OwnBlocks.BlockSize); // a block is filled once, so as a whole
                 long at = extent.Offset & (to.Info.ObjectSize - 1);
                 foreach (VolumePiece piece in read.Pieces)
@@ -282,7 +283,7 @@ public sealed partial class VolumeStore
             if (operation.Count > 0)
             {
                 await to.MarkAsync([index], cancellation);
-                ResultCode result = await ChangeDataAsync(
+                ResultCode result = await store.Objects.ChangeDataAsync(
                     to,
                     index,
                     operation,
@@ -290,7 +291,7 @@ public sealed partial class VolumeStore
                     evenIfFull: false,
                     code == OperationCode.Fill ? from.Parent : null
                 );
-                ThrowUnless(result == ResultCode.Ok, result, $"write {to.Info.DataObject(index)}");
+                VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"write {to.Info.DataObject(index)}");
             }
         }
         finally

@@ -68,9 +68,9 @@ public sealed partial class VolumeStore
 
     // What a command may do to a volume as a whole it does as the lock's owner, while nobody has the volume open.
     // Without monitors who fence there are no locks.
-    private async ValueTask RunLockedAsync(Volume volume, Func<ValueTask> work, CancellationToken cancellation)
+    internal async ValueTask RunLockedAsync(Volume volume, Func<ValueTask> work, CancellationToken cancellation)
     {
-        RefuseCopy(volume.Info);
+        Mirrors.RefuseCopy(volume.Info);
         if (_authority is null)
         {
             await work();
@@ -102,7 +102,7 @@ public sealed partial class VolumeStore
 
     // Who has read the header before this has to read it again before the next operation on the volume: whoever was
     // shut out, or is no gateway and has the volume open unseen, finds out instead of taking removed objects for holes.
-    private async ValueTask MakeAllLookAsync(Volume volume, CancellationToken cancellation)
+    internal async ValueTask MakeAllLookAsync(Volume volume, CancellationToken cancellation)
     {
         if (_authority is not null)
         {

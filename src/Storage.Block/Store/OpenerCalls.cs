@@ -1,17 +1,9 @@
 namespace Storage.Block;
 
-// Who has volumes open.
-public sealed partial class VolumeStore
+/// <summary>Who has volumes open.</summary>
+internal sealed class OpenerCalls(VolumeStore store)
 {
-    private static readonly TimeSpan s_glance = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>Told whom a command waits for, when it does so for longer than a second; may be null.</summary>
-    internal Action<string>? Waiting { get; init; }
-
-    /// <summary>Calls other gateways: one that is alive then hands a lock over within milliseconds, and one that was
-    /// killed loses it within seconds, not after <see cref="VolumeLockTimes.Patience"/>. Null if gateways cannot be
-    /// called.</summary>
-    internal GatewayCall? CallGateway { get; init; }
+    internal static readonly TimeSpan s_glance = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Makes a process known that opens volumes for others.</summary>
     /// <param name="name">Its name, unique and the same at each start, as in the locks that it holds; at most
@@ -20,7 +12,7 @@ public sealed partial class VolumeStore
     /// it has ended. Empty if there is no such address.</param>
     /// <returns>The process, to be used on the client's loop.</returns>
     internal VolumeGateway CreateGateway(string name, string address = "") =>
-        new(this, _client, _time, NewNumber(), name, address);
+        new(store, store.Client, store.Time, store.NewNumber(), name, address);
 
     /// <summary>Has the clients of a volume come back, so that they see its new size: gateways end their connections in
     /// good order.</summary>
@@ -46,13 +38,13 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     ) => AskAsync(name, GatewayRequest.Forget, cancellation);
 
-    private async ValueTask<IReadOnlyList<VolumeOpener>> AskAsync(
+    internal async ValueTask<IReadOnlyList<VolumeOpener>> AskAsync(
         VolumeName name,
         GatewayRequest request,
         CancellationToken cancellation
     )
     {
-        VolumeInfo info = await GetAsync(name, cancellation);
+        VolumeInfo info = await store.GetAsync(name, cancellation);
         var asked = new List<VolumeOpener>();
         foreach (
             IGrouping<string, VolumeOpener> gateway in info.Openers.All.GroupBy(
@@ -61,20 +53,20 @@ public sealed partial class VolumeStore
             )
         )
         {
-            if (await GatewayRequests.AddAsync(_client, info.PoolId, gateway.Key, request, info.Id, cancellation))
+            if (await GatewayRequests.AddAsync(store.Client, info.PoolId, gateway.Key, request, info.Id, cancellation))
             {
                 asked.AddRange(gateway);
             }
         }
 
-        Action<string>? notice = Waiting;
-        var gateways = new GatewayWatch(_client, info.PoolId, _time, LockTimes);
-        long began = _time.GetTimestamp();
+        Action<string>? notice = store.Waiting;
+        var gateways = new GatewayWatch(store.Client, info.PoolId, store.Time, store.LockTimes);
+        long began = store.Time.GetTimestamp();
         foreach (VolumeOpener opener in asked.ToArray())
         {
             while (
                 await GatewayRequests.ContainsAsync(
-                    _client,
+                    store.Client,
                     info.PoolId,
                     opener.Gateway,
                     request,
@@ -90,7 +82,7 @@ public sealed partial class VolumeStore
                     break;
                 }
 
-                if (state == GatewayState.Alive && _time.GetElapsedTime(began) > LockTimes.Patience)
+                if (state == GatewayState.Alive && store.Time.GetElapsedTime(began) > store.LockTimes.Patience)
                 {
                     throw new VolumeException(
                         VolumeProblem.InUse,
@@ -98,13 +90,13 @@ public sealed partial class VolumeStore
                     );
                 }
 
-                if (notice is not null && _time.GetElapsedTime(began) > LockTimes.Poll * 2)
+                if (notice is not null && store.Time.GetElapsedTime(began) > store.LockTimes.Poll * 2)
                 {
-                    notice($"waiting up to {LockTimes.Patience.TotalSeconds:0} s for gateway {opener.Gateway}");
+                    notice($"waiting up to {store.LockTimes.Patience.TotalSeconds:0} s for gateway {opener.Gateway}");
                     notice = null;
                 }
 
-                await Task.Delay(s_glance, _time, cancellation);
+                await Task.Delay(s_glance, store.Time, cancellation);
             }
         }
 
@@ -121,7 +113,7 @@ public sealed partial class VolumeStore
         VolumeOpener opener,
         CancellationToken cancellation = default
     ) =>
-        (await GatewayLife.ListAsync(_client, info.PoolId, opener.Gateway, cancellation)).FirstOrDefault(life =>
+        (await GatewayLife.ListAsync(store.Client, info.PoolId, opener.Gateway, cancellation)).FirstOrDefault(life =>
             life.Instance == opener.Instance
         )
             is { } life
@@ -161,19 +153,19 @@ public sealed partial class VolumeStore
             }
 
             first = held;
-            if (steps.SeemsDead(held, _time, LockTimes.Patience))
+            if (steps.SeemsDead(held, store.Time, store.LockTimes.Patience))
             {
-                await steps.FenceAsync(Authority, held, cancellation);
+                await steps.FenceAsync(store.Authority, held, cancellation);
                 await steps.TryReplaceAsync(held, null, cancellation);
                 continue;
             }
 
-            await Task.Delay(s_glance, _time, cancellation);
+            await Task.Delay(s_glance, store.Time, cancellation);
         }
     }
 
     // Whether all who read a snapshot have died; throws if one is alive.
-    private static async ValueTask<bool> HaveAllDiedAsync(
+    internal static async ValueTask<bool> HaveAllDiedAsync(
         GatewayWatch gateways,
         VolumeInfo info,
         VolumeSnapshot snapshot,

@@ -3,12 +3,14 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// Data objects of volumes that are changed as a whole. Time goes by what is stored, not by the volume's size.
-public sealed partial class VolumeStore
+/// <summary>
+/// Data objects of volumes that are changed as a whole. Time goes by what is stored, not by the volume's size.
+/// </summary>
+internal sealed class DataObjects(VolumeStore store)
 {
     private const int RemovalsUnderWay = 64;
 
-    private async ValueTask TrimAsync(Volume volume, long size, CancellationToken cancellation)
+    internal async ValueTask TrimAsync(Volume volume, long size, CancellationToken cancellation)
     {
         VolumeInfo info = volume.Info;
         long within = size & (info.ObjectSize - 1);
@@ -17,20 +19,20 @@ public sealed partial class VolumeStore
             await volume.MarkAsync([size >> info.ObjectOrder], cancellation);
             var zero = new ObjectOperation().Add(OperationCode.Zero, within, info.ObjectSize - within);
             ResultCode result = await ChangeDataAsync(volume, size >> info.ObjectOrder, zero, cancellation);
-            ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"trim volume {info.Name}");
+            VolumeStore.ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"trim volume {info.Name}");
         }
 
         await RemoveObjectsAsync(volume, (size + info.ObjectSize - 1) >> info.ObjectOrder, null, cancellation);
     }
 
     // All of them: the volume goes.
-    private ValueTask RemoveObjectsAsync(Volume volume, Action<double>? progress, CancellationToken cancellation)
+    internal ValueTask RemoveObjectsAsync(Volume volume, Action<double>? progress, CancellationToken cancellation)
     {
         volume.IsEnding = true;
         return RemoveObjectsAsync(volume, 0, progress, cancellation);
     }
 
-    private ValueTask RemoveObjectsAsync(
+    internal ValueTask RemoveObjectsAsync(
         Volume volume,
         long first,
         Action<double>? progress,
@@ -48,7 +50,7 @@ public sealed partial class VolumeStore
 
     // Also those beyond the volume's end, which an interrupted change may have left. Nobody else writes meanwhile: what
     // a listing does not show does not exist.
-    private async ValueTask ForEachObjectAsync(
+    internal async ValueTask ForEachObjectAsync(
         Volume volume,
         long first,
         long end,
@@ -60,7 +62,7 @@ public sealed partial class VolumeStore
     {
         ObjectIndexes? known = await volume.ReadMapAsync(0, long.MaxValue, cancellation: cancellation);
         ObjectIndexes? present = await VolumeContent.TryListAsync(
-            _client,
+            store.Client,
             volume.Info,
             known?.Count ?? (end - first),
             () => KeepLockAsync(volume, cancellation),
@@ -91,7 +93,7 @@ public sealed partial class VolumeStore
                 (long index, Task<ResultCode> oldest) = underWay.Peek();
                 ResultCode result = await oldest;
                 _ = underWay.Dequeue();
-                ThrowUnless(
+                VolumeStore.ThrowUnless(
                     result is ResultCode.Ok or ResultCode.NotFound,
                     result,
                     $"{verb} {volume.Info.DataObject(index)}"
@@ -125,7 +127,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private static ValueTask KeepLockAsync(Volume volume, CancellationToken cancellation) =>
+    internal static ValueTask KeepLockAsync(Volume volume, CancellationToken cancellation) =>
         volume.Maintenance?.KeepAsync(cancellation) ?? default;
 
     // Nobody waits for what is under way any more, but an OSD may carry it out yet: whoever gets the volume next must
@@ -149,7 +151,7 @@ public sealed partial class VolumeStore
     }
 
     // What comes from a parent is not to be written once the volume has another one, or less of it.
-    private async ValueTask<ResultCode> ChangeDataAsync(
+    internal async ValueTask<ResultCode> ChangeDataAsync(
         Volume volume,
         long index,
         ObjectOperation operation,
@@ -169,7 +171,7 @@ public sealed partial class VolumeStore
             }
 
             SnapshotContext? used = volume.Snapshots;
-            using OperationResult result = await _client.ExecuteAsync(
+            using OperationResult result = await store.Client.ExecuteAsync(
                 volume.Info.PoolId,
                 volume.Info.DataObject(index),
                 operation,
@@ -183,7 +185,7 @@ public sealed partial class VolumeStore
 
             if (ReferenceEquals(used, volume.Snapshots))
             {
-                await LearnSnapshotsAsync(volume, used?.Barrier ?? 0);
+                await store.LearnSnapshotsAsync(volume, used?.Barrier ?? 0);
             }
         }
     }

@@ -4,10 +4,12 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// Groups of volumes. A snapshot of a group shows one instant: each volume's header says that one is being taken, then
-// the pools' barriers move on, and every writer who learns of it waits. When all PGs of all volumes refuse those who
-// have not learned of it, nothing is written anywhere: that is the instant. Only then the first volume goes on.
-public sealed partial class VolumeStore
+/// <summary>
+/// Groups of volumes. A snapshot of a group shows one instant: each volume's header says that one is being taken, then
+/// the pools' barriers move on, and every writer who learns of it waits. When all PGs of all volumes refuse those who
+/// have not learned of it, nothing is written anywhere: that is the instant. Only then the first volume goes on.
+/// </summary>
+internal sealed class VolumeGroups(VolumeStore store)
 {
     private const int GatheringAttempts = 5;
     private static readonly TimeSpan s_firstLook = TimeSpan.FromMilliseconds(5);
@@ -24,9 +26,9 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        RefuseSnapshot(name);
+        VolumeStore.RefuseSnapshot(name);
         var group = new VolumeGroup(name, await FindMembersAsync(volumes, cancellation), []);
-        PoolInfo pool = await FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
         return await TryReplaceGroupAsync(pool.Id, name, null, group, cancellation)
             ? group
             : throw new VolumeException(VolumeProblem.Exists, $"group {name} exists");
@@ -36,9 +38,14 @@ public sealed partial class VolumeStore
     /// <exception cref="VolumeException">There is none.</exception>
     internal async ValueTask<VolumeGroup> GetGroupAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        PoolInfo pool = await FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
         var operation = new ObjectOperation().Add(OperationCode.GetOmap, key: VolumeGroup.KeyOf(name));
-        using OperationResult result = await _client.ExecuteAsync(pool.Id, Directory, operation, cancellation);
+        using OperationResult result = await store.Client.ExecuteAsync(
+            pool.Id,
+            VolumeStore.Directory,
+            operation,
+            cancellation
+        );
         if (result.Result == ResultCode.NotFound)
         {
             throw new VolumeException(VolumeProblem.NotFound, $"no group {name with { Snapshot = null }}");
@@ -54,10 +61,10 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        PoolInfo info = await FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await _client.ReadOmapAsync(
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
             info.Id,
-            Directory,
+            VolumeStore.Directory,
             $"list the groups of pool {pool}",
             cancellation,
             VolumeGroup.Keys
@@ -76,7 +83,7 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        var names = new VolumeNames(_client);
+        var names = new VolumeNames(store.Client);
         var found = new List<VolumeInfo>();
         foreach (VolumeGroupMember member in group.Members)
         {
@@ -111,7 +118,7 @@ public sealed partial class VolumeStore
     /// <exception cref="VolumeException">No such group.</exception>
     internal async ValueTask RemoveGroupAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        PoolInfo pool = await FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
         while (!await TryReplaceGroupAsync(pool.Id, name, await GetGroupAsync(name, cancellation), null, cancellation))
         {
             // Somebody else changed it: look again.
@@ -131,8 +138,8 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        string wanted = NeedSnapshot(name);
-        await ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        string wanted = VolumeStore.NeedSnapshot(name);
+        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         for (int attempt = 1; ; attempt++)
         {
             VolumeGroup group = await GetGroupAsync(name, cancellation);
@@ -152,14 +159,14 @@ public sealed partial class VolumeStore
             for (int i = 0; i < parts.Length; i++)
             {
                 VolumeInfo volume = volumes[i];
-                ulong id = await Authority.CreateAsync(volume.PoolId, NewNumber(), cancellation);
+                ulong id = await store.Authority.CreateAsync(volume.PoolId, store.NewNumber(), cancellation);
                 parts[i] = (new VolumeGroupMember(volume.PoolId, volume.Id), id);
             }
 
             // Written down first, so that whoever repeats this knows what was begun.
-            long now = _time.GetUtcNow().ToUnixTimeMilliseconds();
+            long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
             var snapshot = new VolumeGroupSnapshot(wanted, now, false, parts);
-            PoolInfo pool = await FindPoolAsync(name, cancellation);
+            PoolInfo pool = await store.FindPoolAsync(name, cancellation);
             if (!await TryReplaceGroupAsync(pool.Id, name, group, group.With(snapshot), cancellation))
             {
                 continue;
@@ -178,7 +185,7 @@ public sealed partial class VolumeStore
                 throw new VolumeException(
                     VolumeProblem.Conflict,
                     $"no snapshot of group {group.Name} could be taken: its volumes were changed meanwhile, or the "
-                        + $"cluster took longer than the {LockTimes.LongestGathering.TotalSeconds:0} s for which "
+                        + $"cluster took longer than the {store.LockTimes.LongestGathering.TotalSeconds:0} s for which "
                         + "writes wait; try again"
                 );
             }
@@ -190,8 +197,8 @@ public sealed partial class VolumeStore
     /// open.</exception>
     internal async ValueTask RemoveGroupSnapshotAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        string wanted = NeedSnapshot(name);
-        var names = new VolumeNames(_client);
+        string wanted = VolumeStore.NeedSnapshot(name);
+        var names = new VolumeNames(store.Client);
         foreach (
             (VolumeGroupMember member, ulong id) in (
                 (await GetGroupAsync(name, cancellation)).Find(wanted) ?? throw NoGroupSnapshot(name)
@@ -204,7 +211,7 @@ public sealed partial class VolumeStore
                 && volume.Snapshots.All.FirstOrDefault(one => one.Id == id && !one.IsKept) is { } snapshot
             )
             {
-                await RemoveSnapshotAsync(volume.Name with { Snapshot = snapshot.Name }, cancellation);
+                await store.RemoveSnapshotAsync(volume.Name with { Snapshot = snapshot.Name }, cancellation);
             }
         }
 
@@ -225,11 +232,11 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        string wanted = NeedSnapshot(name);
+        string wanted = VolumeStore.NeedSnapshot(name);
         VolumeGroupSnapshot snapshot = (await GetGroupAsync(name, cancellation)).Find(wanted) is { IsWhole: true } known
             ? known
             : throw NoGroupSnapshot(name);
-        var names = new VolumeNames(_client);
+        var names = new VolumeNames(store.Client);
         var targets = new List<VolumeName>();
         foreach ((VolumeGroupMember member, ulong id) in snapshot.Parts)
         {
@@ -240,7 +247,7 @@ public sealed partial class VolumeStore
                     ? throw new VolumeException(
                         VolumeProblem.NotFound,
                         $"snapshot {name} is not whole any more: volume "
-                            + $"{volume?.Name ?? NameWithout(member.PoolId, member.VolumeId)} lacks it"
+                            + $"{volume?.Name ?? store.Clones.NameWithout(member.PoolId, member.VolumeId)} lacks it"
                     )
                     : volume!.Name with
                     {
@@ -255,7 +262,11 @@ public sealed partial class VolumeStore
         {
             int done = after.Count;
             after.Add(
-                await RollBackAsync(target, share => progress?.Invoke((done + share) / targets.Count), cancellation)
+                await store.RollBackAsync(
+                    target,
+                    share => progress?.Invoke((done + share) / targets.Count),
+                    cancellation
+                )
             );
         }
 
@@ -265,17 +276,17 @@ public sealed partial class VolumeStore
     /// <summary>Waits until no snapshot of a group is being taken of an open volume.</summary>
     internal async ValueTask WaitForGroupAsync(Volume volume)
     {
-        long began = _time.GetTimestamp();
+        long began = store.Time.GetTimestamp();
         TimeSpan pause = s_firstLook;
         while (true)
         {
-            await RefreshAsync(volume);
+            await store.RefreshAsync(volume);
             if (!volume.IsGathering)
             {
                 return;
             }
 
-            if (_time.GetElapsedTime(began) > LockTimes.LongestGathering)
+            if (store.Time.GetElapsedTime(began) > store.LockTimes.LongestGathering)
             {
                 // Whoever takes the snapshot is dead or too slow, and finds out by this.
                 VolumeInfo info = volume.Info;
@@ -283,12 +294,12 @@ public sealed partial class VolumeStore
                 {
                     All = [.. info.Snapshots.All.Select(snapshot => snapshot with { IsGathering = false })],
                 };
-                await TryReplaceHeaderAsync(info, info with { Snapshots = given }, default);
+                await store.TryReplaceHeaderAsync(info, info with { Snapshots = given }, default);
                 continue;
             }
 
-            await Task.Delay(pause, _time);
-            pause = pause * 2 < s_glance ? pause * 2 : pause;
+            await Task.Delay(pause, store.Time);
+            pause = pause * 2 < OpenerCalls.s_glance ? pause * 2 : pause;
         }
     }
 
@@ -301,8 +312,8 @@ public sealed partial class VolumeStore
         var volumes = new List<VolumeInfo>();
         foreach (VolumeInfo there in await ReadGroupAsync(group, cancellation))
         {
-            await WaitForCommandAsync(new VolumeLockSteps(_client, there), there.Name, cancellation);
-            VolumeInfo volume = await GetWholeAsync(there.Name, cancellation);
+            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, there), there.Name, cancellation);
+            VolumeInfo volume = await store.GetWholeAsync(there.Name, cancellation);
             if (volume.Snapshots.Find(wanted) is not null)
             {
                 throw new VolumeException(
@@ -311,8 +322,8 @@ public sealed partial class VolumeStore
                 );
             }
 
-            RefuseMirrorsSnapshot(volume, wanted);
-            RefuseTooManySnapshots(volume);
+            store.Mirrors.RefuseMirrorsSnapshot(volume, wanted);
+            VolumeStore.RefuseTooManySnapshots(volume);
             volumes.Add(volume);
         }
 
@@ -322,7 +333,7 @@ public sealed partial class VolumeStore
     }
 
     // False if a volume was changed meanwhile, or its writers did not wait so long.
-    private async ValueTask<bool> TryGatherAsync(
+    internal async ValueTask<bool> TryGatherAsync(
         IReadOnlyList<VolumeInfo> volumes,
         VolumeGroupSnapshot snapshot,
         CancellationToken cancellation
@@ -333,13 +344,16 @@ public sealed partial class VolumeStore
             return false;
         }
 
-        ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         foreach (long pool in volumes.Select(volume => volume.PoolId).Distinct())
         {
-            map = await _client.WaitForMapAsync(await Authority.PublishAsync(pool, cancellation), cancellation);
+            map = await store.Client.WaitForMapAsync(
+                await store.Authority.PublishAsync(pool, cancellation),
+                cancellation
+            );
         }
 
-        await Task.WhenAll(volumes.Select(volume => ReachGroupsAsync(volume, map, cancellation).AsTask()));
+        await Task.WhenAll(volumes.Select(volume => store.ReachGroupsAsync(volume, map, cancellation).AsTask()));
         return await AllAsync(volumes.Select((volume, i) => TryEndAsync(volume, snapshot.Parts[i].SnapshotId)));
 
         static async ValueTask<bool> AllAsync(IEnumerable<Task<bool>> steps) =>
@@ -364,14 +378,14 @@ public sealed partial class VolumeStore
                 IsGathering = true,
             };
             VolumeInfo after = volume with { Snapshots = volume.Snapshots.Add(part) };
-            return await TryReplaceHeaderAsync(volume, after, cancellation, unlessCommand: true);
+            return await store.TryReplaceHeaderAsync(volume, after, cancellation, unlessCommand: true);
         }
 
         async Task<bool> TryEndAsync(VolumeInfo volume, ulong id)
         {
             while (true)
             {
-                VolumeInfo? now = await ReadHeaderAsync(volume.PoolId, volume.Name, volume.Id, cancellation);
+                VolumeInfo? now = await store.ReadHeaderAsync(volume.PoolId, volume.Name, volume.Id, cancellation);
                 VolumeSnapshot? part = now?.Snapshots.All.FirstOrDefault(one => one.Id == id);
                 if (part is not { IsGathering: true })
                 {
@@ -380,7 +394,7 @@ public sealed partial class VolumeStore
 
                 VolumeSnapshot taken = part with { State = SnapshotState.Ready, IsGathering = false };
                 VolumeInfo after = now! with { Snapshots = now.Snapshots.With(taken) };
-                if (await TryReplaceHeaderAsync(now, after, cancellation))
+                if (await store.TryReplaceHeaderAsync(now, after, cancellation))
                 {
                     return true;
                 }
@@ -397,14 +411,18 @@ public sealed partial class VolumeStore
             foreach (VolumeName target in targets)
             {
                 VolumeName whole = target with { Snapshot = null };
-                VolumeInfo before = await GetAsync(whole, cancellation);
-                var volume = new Volume(_client, before, null, this);
-                await RunLockedAsync(
+                VolumeInfo before = await store.GetAsync(whole, cancellation);
+                var volume = new Volume(store.Client, before, null, store);
+                await store.RunLockedAsync(
                     volume,
                     async () =>
-                        await ChangeHeaderAsync(
+                        await store.ChangeHeaderAsync(
                             whole,
-                            info => info with { RollingBackTo = AtSnapshot(info, target.Snapshot!).Snapshot!.Name },
+                            info =>
+                                info with
+                                {
+                                    RollingBackTo = VolumeStore.AtSnapshot(info, target.Snapshot!).Snapshot!.Name,
+                                },
                             cancellation,
                             volume.Maintenance
                         ),
@@ -420,8 +438,8 @@ public sealed partial class VolumeStore
         {
             foreach (VolumeName whole in begun)
             {
-                VolumeInfo info = await GetAsync(whole, cancellation);
-                await TryReplaceHeaderAsync(
+                VolumeInfo info = await store.GetAsync(whole, cancellation);
+                await store.TryReplaceHeaderAsync(
                     info,
                     info with
                     {
@@ -444,8 +462,8 @@ public sealed partial class VolumeStore
         var members = new VolumeGroupMember[volumes.Count];
         for (int i = 0; i < members.Length; i++)
         {
-            RefuseSnapshot(volumes[i]);
-            VolumeInfo info = await GetAsync(volumes[i], cancellation);
+            VolumeStore.RefuseSnapshot(volumes[i]);
+            VolumeInfo info = await store.GetAsync(volumes[i], cancellation);
             members[i] = new VolumeGroupMember(info.PoolId, info.Id);
         }
 
@@ -463,7 +481,7 @@ public sealed partial class VolumeStore
         {
             return
                 await names.FindAsync(member.PoolId, member.VolumeId, cancellation) is { } name
-                && await GetAsync(name, cancellation) is { IsRemoving: false } info
+                && await store.GetAsync(name, cancellation) is { IsRemoving: false } info
                 && info.Id == member.VolumeId
                 ? info
                 : null;
@@ -480,7 +498,7 @@ public sealed partial class VolumeStore
         CancellationToken cancellation
     )
     {
-        PoolInfo pool = await FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
         while (true)
         {
             VolumeGroup before = await GetGroupAsync(name, cancellation);
@@ -511,15 +529,21 @@ public sealed partial class VolumeStore
         _ = value is null
             ? operation.Add(OperationCode.RemoveOmap, key: key)
             : operation.Add(OperationCode.SetOmap, key: key, value: value);
-        ResultCode result = await TryRunAsync(pool, Directory, operation, cancellation, evenIfFull: true);
+        ResultCode result = await store.TryRunAsync(
+            pool,
+            VolumeStore.Directory,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
         if (result == ResultCode.GuardFailed)
         {
             // What was sent again after an OSD had forgotten it finds its own work in the way.
             var look = new ObjectOperation().Add(OperationCode.CompareOmap, key: key, value: value);
-            return await TryRunAsync(pool, Directory, look, cancellation) == ResultCode.Ok;
+            return await store.TryRunAsync(pool, VolumeStore.Directory, look, cancellation) == ResultCode.Ok;
         }
 
-        ThrowUnless(result == ResultCode.Ok, result, $"change group {name}");
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change group {name}");
         return true;
     }
 

@@ -12,7 +12,7 @@ public sealed partial class VolumeStore
 {
     private const int GroupsUnderWay = 64;
 
-    private IVolumeAuthority Authority =>
+    internal IVolumeAuthority Authority =>
         _authority
         ?? throw new InvalidOperationException("this store was made without the monitors' snapshot authority");
 
@@ -32,9 +32,9 @@ public sealed partial class VolumeStore
         {
             // A snapshot of a volume that is being shrunk would lack what is gone already.
             VolumeInfo info = await GetAsync(volume, cancellation);
-            await WaitForCommandAsync(new VolumeLockSteps(_client, info), volume, cancellation);
+            await Openers.WaitForCommandAsync(new VolumeLockSteps(_client, info), volume, cancellation);
             info = await GetWholeAsync(volume, cancellation);
-            RefuseMirrorsSnapshot(info, wanted);
+            Mirrors.RefuseMirrorsSnapshot(info, wanted);
             if (info.Snapshots.Find(wanted) is { } known)
             {
                 if (known.State != SnapshotState.Creating)
@@ -86,7 +86,7 @@ public sealed partial class VolumeStore
         return await PublishAsync(volume, id, cancellation);
     }
 
-    private static void RefuseTooManySnapshots(VolumeInfo info)
+    internal static void RefuseTooManySnapshots(VolumeInfo info)
     {
         if (info.Snapshots.All.Count >= VolumeSnapshots.Most)
         {
@@ -125,7 +125,7 @@ public sealed partial class VolumeStore
         {
             info = await GetAsync(volume, cancellation);
             snapshot = info.Snapshots.Find(wanted) ?? throw NoSnapshot(volume, wanted);
-            RefuseMirrorsSnapshot(info, wanted);
+            Mirrors.RefuseMirrorsSnapshot(info, wanted);
             if (info.RollingBackTo == wanted)
             {
                 throw new VolumeException(
@@ -136,11 +136,11 @@ public sealed partial class VolumeStore
             }
 
             gateways ??= new GatewayWatch(_client, info.PoolId, _time, LockTimes);
-            if (!await HaveAllDiedAsync(gateways, info, snapshot, cancellation))
+            if (!await OpenerCalls.HaveAllDiedAsync(gateways, info, snapshot, cancellation))
             {
-                await Task.Delay(s_glance, _time, cancellation);
+                await Task.Delay(OpenerCalls.s_glance, _time, cancellation);
             }
-            else if (info.HasClones && await HasClonesAsync(info, snapshot.Id, cancellation))
+            else if (info.HasClones && await Clones.HasClonesAsync(info, snapshot.Id, cancellation))
             {
                 if (await TryKeepAsync(info, snapshot, cancellation))
                 {
@@ -165,7 +165,7 @@ public sealed partial class VolumeStore
         await TryReplaceHeaderAsync(info, info with { Snapshots = info.Snapshots.With(snapshot.Keep()) }, cancellation);
 
     // Of a snapshot that is marked as being removed.
-    private async ValueTask ForgetAsync(VolumeInfo info, ulong snapshot, CancellationToken cancellation)
+    internal async ValueTask ForgetAsync(VolumeInfo info, ulong snapshot, CancellationToken cancellation)
     {
         await Authority.RemoveAsync(info.PoolId, snapshot, cancellation);
         while (
@@ -186,7 +186,11 @@ public sealed partial class VolumeStore
 
     // Writers stop naming a snapshot before the OSDs trim it. Nobody opens it from here on; those who have are dead,
     // and forgotten.
-    private async ValueTask<bool> TryMarkAsync(VolumeInfo info, VolumeSnapshot snapshot, CancellationToken cancellation)
+    internal async ValueTask<bool> TryMarkAsync(
+        VolumeInfo info,
+        VolumeSnapshot snapshot,
+        CancellationToken cancellation
+    )
     {
         VolumeOpeners stay = info.Openers.Without(opener => opener.Snapshot == snapshot.Id);
         var operation = new ObjectOperation()
@@ -273,7 +277,7 @@ public sealed partial class VolumeStore
                 VolumeSnapshot snapshot = begun.Snapshots.Find(wanted)!;
                 await MakeAllLookAsync(volume, cancellation);
                 long objects = Math.Max(begun.ObjectCount, (begun with { Size = snapshot.Size }).ObjectCount);
-                await ForEachObjectAsync(
+                await Objects.ForEachObjectAsync(
                     volume,
                     0,
                     objects,
@@ -309,7 +313,7 @@ public sealed partial class VolumeStore
         await RefreshAsync(volume);
     }
 
-    private static VolumeInfo AtSnapshot(VolumeInfo info, string wanted)
+    internal static VolumeInfo AtSnapshot(VolumeInfo info, string wanted)
     {
         VolumeSnapshot snapshot = info.Snapshots.Find(wanted)
             ?? throw NoSnapshot(info.Name with { Snapshot = null }, wanted);
@@ -327,7 +331,7 @@ public sealed partial class VolumeStore
         };
     }
 
-    private static VolumeInfo At(VolumeInfo info, VolumeSnapshot snapshot) =>
+    internal static VolumeInfo At(VolumeInfo info, VolumeSnapshot snapshot) =>
         info with
         {
             Snapshot = snapshot,
@@ -342,7 +346,7 @@ public sealed partial class VolumeStore
     private static VolumeException NoSnapshot(VolumeName volume, string wanted) =>
         new(VolumeProblem.NotFound, $"no snapshot {wanted} of volume {volume}");
 
-    private static string NeedSnapshot(VolumeName name) =>
+    internal static string NeedSnapshot(VolumeName name) =>
         name.Snapshot
         ?? throw new VolumeException(VolumeProblem.Invalid, $"{name} names no snapshot: write VOLUME@SNAPSHOT");
 
@@ -375,7 +379,7 @@ public sealed partial class VolumeStore
 
     // An operation makes its PG's primary take the client's map first: afterwards every PG that holds objects of the
     // volume has the barrier.
-    private async ValueTask ReachGroupsAsync(VolumeInfo info, ClusterMap map, CancellationToken cancellation)
+    internal async ValueTask ReachGroupsAsync(VolumeInfo info, ClusterMap map, CancellationToken cancellation)
     {
         PoolInfo pool = map.FindPool(info.PoolId)
             ?? throw new VolumeException(VolumeProblem.NotFound, $"the pool of volume {info.Name} is gone");
@@ -402,7 +406,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private async ValueTask<VolumeInfo> GetWholeAsync(VolumeName volume, CancellationToken cancellation)
+    internal async ValueTask<VolumeInfo> GetWholeAsync(VolumeName volume, CancellationToken cancellation)
     {
         VolumeInfo info = await GetAsync(volume, cancellation);
         RefuseUnlessWhole(info);
@@ -410,7 +414,7 @@ public sealed partial class VolumeStore
     }
 
     // What operations say of the snapshots, once the client's map knows their ids.
-    private async ValueTask<SnapshotContext> MakeContextAsync(
+    internal async ValueTask<SnapshotContext> MakeContextAsync(
         VolumeInfo info,
         ulong barrier,
         CancellationToken cancellation

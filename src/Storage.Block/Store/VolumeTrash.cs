@@ -5,9 +5,11 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// The trash of each pool: volumes that lost their name, and come back under it or another one until somebody purges
-// them.
-public sealed partial class VolumeStore
+/// <summary>
+/// The trash of each pool: volumes that lost their name, and come back under it or another one until somebody purges
+/// them.
+/// </summary>
+internal sealed class VolumeTrash(VolumeStore store)
 {
     /// <summary>Takes a volume's name away, and keeps the volume.</summary>
     /// <param name="name">The volume, which nobody may have open.</param>
@@ -23,18 +25,18 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        RefuseSnapshot(name);
-        VolumeInfo info = await GetWholeAsync(name, cancellation);
-        RefuseMirrored(info);
+        VolumeStore.RefuseSnapshot(name);
+        VolumeInfo info = await store.GetWholeAsync(name, cancellation);
+        store.Mirrors.RefuseMirrored(info);
         if (!withSnapshots)
         {
-            RefuseWithDependents(info);
+            store.RefuseWithDependents(info);
         }
 
-        DateTimeOffset now = _time.GetUtcNow();
+        DateTimeOffset now = store.Time.GetUtcNow();
         var trashed = new TrashedVolume(name, info.Id, now, now + keep);
-        await RunLockedAsync(
-            new Volume(_client, info, null, this),
+        await store.RunLockedAsync(
+            new Volume(store.Client, info, null, store),
             () => MoveEntryAsync(info.PoolId, name, trashed.Key, trashed.Encode(), cancellation),
             cancellation
         );
@@ -51,10 +53,10 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        PoolInfo info = await FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await _client.ReadOmapAsync(
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
             info.Id,
-            Directory,
+            VolumeStore.Directory,
             $"list the trash of pool {pool}",
             cancellation,
             TrashedVolume.Keys
@@ -80,15 +82,15 @@ public sealed partial class VolumeStore
     )
     {
         name ??= trashed.Name;
-        RefuseSnapshot(name);
+        VolumeStore.RefuseSnapshot(name);
         if (name.Pool != trashed.Name.Pool)
         {
             throw new VolumeException(VolumeProblem.Invalid, $"the volume belongs to pool {trashed.Name.Pool}");
         }
 
-        PoolInfo pool = await FindPoolAsync(name, cancellation);
-        await MoveEntryAsync(pool.Id, trashed.Key, name, EncodeEntry(trashed.Id), cancellation);
-        return await GetAsync(name, cancellation);
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        await MoveEntryAsync(pool.Id, trashed.Key, name, VolumeStore.EncodeEntry(trashed.Id), cancellation);
+        return await store.GetAsync(name, cancellation);
     }
 
     /// <summary>Removes a volume of the trash for good, its snapshots included. May be called again after it was
@@ -103,12 +105,12 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        foreach (VolumeSnapshot snapshot in await ListSnapshotsAsync(trashed.Key, cancellation))
+        foreach (VolumeSnapshot snapshot in await store.ListSnapshotsAsync(trashed.Key, cancellation))
         {
-            await RemoveSnapshotAsync(trashed.Key with { Snapshot = snapshot.Name }, cancellation);
+            await store.RemoveSnapshotAsync(trashed.Key with { Snapshot = snapshot.Name }, cancellation);
         }
 
-        await RemoveEntryAsync(trashed.Key, progress, cancellation);
+        await store.RemoveEntryAsync(trashed.Key, progress, cancellation);
     }
 
     /// <summary>Removes what has expired in the trash of all pools.</summary>
@@ -116,13 +118,13 @@ public sealed partial class VolumeStore
     /// <returns>What is gone.</returns>
     internal async ValueTask<IReadOnlyList<TrashedVolume>> PurgeExpiredAsync(CancellationToken cancellation = default)
     {
-        ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         var gone = new List<TrashedVolume>();
         foreach (PoolInfo pool in map.Pools.Where(VolumeName.MayHoldVolumes))
         {
             foreach (TrashedVolume volume in await ListTrashAsync(pool.Name, cancellation))
             {
-                if (volume.Expires <= _time.GetUtcNow())
+                if (volume.Expires <= store.Time.GetUtcNow())
                 {
                     await PurgeAsync(volume, null, cancellation);
                     gone.Add(volume);
@@ -143,7 +145,7 @@ public sealed partial class VolumeStore
     {
         byte[] oldKey = Encoding.UTF8.GetBytes(from.Name),
             newKey = Encoding.UTF8.GetBytes(to.Name);
-        byte[] there = await FindEntryAsync(pool, from, cancellation);
+        byte[] there = await store.FindEntryAsync(pool, from, cancellation);
         var operation = new ObjectOperation()
             .Add(OperationCode.CompareOmap, key: newKey)
             .Add(OperationCode.CompareOmap, key: oldKey, value: there)
@@ -151,16 +153,22 @@ public sealed partial class VolumeStore
             .Add(OperationCode.RemoveOmap, key: oldKey);
         if (
             to.Namespace is not null
-            && await ReadHeaderAsync(pool, to, DecodeEntry(to, entry), cancellation) is { } info
+            && await store.ReadHeaderAsync(pool, to, VolumeStore.DecodeEntry(to, entry), cancellation) is { } info
         )
         {
-            await AddToNamespaceAsync(operation, info, cancellation);
+            await store.Namespaces.AddToNamespaceAsync(operation, info, cancellation);
         }
 
-        ResultCode result = await TryRunAsync(pool, Directory, operation, cancellation, evenIfFull: true);
+        ResultCode result = await store.TryRunAsync(
+            pool,
+            VolumeStore.Directory,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
         if (result == ResultCode.GuardFailed)
         {
-            byte[]? taken = await TryFindEntryAsync(pool, to, cancellation);
+            byte[]? taken = await store.TryFindEntryAsync(pool, to, cancellation);
             if (taken is null)
             {
                 throw new VolumeException(
@@ -178,6 +186,6 @@ public sealed partial class VolumeStore
             throw new VolumeException(VolumeProblem.Exists, $"volume {to} exists");
         }
 
-        ThrowUnless(result == ResultCode.Ok, result, $"move volume {from} to {to}");
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"move volume {from} to {to}");
     }
 }

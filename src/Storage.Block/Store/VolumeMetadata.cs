@@ -4,10 +4,10 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// What users note about their volumes: keys and values in the omap of the header.
-public sealed partial class VolumeStore
+/// <summary>What users note about their volumes: keys and values in the omap of the header.</summary>
+internal sealed class VolumeMetadata(VolumeStore store)
 {
-    private const string MetadataKeys = "meta/";
+    internal const string MetadataKeys = "meta/";
     private const int LongestMetadataKey = 128;
     private const int LongestMetadataValue = 4096;
 
@@ -21,8 +21,8 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        VolumeInfo info = await GetAsync(name with { Snapshot = null }, cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await _client.ReadOmapAsync(
+        VolumeInfo info = await store.GetAsync(name with { Snapshot = null }, cancellation);
+        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
             info.PoolId,
             info.HeaderObject,
             $"read the notes about volume {name}",
@@ -63,13 +63,13 @@ public sealed partial class VolumeStore
             );
         }
 
-        VolumeInfo info = await GetAsync(name with { Snapshot = null }, cancellation);
+        VolumeInfo info = await store.GetAsync(name with { Snapshot = null }, cancellation);
         byte[] entry = Encoding.UTF8.GetBytes(MetadataKeys + key);
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
         _ = value is null
             ? operation.Add(OperationCode.RemoveOmap, key: entry)
             : operation.Add(OperationCode.SetOmap, key: entry, value: Encoding.UTF8.GetBytes(value));
-        ResultCode result = await TryRunAsync(info.PoolId, info.HeaderObject, operation, cancellation);
-        ThrowUnless(result == ResultCode.Ok, result, $"note something about volume {name}");
+        ResultCode result = await store.TryRunAsync(info.PoolId, info.HeaderObject, operation, cancellation);
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"note something about volume {name}");
     }
 }

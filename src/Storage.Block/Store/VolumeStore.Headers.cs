@@ -51,7 +51,7 @@ public sealed partial class VolumeStore
 
         if (now.Snapshot is null)
         {
-            RefuseCopy(info);
+            Mirrors.RefuseCopy(info);
         }
 
         if (session != 0 && !info.Openers.Contains(session))
@@ -72,7 +72,10 @@ public sealed partial class VolumeStore
 
         if (now.Name.Namespace is { } inside)
         {
-            info = info with { GroupLimits = (await GetNamespaceAsync(pool.Name, inside, cancellation)).Limits };
+            info = info with
+            {
+                GroupLimits = (await Namespaces.GetNamespaceAsync(pool.Name, inside, cancellation)).Limits,
+            };
         }
 
         volume.Update(info, await MakeContextAsync(info, pool.SnapshotBarrier, cancellation));
@@ -125,7 +128,7 @@ public sealed partial class VolumeStore
     }
 
     // What gateways of an older release would misunderstand is made only when none can come back.
-    private async ValueTask ExpectLevelAsync(byte level, CancellationToken cancellation)
+    internal async ValueTask ExpectLevelAsync(byte level, CancellationToken cancellation)
     {
         if ((await _client.WaitForMapAsync(Epoch.None, cancellation)).Level < level)
         {
@@ -138,7 +141,7 @@ public sealed partial class VolumeStore
     }
 
     // With a command's lock, or while no command may hold one, or whoever holds it.
-    private async ValueTask<VolumeInfo> ReplaceHeaderAsync(
+    internal async ValueTask<VolumeInfo> ReplaceHeaderAsync(
         VolumeInfo before,
         VolumeInfo after,
         MaintenanceLock? held,
@@ -221,13 +224,13 @@ public sealed partial class VolumeStore
     }
 
     // An attribute that is missing where there is nothing to say.
-    private static void Put(ObjectOperation operation, string attribute, byte[] value) =>
+    internal static void Put(ObjectOperation operation, string attribute, byte[] value) =>
         _ =
             value.Length == 0
                 ? operation.AddAttribute(OperationCode.RemoveAttribute, attribute)
                 : operation.AddAttribute(OperationCode.SetAttribute, attribute, value);
 
-    private async ValueTask<VolumeInfo> ChangeHeaderAsync(
+    internal async ValueTask<VolumeInfo> ChangeHeaderAsync(
         VolumeName volume,
         Func<VolumeInfo, VolumeInfo> change,
         CancellationToken cancellation,
@@ -245,7 +248,7 @@ public sealed partial class VolumeStore
         }
     }
 
-    private async ValueTask<bool> TryReplaceHeaderAsync(
+    internal async ValueTask<bool> TryReplaceHeaderAsync(
         VolumeInfo before,
         VolumeInfo after,
         CancellationToken cancellation,

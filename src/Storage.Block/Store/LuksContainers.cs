@@ -5,9 +5,11 @@ using Storage.Reactor;
 
 namespace Storage.Block;
 
-// Encrypted volumes: their objects hold a LUKS2 container as it is, header included. So whatever copies a volume as a
-// whole needs no key, and what it copied opens anywhere.
-public sealed partial class VolumeStore
+/// <summary>
+/// Encrypted volumes: their objects hold a LUKS2 container as it is, header included. So whatever copies a volume as a
+/// whole needs no key, and what it copied opens anywhere.
+/// </summary>
+internal sealed class LuksContainers(VolumeStore store)
 {
     /// <summary>Creates an encrypted volume.</summary>
     /// <param name="name">Its name, without a snapshot.</param>
@@ -26,12 +28,12 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     )
     {
-        CheckSize(size);
-        await ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        VolumeStore.CheckSize(size);
+        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         size = (size + container.Header.SectorSize - 1) & -container.Header.SectorSize;
         long offset = container.Header.DataOffset;
-        VolumeInfo info = await CreateAsync(name, size + offset, objectOrder, offset, null, cancellation);
-        await ChangeContainerAsync(await OpenAsync(name, null, cancellation), container, cancellation);
+        VolumeInfo info = await store.CreateAsync(name, size + offset, objectOrder, offset, null, cancellation);
+        await ChangeContainerAsync(await store.OpenAsync(name, null, cancellation), container, cancellation);
         return info;
     }
 
@@ -45,23 +47,23 @@ public sealed partial class VolumeStore
     /// <exception cref="LuksException">It holds no container that can be used.</exception>
     internal async ValueTask<VolumeInfo> AdoptContainerAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        RefuseSnapshot(name);
-        await ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
-        Volume volume = await OpenAsync(name, null, cancellation);
-        RefuseMirrored(volume.Info);
+        VolumeStore.RefuseSnapshot(name);
+        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        Volume volume = await store.OpenAsync(name, null, cancellation);
+        store.Mirrors.RefuseMirrored(volume.Info);
         if (volume.Info.DataOffset > 0)
         {
             throw new VolumeException(VolumeProblem.Exists, $"volume {name} is known as encrypted already");
         }
 
         VolumeInfo after = volume.Info;
-        await RunLockedAsync(
+        await store.RunLockedAsync(
             volume,
             async () =>
             {
-                await RefreshAsync(volume, cancellation);
+                await store.RefreshAsync(volume, cancellation);
                 LuksHeader header = LuksHeader.Read(await ReadContainerAsync(volume, cancellation));
-                after = await ReplaceHeaderAsync(
+                after = await store.ReplaceHeaderAsync(
                     volume.Info,
                     volume.Info with
                     {
