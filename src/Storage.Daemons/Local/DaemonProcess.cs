@@ -24,6 +24,11 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
     private static readonly TimeSpan s_readyPatience = TimeSpan.FromSeconds(15);
     private long _logBefore;
 
+    /// <summary>The environment of a monitor: measuring its chores before they are compiled for speed costs more than
+    /// it ever gains. Hexadecimal.</summary>
+    public static (string Name, string Value)[] MonitorRuntime =>
+        [("DOTNET_TieredPGO", "0"), ("DOTNET_TC_CallCountThreshold", "100")];
+
     /// <summary>What runs it on a node with systemd; null elsewhere.</summary>
     public SystemdUnit? Unit { get; } = SystemdUnit.Of(cluster, daemon);
 
@@ -179,6 +184,11 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 
         // Diagnostics cost a thread and a socket per daemon; a profiler's user asks for them in the environment.
         start.Environment.TryAdd("DOTNET_EnableDiagnostics", "0");
+        foreach ((string name, string value) in ProcessRole == "mon" ? MonitorRuntime : [])
+        {
+            start.Environment[name] = value;
+        }
+
         start.Environment.Remove(ClusterFile.EnvironmentVariable);
         start.Environment.Remove(ReadySocket.Variable); // it may name one that was meant for this process
         if (readySocket is not null)
