@@ -147,6 +147,11 @@ public sealed class PgLogTests
             sequence = 0;
         for (int i = 0; i < steps; i++)
         {
+            if (random.Next(10) == 0)
+            {
+                log.ForgetIndex();
+            }
+
             switch (random.Next(20))
             {
                 case < 13:

@@ -253,8 +253,10 @@ internal sealed record LogSegment(PgVersion Tail, List<PgLogEntry> Entries, List
 internal sealed class PgLog
 {
     private readonly PackedEntries _entries = new();
-    private readonly OperationIndex _operations = new();
     private readonly BlockList<DuplicateEntry> _duplicates = new();
+
+    // Made when it is first asked: only a primary looks operations up, and keeping it costs cache misses at each write.
+    private OperationIndex? _operations;
 
     /// <summary>The entries in order of version. Whoever takes one decodes it: what is asked often has methods of its
     /// own.</summary>
@@ -270,9 +272,11 @@ internal sealed class PgLog
     public PgVersion Newest => _entries.VersionAt(_entries.Count - 1);
 
     /// <summary>Operations that would be recognised.</summary>
-    public int OperationCount => _operations.Count;
+    public int OperationCount => Operations.Count;
 
     public BlockList<DuplicateEntry> Duplicates => _duplicates;
+
+    private OperationIndex Operations => _operations ??= MakeIndex();
 
     /// <summary>Operations beyond the log with a version above <paramref name="version"/>, in order.</summary>
     public IEnumerable<DuplicateEntry> DuplicatesAfter(PgVersion version)
@@ -302,7 +306,7 @@ internal sealed class PgLog
         _entries.Add(in entry);
         if (entry.IsClients)
         {
-            _operations.Set(entry.Operation, entry.Version);
+            _operations?.Set(entry.Operation, entry.Version);
         }
     }
 
@@ -318,7 +322,7 @@ internal sealed class PgLog
         _entries.Add(packed, in outline);
         if (outline.Operation.Sequence != 0)
         {
-            _operations.Set(outline.Operation, outline.Version);
+            _operations?.Set(outline.Operation, outline.Version);
         }
     }
 
@@ -353,7 +357,7 @@ internal sealed class PgLog
     public void AddDuplicate(DuplicateEntry duplicate)
     {
         _duplicates.Add(in duplicate);
-        if (!_operations.TryGet(duplicate.Operation, out _))
+        if (_operations?.TryGet(duplicate.Operation, out _) == false)
         {
             _operations.Set(duplicate.Operation, duplicate.Version);
         }
@@ -370,12 +374,15 @@ internal sealed class PgLog
 
         dropped = _duplicates[0];
         _duplicates.RemoveFirst(1);
-        _operations.Remove(dropped.Operation, dropped.Version);
+        _operations?.Remove(dropped.Operation, dropped.Version);
         return true;
     }
 
     public bool TryFindOperation(OperationId operation, out PgVersion version) =>
-        _operations.TryGet(operation, out version);
+        Operations.TryGet(operation, out version);
+
+    /// <summary>Spares the upkeep of what <see cref="TryFindOperation"/> needs, until that is called again.</summary>
+    public void ForgetIndex() => _operations = null;
 
     /// <summary>Index of the first entry with a version above <paramref name="version"/>.</summary>
     public int IndexAfter(PgVersion version)
@@ -421,7 +428,7 @@ internal sealed class PgLog
         _entries.RemoveLast(removed.Count);
         foreach (PgLogEntry entry in removed)
         {
-            _operations.Remove(entry.Operation, entry.Version);
+            _operations?.Remove(entry.Operation, entry.Version);
         }
 
         return removed;
@@ -448,7 +455,7 @@ internal sealed class PgLog
     {
         Cuts++;
         _entries.Clear();
-        _operations.Clear();
+        ForgetIndex();
         _duplicates.Clear();
     }
 
@@ -481,6 +488,25 @@ internal sealed class PgLog
 
         beyond.RemoveRange(0, Math.Max(0, beyond.Count - duplicates));
         return new LogSegment(first > 0 ? _entries.VersionAt(first - 1) : logTail, From(first), beyond);
+    }
+
+    private OperationIndex MakeIndex()
+    {
+        var index = new OperationIndex();
+        foreach (DuplicateEntry duplicate in _duplicates)
+        {
+            index.Set(duplicate.Operation, duplicate.Version);
+        }
+
+        for (int i = 0; i < _entries.Count; i++)
+        {
+            if (_entries.OperationAt(i) is { Sequence: not 0 } operation)
+            {
+                index.Set(operation, _entries.VersionAt(i));
+            }
+        }
+
+        return index;
     }
 
     private List<PgLogEntry> From(int index)

@@ -180,6 +180,7 @@ internal sealed class ReplicaWrites(
         }
 
         near.OnWrite(write.Entry.Object, write.Entry.Version);
+        state.Log.ForgetIndex();
         state.Log.Add(write.Entry);
         log.Trim(trim);
         write.Transaction.Clear();
