@@ -26,6 +26,8 @@ internal static class Failures
                 "",
                 StringComparison.Ordinal
             ), // which means nothing to a user
+            ObjectOperationException { Result: Messaging.ResultCode.NoSpace } =>
+                $"{e.Message}. A disk is full, or the pool is at its quota: 'storage health --detail' says which.",
             ObjectOperationException
             or IOException
             or UnauthorizedAccessException

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
-using Storage.Cli.Sites;
+using Storage.Cli.Commands;
 using Storage.Coding;
 using Storage.Daemons.Mirrors;
 using Storage.Mirror;
@@ -33,8 +33,9 @@ public sealed class MirrorInputTests
     [InlineData("mirror image demote --pool vms", null)]
     [InlineData("mirror enable pool", null)]
     [InlineData("pg ls --pool mirror", null)]
+    [InlineData("--data d group backup db --bucket b", "--data d volume group backup db --bucket b")]
     public void WordsOfRbdMeanOurs(string line, string? ours) =>
-        Assert.Equal(ours ?? line, string.Join(' ', RbdMirrorWords.Translate(line.Split(' '))));
+        Assert.Equal(ours ?? line, string.Join(' ', RbdWords.Translate(line.Split(' '))));
 
     [Fact]
     public void ATokenSurvivesAMailButNoLostLetter()

@@ -35,7 +35,18 @@ def figure(what, seconds):
     print(f"\n  {what}: {seconds:.1f} s", end=" ", flush=True)
 
 
+def end(process):
+    """Also one that waits for an answer."""
+    process.terminate()
+    try:
+        process.wait(30)
+    finally:
+        process.kill()
+
+
 class HostsCase(unittest.TestCase):
+    hypervisor = []  # a command that QEMU is started through
+
     def boot(self, *options):
         self.data = pathlib.Path(tempfile.mkdtemp(prefix="storage-hosts-", dir=os.environ.get("SOAK_DIR")))
         if "STORAGE_KEEP" not in os.environ:
@@ -99,9 +110,8 @@ class HostsCase(unittest.TestCase):
         image = self.data / f"{name}.img"
         image.touch()
         export = f"type=fuse,id=file,node-name=disk,mountpoint={image},writable=on"
-        client = subprocess.Popen(["qemu-storage-daemon", *source, "--export", export])
-        self.addCleanup(client.wait)
-        self.addCleanup(client.terminate)
+        client = subprocess.Popen([*self.hypervisor, "qemu-storage-daemon", *source, "--export", export])
+        self.addCleanup(end, client)
         until("the volume", lambda: image.stat().st_size > 0)
         return image, client
 

@@ -15,7 +15,10 @@ class SharedAddress(HostsCase):
     def test_the_other_gateway_takes_over(self):
         self.boot()
         self.shared = self.address(90)
-        recipe = re.search(r"```text\n(.*?)```", (ROOT / "docs/gateways.md").read_text(), re.DOTALL)[1]
+        manual = (ROOT / "docs/gateways.md").read_text()
+        recipe = re.search(r"```text\n(.*?)```", manual, re.DOTALL)[1]
+        self.on(1, re.search(r"^sysctl .*", manual, re.MULTILINE)[0])
+        self.hypervisor = ["nsenter", "--net", "--target", (self.data / "hosts/host1/pid").read_text().strip()]
         (self.data / "keepalived.conf").write_text(recipe.replace("10.77.0.100", self.shared))
         for host in GATEWAYS:
             self.on(host, f"storage join --bind 0.0.0.0 --alias {self.shared}")
@@ -23,7 +26,7 @@ class SharedAddress(HostsCase):
         self.healthy()
         until("the shared address", self.holder)
         self.on(1, "storage volume create vm --size 256MiB; storage auth create guest --allow 'volumes rw'")
-        server = f"server.type=inet,server.host={self.shared},server.port=10809"
+        server = f"server.type=inet,server.host={self.shared},server.port=10809,server.keep-alive=on"
         disk = self.mount([
             "--object", f"tls-creds-x509,id=tls,endpoint=client,dir={self.data}/guest",
             "--blockdev", f"driver=nbd,node-name=disk,{server},export=vm,reconnect-delay=120,tls-creds=tls",

@@ -26,7 +26,7 @@ internal static class StorageCommand
 
         // No @FILE: a name may begin with @.
         ParseResult parsed = Build()
-            .Parse(RbdMirrorWords.Translate(arguments), new ParserConfiguration { ResponseFileTokenReplacer = null });
+            .Parse(RbdWords.Translate(arguments), new ParserConfiguration { ResponseFileTokenReplacer = null });
         if (UsageErrors.Report(parsed))
         {
             return Verb.Failure;

@@ -174,10 +174,16 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
         } while (page is { More: true });
     }
 
-    /// <summary>What follows a prefix in the names of the objects that have it.</summary>
+    /// <summary>What follows a prefix in the names of the objects that have it; none without the pool, before which a
+    /// new cluster's gateways start.</summary>
     internal async ValueTask<List<string>> ListNamesAsync(string prefix, CancellationToken cancellation)
     {
         var names = new List<string>();
+        if (id == 0 && (await client.WaitForMapAsync(Epoch.None, cancellation)).FindPool(name) is null)
+        {
+            return names;
+        }
+
         await foreach (ObjectId found in client.EnumerateObjectsAsync(await GetIdAsync(cancellation), cancellation))
         {
             if (found.Name.StartsWith(prefix, StringComparison.Ordinal))

@@ -144,7 +144,7 @@ internal sealed partial class EventSender(
         }
         catch (Exception error) when (!cancellation.IsCancellationRequested)
         {
-            return (false, error.Message);
+            return (false, error.GetBaseException().Message);
         }
     }
 

@@ -1,7 +1,7 @@
-namespace Storage.Cli.Sites;
+namespace Storage.Cli.Commands;
 
-/// <summary>Takes the words of <c>rbd mirror</c> as ours.</summary>
-internal static class RbdMirrorWords
+/// <summary>Takes the words of <c>rbd mirror</c> and <c>rbd group</c> as ours.</summary>
+internal static class RbdWords
 {
     private static readonly string[] s_withValue =
     [
@@ -37,6 +37,13 @@ internal static class RbdMirrorWords
             {
                 (word is ['-', _, ..] ? options : words).AddRange(value is null ? [word] : [word, value]);
             }
+        }
+
+        if (words is ["group", ..] && (pool ?? image) is null)
+        {
+            List<string> rest = [.. line];
+            rest.Insert(rest.IndexOf("group"), "volume");
+            return [.. rest];
         }
 
         string? named =
