@@ -213,7 +213,7 @@ public sealed partial class S3Gateway
         using Activity? span = Tracing.IsTurn() ? Tracing.Begin("S3", context.Request.Headers.TraceParent) : null;
         Introduce(context.Response, requestId);
         context.Features.Set<IUserNames>(_users);
-        if (HttpMethods.IsPost(context.Request.Method) || context.Request.Headers.ContainsKey("x-amz-copy-source"))
+        if (HttpMethods.IsPost(context.Request.Method) || HttpMethods.IsPut(context.Request.Method))
         {
             StoreEventsFirst(context, outcome, requestId);
         }

@@ -125,6 +125,28 @@ public sealed class NotificationTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task TwoGatewaysThatServeOneBucketSendEachEventOnceAndInOrder()
+    {
+        string bucket = await Gateway.NewBucketAsync();
+        await TellAsync(bucket, "s3:*", "");
+        var second = new S3Gateway(Gateway.Cluster, Gateway.Options, TimeProvider.System, Gateway.Log);
+        using Amazon.S3.AmazonS3Client other = new S3World().ClientOf(second, Gateway.User);
+        await using IAsyncDisposable one = GatewayFixture.Upkeep(Gateway.Gateway),
+            two = GatewayFixture.Upkeep(second);
+        _refusals = 0;
+        for (int i = 0; i < 200; i++)
+        {
+            await (i % 2 == 0 ? other : Gateway.Client).DeleteObjectAsync(bucket, $"{i}");
+        }
+
+        await WaitAsync(() => !HasQueue());
+        Assert.Equal(
+            Enumerable.Range(0, 200).Select(i => $"{bucket}/{i}"),
+            (await HearAsync(200)).Select(heard => heard.GetProperty("Key").GetString()!)
+        );
+    }
+
+    [Fact]
     public async Task ARequestWhoseEventCannotBeStoredIsNotAnsweredWell()
     {
         string bucket = await Gateway.NewBucketAsync();

@@ -44,11 +44,11 @@ internal sealed class EventQueue(Pool pool, string topic)
         }
     }
 
-    /// <summary>The oldest ones.</summary>
-    internal async ValueTask<QueuedEvent[]> PeekAsync(CancellationToken cancellation) =>
+    /// <summary>The oldest ones; null if the queue is closed.</summary>
+    internal async ValueTask<QueuedEvent[]?> PeekAsync(CancellationToken cancellation) =>
         await pool.ListOmapAsync(ObjectName, default, default, PageSize, cancellation) is { } page
             ? [.. page.Entries.Select(entry => new QueuedEvent(entry.Key, entry.Value))]
-            : [];
+            : null;
 
     internal async ValueTask RemoveAsync(IEnumerable<QueuedEvent> events, CancellationToken cancellation)
     {

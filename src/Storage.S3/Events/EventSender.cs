@@ -133,14 +133,10 @@ internal sealed partial class EventSender(
         var queue = new EventQueue(pool, topic);
         try
         {
-            do
-            {
-                if (await queue.PeekAsync(cancellation) is not [] && !await SendAllAsync(topic, queue, cancellation))
-                {
-                    return (false, null);
-                }
-            } while (!await queue.TryCloseAsync(cancellation));
-            return (true, null);
+            return (
+                await queue.PeekAsync(cancellation) is null || await SendAllAsync(topic, queue, cancellation),
+                null
+            );
         }
         catch (Exception error) when (!cancellation.IsCancellationRequested)
         {
@@ -158,8 +154,14 @@ internal sealed partial class EventSender(
 
         try
         {
-            while (await queue.PeekAsync(cancellation) is [_, ..] page)
+            while (await queue.PeekAsync(cancellation) is { } page)
             {
+                // Only who has the lease closes the queue, because the lease goes with it.
+                if (page is [] && await queue.TryCloseAsync(cancellation))
+                {
+                    break;
+                }
+
                 // Looked up each time: the address, or what the operator allows, may have changed.
                 Topic? found = TopicArn.Read(topic) is { } arn
                     ? await topics.FindAsync(arn.Account, arn.Name, cancellation)
