@@ -67,7 +67,7 @@ public sealed class ClusterFixture : IAsyncLifetime
     {
         string[] first = File.Exists(Path.Combine(Data, "cluster.json"))
             ? []
-            : ["--port-base", $"{PortBase}", "--osd-size", "1536MiB"];
+            : ["--port-base", $"{PortBase}", "--osd-size", "3GiB"];
         (await Tool.RunAsync(Path.Combine(Root, "cluster/up"), ["--data", Data, .. first])).Expect();
     }
 
