@@ -7,7 +7,6 @@ namespace Storage.Block;
 /// <summary>What volumes take.</summary>
 internal sealed class UsageSurvey(VolumeStore store)
 {
-    internal const int IdLength = 16;
     private const int ObjectsAskedAtOnce = 64;
 
     /// <summary>Finds out what volumes take. Time goes by what is stored in the pool, not by the volumes'
@@ -161,9 +160,10 @@ internal sealed class UsageSurvey(VolumeStore store)
         {
             foreach (StoredObject found in stretch.Objects)
             {
-                if (found.Id.Name.Length > VolumeInfo.DataPrefix.Length + IdLength)
+                if (found.Id.Name.Length > VolumeInfo.DataPrefix.Length + VolumeStore.IdLength)
                 {
-                    CountOf(counts, found.Id.Name.Substring(VolumeInfo.DataPrefix.Length, IdLength)).Add(in found);
+                    CountOf(counts, found.Id.Name.Substring(VolumeInfo.DataPrefix.Length, VolumeStore.IdLength))
+                        .Add(in found);
                 }
             }
 

@@ -17,6 +17,7 @@ public sealed partial class VolumeStore
 {
     internal const string Directory = "volume_directory";
     internal const byte EntryVersion = 1;
+    internal const int IdLength = 16;
     private readonly IObjectClient _client;
     private readonly TimeProvider _time;
     private readonly Random _random;
@@ -659,7 +660,7 @@ public sealed partial class VolumeStore
     {
         var reader = new WireReader(entry);
         reader.ReadVersion(EntryVersion, $"directory entry of volume {name}");
-        return Encoding.ASCII.GetString(reader.ReadRaw(Math.Min(reader.Remaining, UsageSurvey.IdLength)));
+        return Encoding.ASCII.GetString(reader.ReadRaw(Math.Min(reader.Remaining, IdLength)));
     }
 
     internal async ValueTask<ResultCode> TryRunAsync(
