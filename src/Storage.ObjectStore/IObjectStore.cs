@@ -44,7 +44,7 @@ public interface IObjectStore
     /// <summary>Applies a transaction, atomically. The store takes its own references on the data buffers and is done
     /// with the transaction object itself when the call returns.</summary>
     /// <param name="transaction">What to do.</param>
-    /// <param name="completion">Told when the transaction is durable; may be null.</param>
+    /// <param name="completion">Told when the transaction is durable, never within this call; may be null.</param>
     /// <param name="token">Handed to the completion.</param>
     /// <exception cref="StoreFullException">There is no room; nothing was applied. Removing always
     /// succeeds.</exception>

@@ -75,9 +75,9 @@ internal sealed partial class PlacementGroup
         child._lease.Keep(_lease.PromisedUntil); // it was given for these objects too
         child.State.Info.Objects = objects;
         child.State.Info.Bytes = bytes;
-        Transaction transaction = child._store.Transaction;
-        transaction.CreateCollection(child.State.Collection);
+        child._store.Transaction.CreateCollection(child.State.Collection);
         CopyIndexEntries(child);
+        Transaction transaction = child._store.Transaction;
         transaction.SplitCollection(_state.Collection, child.State.HashBits, id.Seed, child.State.Collection);
         transaction.Touch(child.State.Collection, GroupStore.MetaObject);
         _state.Log.CopyTo(child.State.Log, id.Seed, child.State.HashBits);

@@ -43,6 +43,8 @@ internal sealed class GroupHost(
 
     public OsdCounters Counters => state.Counters;
 
+    public GroupPools Pools { get; } = new();
+
     public bool ClientsActive => work.ClientsActive;
 
     public bool IsBackfillFull => space.IsBackfillFull;

@@ -42,6 +42,8 @@ internal sealed class RecordingHost(OsdId self) : IGroupMessages, IGroupSlots, I
 
     public OsdCounters Counters { get; } = new();
 
+    public GroupPools Pools { get; } = new();
+
     public void Reached(RarePath path) { }
 
     public void StateChanged() { }

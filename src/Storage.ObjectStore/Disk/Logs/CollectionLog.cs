@@ -12,6 +12,8 @@ namespace Storage.ObjectStore.Disk;
 /// </summary>
 internal sealed class CollectionLog
 {
+    private Segment? _open; // the last one if it was made here: the way through the list costs two cache misses
+
     /// <summary>Its segments' place in the database; 0 until there is a record.</summary>
     public ulong Number { get; set; }
 
@@ -28,12 +30,11 @@ internal sealed class CollectionLog
     /// checkpoint would be moved by it.</param>
     public void Append(ReadOnlySpan<byte> record, BufferPool pool)
     {
-        Segment? last = Segments.Count > 0 ? Segments[^1] : null;
-        if (last is null || !last.TryAdd(record, pool))
+        if (_open is null || !_open.TryAdd(record, pool))
         {
-            last = new Segment(Next, pool);
-            Segments.Add(last);
-            Invariant.Holds(last.TryAdd(record, pool));
+            _open = new Segment(Next, pool);
+            Segments.Add(_open);
+            Invariant.Holds(_open.TryAdd(record, pool));
         }
 
         Next++;
@@ -59,6 +60,7 @@ internal sealed class CollectionLog
         }
 
         Segments.RemoveRange(0, gone);
+        _open = Segments.Count > 0 ? _open : null;
         return true;
     }
 

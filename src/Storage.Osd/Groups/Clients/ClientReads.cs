@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Storage.Cluster;
 using Storage.Invariants;
 using Storage.Messaging;
@@ -25,8 +26,7 @@ internal sealed class ClientReads
     private readonly IOperationWaits _waits;
     private readonly StoredListing _listing;
     private readonly SnapshotChanges _changes;
-    private readonly Stack<ReadOperation> _readPool = new();
-    private readonly List<BufferSegment> _pieces = [];
+    private readonly GroupPools.Spares<ClientRead> _spares;
 
     public ClientReads(
         IPlacementGroupHost host,
@@ -45,27 +45,9 @@ internal sealed class ClientReads
         _snapshots = snapshots;
         _replication = replication;
         _waits = waits;
+        _spares = host.Pools.Reads;
         _listing = new StoredListing(host, state, snapshots);
         _changes = new SnapshotChanges(host, state, snapshots);
-    }
-
-    // A client's reads of one operation. The object is as it was when the operation began to run.
-    private sealed class ReadOperation(ClientReads owner) : IReadOwner
-    {
-        public ClientOperation Operation = null!;
-        public Epoch Interval;
-        public PgVersion Version;
-        public PgVersion After;
-        public int Pending;
-        public ReadStatus Status;
-        public ResultCode Result;
-        public int Answered;
-        public long Bytes;
-        public readonly WireWriter Reply = new(256);
-        public readonly List<(int Position, BufferSegment Data)> Pieces = [];
-
-        public void OnRead(int index, ReadStatus status, BufferSegment data) =>
-            owner.FinishPiece(this, index, status, data);
     }
 
     public void Run(ClientOperation operation)
@@ -78,7 +60,8 @@ internal sealed class ClientReads
 
         // Invariant 5: the lease was just checked. The value read now is the newest there is, and is shown only once
         // it is durable.
-        ReadOperation read = _readPool.TryPop(out ReadOperation? pooled) ? pooled : new ReadOperation(this);
+        ClientRead read = _spares.Take() ?? new ClientRead();
+        read.Owner = this;
         read.Operation = operation;
         read.Interval = _state.Interval;
         read.Version = _store.VersionOf(operation.Target);
@@ -134,7 +117,7 @@ internal sealed class ClientReads
         FinishRead(read);
     }
 
-    private ResultCode ListStored(ReadOperation read, in OperationStep step)
+    private ResultCode ListStored(ClientRead read, in OperationStep step)
     {
         ResultCode result = _listing.List(in step, read.Reply);
         if (result == ResultCode.Ok)
@@ -145,7 +128,7 @@ internal sealed class ClientReads
         return result;
     }
 
-    private ResultCode ReadData(ReadOperation read, in OperationStep step)
+    private ResultCode ReadData(ClientRead read, in OperationStep step)
     {
         ObjectId id = read.Operation.Target;
         if (!_host.Store.TryStat(_state.Collection, id, out long size))
@@ -170,20 +153,21 @@ internal sealed class ClientReads
         {
             read.Bytes += length;
             read.Pending++;
-            read.Pieces.Add((position, default));
+            read.Pieces.Add(default);
+            read.Positions.Add(position);
             _store.Objects.Read(read, read.Pieces.Count - 1, id, step.Offset, (int)length);
         }
 
         return ResultCode.Ok;
     }
 
-    private void FinishPiece(ReadOperation read, int index, ReadStatus status, BufferSegment data)
+    /// <summary>A read of data has ended.</summary>
+    public void FinishPiece(ClientRead read, int index, ReadStatus status, BufferSegment data)
     {
         if (status == ReadStatus.Ok)
         {
-            int position = read.Pieces[index].Position;
-            read.Pieces[index] = (position, data);
-            read.Reply.PatchInt32(position, data.Length);
+            read.Pieces[index] = data;
+            read.Reply.PatchInt32(read.Positions[index], data.Length);
         }
         else
         {
@@ -193,7 +177,7 @@ internal sealed class ClientReads
         FinishRead(read);
     }
 
-    private void FinishRead(ReadOperation read)
+    private void FinishRead(ClientRead read)
     {
         if (--read.Pending > 0)
         {
@@ -205,7 +189,8 @@ internal sealed class ClientReads
         {
             ReadStatus status = read.Status;
             bool same = !_state.IsRemoved && read.Interval == _state.Interval;
-            RecycleRead(read, true);
+            StoreReads.Release(CollectionsMarshal.AsSpan(read.Pieces));
+            Recycle(read);
             if (_state.IsRemoved || !_state.IsPrimary)
             {
                 _host.Drop(operation);
@@ -222,14 +207,6 @@ internal sealed class ClientReads
             return;
         }
 
-        _pieces.Clear();
-        foreach ((_, BufferSegment piece) in read.Pieces)
-        {
-            _pieces.Add(piece);
-        }
-
-        ReadOnlySpan<BufferSegment> data = System.Runtime.InteropServices.CollectionsMarshal.AsSpan(_pieces);
-
         _host.Counters.ReadBytes += read.Bytes;
         _replication.Answer(
             operation,
@@ -237,28 +214,18 @@ internal sealed class ClientReads
             read.Version,
             read.Answered,
             read.Reply.WrittenSpan,
-            data,
+            CollectionsMarshal.AsSpan(read.Pieces),
             read.After
         );
-        RecycleRead(read, false);
+        Recycle(read);
     }
 
-    private void RecycleRead(ReadOperation read, bool release)
+    private void Recycle(ClientRead read)
     {
-        foreach ((_, BufferSegment piece) in read.Pieces)
-        {
-            if (release)
-            {
-                piece.Buffer?.Release();
-            }
-        }
-
         read.Pieces.Clear();
-        read.Operation = null!;
-        if (_readPool.Count < 64)
-        {
-            _readPool.Push(read);
-        }
+        read.Positions.Clear();
+        (read.Owner, read.Operation) = (null!, null!);
+        _spares.Return(read);
     }
 
     // Our copy is damaged: it counts as missing until another copy has replaced it; the client is answered from that.

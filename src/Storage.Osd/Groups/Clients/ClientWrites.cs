@@ -19,7 +19,7 @@ internal sealed class ClientWrites
     private readonly Replication _replication;
     private readonly IOperationWaits _waits;
     private readonly WriteRoom _room;
-    private readonly WireWriter _steps = new(512);
+    private readonly WireWriter _steps;
 
     public ClientWrites(
         IPlacementGroupHost host,
@@ -40,6 +40,7 @@ internal sealed class ClientWrites
         _gate = gate;
         _replication = replication;
         _waits = waits;
+        _steps = host.Pools.Outcomes;
         _room = new WriteRoom(host, state);
     }
 

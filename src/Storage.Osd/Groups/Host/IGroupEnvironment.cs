@@ -34,6 +34,8 @@ internal interface IGroupEnvironment
 
     OsdCounters Counters { get; }
 
+    GroupPools Pools { get; }
+
     /// <summary>Counts that a rare path was taken.</summary>
     void Reached(RarePath path);
 

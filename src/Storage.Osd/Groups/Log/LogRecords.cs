@@ -12,7 +12,7 @@ namespace Storage.Osd;
 /// <param name="store">Whose transaction the records go into.</param>
 internal sealed class LogRecords(IGroupEnvironment host, GroupState state, GroupStore store)
 {
-    private readonly WireWriter _record = new(512);
+    private readonly WireWriter _record = host.Pools.Record;
 
     // Places of the log on disk, to know from where on it is needed. All that lies before _forgetBefore goes with the
     // next write.
@@ -35,8 +35,15 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
         }
     }
 
-    /// <summary>The write that tells the disk what to forget is submitted.</summary>
-    public void OnWriteAppended() => _forgetBefore = 0;
+    /// <summary>What <see cref="AppendWrite"/> added was submitted just now: the log in memory follows.</summary>
+    public void OnWriteAppended(in PgLogEntry entry)
+    {
+        _forgetBefore = 0;
+        state.Log.AddPacked(
+            _record.WrittenSpan[PgLogRecord.EntryAt..],
+            new PgLogEntry.Outline(entry.Version, entry.Operation, entry.Object.Hash)
+        );
+    }
 
     /// <summary>Beside the info, in the same transaction.</summary>
     public void Append(in PgLogEntry entry)

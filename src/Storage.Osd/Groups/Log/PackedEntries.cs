@@ -16,7 +16,7 @@ internal sealed class PackedEntries : IReadOnlyList<PgLogEntry>
     private const int ChunkBytes = 8 << 10;
     private readonly BlockList<Place> _places = new();
     private readonly List<byte[]> _chunks = []; // the first one is number _firstChunk
-    private readonly WireWriter _packing = new();
+    private WireWriter? _packing;
     private int _firstChunk;
     private int _used; // bytes of the last chunk
     private readonly Stack<byte[]> _spare = new();
@@ -60,7 +60,7 @@ internal sealed class PackedEntries : IReadOnlyList<PgLogEntry>
 
     public void Add(in PgLogEntry entry)
     {
-        _packing.Clear();
+        (_packing ??= new WireWriter()).Clear();
         entry.Encode(_packing);
         Add(_packing.WrittenSpan, new PgLogEntry.Outline(entry.Version, entry.Operation, entry.Object.Hash));
     }

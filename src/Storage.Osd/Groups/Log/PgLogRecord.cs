@@ -35,6 +35,9 @@ internal enum PgLogRecordKind : byte
 /// </summary>
 internal static class PgLogRecord
 {
+    /// <summary>Bytes before the entry in a record of that kind.</summary>
+    public const int EntryAt = 30;
+
     private const byte FormatVersion = 1;
 
     public static void WriteEntry(WireWriter writer, in PgLogEntry entry, PgVersion logTail, long objects, long bytes)

@@ -34,13 +34,15 @@ internal sealed class GroupStore(
     public static readonly ObjectId MetaObject = new("", 0, 0);
 
     private readonly Queue<PendingCommit> _commits = new();
-    private readonly HashSet<ulong> _refused = [];
+    private readonly GroupPools _pools = host.Pools;
+    private HashSet<ulong>? _refused;
+    private Transaction? _open;
 
     /// <summary>Objects' content, and what members store of it.</summary>
     public IObjectBackend Objects { get; } = objects;
 
-    /// <summary>What the next submission carries out.</summary>
-    public Transaction Transaction { get; } = new();
+    /// <summary>What the next submission carries out. Not to be kept beyond that: it is another group's then.</summary>
+    public Transaction Transaction => _open ??= _pools.TakeTransaction();
 
     /// <summary>Of the newest submission.</summary>
     public ulong LastToken { get; private set; }
@@ -64,13 +66,15 @@ internal sealed class GroupStore(
     public bool TrySubmit(CommitKind kind, OsdId peer = default, PgVersion version = default, object? subject = null)
     {
         ulong token = NextToken(kind, peer, version, subject);
-        bool applied = host.Submit(completion, Transaction, token);
+        Transaction transaction = Transaction;
+        bool applied = host.Submit(completion, transaction, token);
         if (!applied)
         {
-            _refused.Add(token); // what stands in the queue for it must not be taken for a commit
+            (_refused ??= []).Add(token); // what stands in the queue for it must not be taken for a commit
         }
 
-        Transaction.Clear();
+        _pools.Return(transaction);
+        _open = null;
         return applied;
     }
 
@@ -82,7 +86,7 @@ internal sealed class GroupStore(
         while (_commits.TryPeek(out commit) && commit.Token <= token)
         {
             _commits.Dequeue();
-            if (!_refused.Remove(commit.Token))
+            if (_refused?.Remove(commit.Token) != true)
             {
                 host.Counters.CommitLatency.Add(host.Now - commit.SubmittedAt);
                 return true;

@@ -1,5 +1,4 @@
 using Storage.Cluster;
-using Storage.Invariants;
 using Storage.ObjectStore;
 using Storage.Reactor;
 
@@ -20,18 +19,13 @@ internal interface IReadOwner
 /// <param name="state">The group's.</param>
 internal sealed class StoreReads(IGroupEnvironment host, GroupState state) : IReadCompletion
 {
-    private readonly Dictionary<ulong, (IReadOwner Owner, int Index)> _reads = [];
-    private ulong _last;
+    private readonly PendingReads _pending = host.Pools.PendingReads;
 
     public bool WantsDisk { get; init; }
 
     /// <summary>Begins a read; it may end within this call.</summary>
-    public void Start(IReadOwner owner, int index, ObjectId id, long offset, int length)
-    {
-        ulong token = ++_last;
-        _reads.Add(token, (owner, index));
-        host.Store.Read(state.Collection, id, offset, length, this, token);
-    }
+    public void Start(IReadOwner owner, int index, ObjectId id, long offset, int length) =>
+        host.Store.Read(state.Collection, id, offset, length, this, _pending.Add(owner, index));
 
     public static void Release(ReadOnlySpan<BufferSegment> data)
     {
@@ -43,7 +37,7 @@ internal sealed class StoreReads(IGroupEnvironment host, GroupState state) : IRe
 
     public void OnRead(ulong token, ReadStatus status, BufferSegment data)
     {
-        Invariant.Holds(_reads.Remove(token, out (IReadOwner Owner, int Index) read));
-        read.Owner.OnRead(read.Index, status, data);
+        (IReadOwner owner, int index) = _pending.Take(token);
+        owner.OnRead(index, status, data);
     }
 }

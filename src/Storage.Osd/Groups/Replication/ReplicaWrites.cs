@@ -29,9 +29,7 @@ internal sealed class ReplicaWrites(
 {
     private readonly Queue<StalledWrite> _stalled = new();
 
-    private readonly List<ObjectId> _behindMissing = [];
-
-    private readonly Stack<Transaction> _replicaTransactions = new();
+    private readonly GroupPools _pools = host.Pools;
 
     /// <summary>Writes that this full disk could not take yet.</summary>
     public int Stalled => _stalled.Count;
@@ -89,7 +87,7 @@ internal sealed class ReplicaWrites(
             throw new MalformedDataException($"pg {state.Id}: write {entry.Version} follows {state.Info.LastUpdate}");
         }
 
-        Transaction transaction = _replicaTransactions.TryPop(out Transaction? pooled) ? pooled : new Transaction();
+        Transaction transaction = _pools.TakeTransaction();
         if (withData)
         {
             transaction.Decode(ref reader, data);
@@ -144,12 +142,7 @@ internal sealed class ReplicaWrites(
             write.Entry.IsLost || write.WithData || !state.Info.Covers(write.Entry.Object),
             "a write without its data reaches a copy that has the object"
         );
-        _behindMissing.Clear();
-        if (write.Behind.Length > 0)
-        {
-            TakeClonesBehind(write, _behindMissing);
-        }
-
+        ObjectId[] missing = write.Behind.Length > 0 ? TakeClonesBehind(write) : [];
         PgVersion before = state.Info.LastUpdate;
         PgVersion trim = write.Counts.TrimTo <= before ? write.Counts.TrimTo : PgVersion.Zero;
         store.Transaction.Append(write.Transaction);
@@ -173,28 +166,24 @@ internal sealed class ReplicaWrites(
             return false;
         }
 
-        log.OnWriteAppended();
-        foreach (ObjectId clone in _behindMissing)
+        state.Log.ForgetIndex();
+        log.OnWriteAppended(write.Entry);
+        foreach (ObjectId clone in missing)
         {
             faults.LoadMissing(clone, write.Entry.Version);
         }
 
         near.OnWrite(write.Entry.Object, write.Entry.Version);
-        state.Log.ForgetIndex();
-        state.Log.Add(write.Entry);
         log.Trim(trim);
-        write.Transaction.Clear();
-        if (_replicaTransactions.Count < 16)
-        {
-            _replicaTransactions.Push(write.Transaction);
-        }
-
+        _pools.Return(write.Transaction);
         return true;
     }
 
     // The same on the member: the objects of the entry that its cursor covers, where it gets no data.
-    private void TakeClonesBehind(StalledWrite write, List<ObjectId> missing)
+    // Returns those that it misses from now on.
+    private ObjectId[] TakeClonesBehind(StalledWrite write)
     {
+        List<ObjectId> missing = [];
         foreach (ulong snapshot in write.Behind)
         {
             ObjectId clone = write.Entry.Object.WithSnapshot(snapshot);
@@ -215,6 +204,8 @@ internal sealed class ReplicaWrites(
                 missing.Add(clone);
             }
         }
+
+        return [.. missing];
     }
 
     private static byte[] EncodeNeed(PgVersion version)

@@ -23,12 +23,12 @@ internal sealed class Replication : IEntryWriter
     private readonly Queue<InFlightWrite> _inFlight = new();
     private readonly Dictionary<ObjectId, ObjectWrites> _writing = [];
     private readonly List<DeferredReply> _deferred = [];
-    private readonly Stack<InFlightWrite> _writePool = new();
-    private readonly List<BufferSegment> _pieces = [];
-    private readonly WireWriter _steps = new(64);
+    private readonly GroupPools.Spares<InFlightWrite> _spares;
+    private readonly List<BufferSegment> _pieces;
+    private readonly WireWriter _steps;
 
-    // A member's own, where each stores something else.
-    private readonly Transaction _memberSteps = new();
+    // A member's own; null where all store the same.
+    private readonly Transaction? _memberSteps;
 
     // Every version up to here is durable on this disk.
     private PgVersion _durableHere;
@@ -49,6 +49,8 @@ internal sealed class Replication : IEntryWriter
         _log = log;
         _counts = counts;
         _events = events;
+        (_spares, _pieces, _steps) = (host.Pools.Writes, host.Pools.Pieces, host.Pools.Acknowledgement);
+        _memberSteps = store.Objects.IsSameForAll ? null : new Transaction();
     }
 
     /// <summary>Every version up to here is durable on all members, and nothing after it is known to be.</summary>
@@ -95,15 +97,12 @@ internal sealed class Replication : IEntryWriter
         return false;
     }
 
-    public InFlightWrite Rent() => _writePool.TryPop(out InFlightWrite? pooled) ? pooled : new InFlightWrite();
+    public InFlightWrite Rent() => _spares.Take() ?? new InFlightWrite();
 
     public void Recycle(InFlightWrite write)
     {
         write.Reset();
-        if (_writePool.Count < 64)
-        {
-            _writePool.Push(write);
-        }
+        _spares.Return(write);
     }
 
     /// <summary>Applies a write here and sends it to the members. Its data may rest on another object than the entry's,
@@ -155,9 +154,8 @@ internal sealed class Replication : IEntryWriter
         }
 
         write.GrowthBytes = Math.Max(0, _host.Store.Usage.UsedBytes - used);
-        _log.OnWriteAppended();
+        _log.OnWriteAppended(in write.Entry);
         _events.OnWritten(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
-        _state.Log.Add(in write.Entry);
         _counts.OnWrite(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
         _log.Trim(write.Counts.TrimTo);
         _inFlight.Enqueue(write);
@@ -274,8 +272,8 @@ internal sealed class Replication : IEntryWriter
             packed,
             System.Runtime.InteropServices.CollectionsMarshal.AsSpan(_pieces)
         );
-        packed = withData && _store.Objects.IsSameForAll ? packed : null;
-        _memberSteps.Clear(); // the host holds the data
+        packed = withData && _memberSteps is null ? packed : null;
+        _memberSteps?.Clear(); // the host holds the data
     }
 
     private WireWriter Pack(PeerState peer, InFlightWrite write, bool withData)
@@ -324,7 +322,7 @@ internal sealed class Replication : IEntryWriter
 
     private Transaction StepsOf(InFlightWrite write, OsdId member)
     {
-        if (_store.Objects.IsSameForAll)
+        if (_memberSteps is null)
         {
             return write.Transaction;
         }

@@ -1,0 +1,67 @@
+using Storage.Invariants;
+using Storage.ObjectStore;
+using Storage.Reactor;
+using Storage.Wire;
+
+namespace Storage.Osd;
+
+/// <summary>
+/// What a group needs only for one operation, shared by all groups of an OSD. The next operation is another group's as
+/// a rule: what was used last is still in the processor's cache then, and a group's own would not be.
+/// </summary>
+internal sealed class GroupPools
+{
+    private readonly Spares<Transaction> _transactions = new();
+
+    public Spares<InFlightWrite> Writes { get; } = new();
+
+    public Spares<ClientRead> Reads { get; } = new();
+
+    public PendingReads PendingReads { get; } = new();
+
+    /// <summary>A record of a log, until it is submitted.</summary>
+    public WireWriter Record { get; } = new(512);
+
+    /// <summary>What a write's steps answer, until it is committed or refused.</summary>
+    public WireWriter Outcomes { get; } = new(512);
+
+    /// <summary>The steps of an acknowledgement, until it is sent.</summary>
+    public WireWriter Acknowledgement { get; } = new(64);
+
+    /// <summary>The data of a write, until it is sent to all members.</summary>
+    public List<BufferSegment> Pieces { get; } = [];
+
+    /// <summary>An empty one.</summary>
+    public Transaction TakeTransaction()
+    {
+        Transaction transaction = _transactions.Take() ?? new Transaction();
+        Invariant.Holds(transaction.Count == 0, "a transaction got steps after it was given back");
+        return transaction;
+    }
+
+    /// <summary>Clears it, for whoever needs one next.</summary>
+    public void Return(Transaction transaction)
+    {
+        transaction.Clear();
+        _transactions.Return(transaction);
+    }
+
+    /// <summary>Objects that are used again; the one given back last comes first.</summary>
+    internal sealed class Spares<T>
+        where T : class
+    {
+        private const int Kept = 1024;
+        private readonly Stack<T> _idle = new();
+
+        /// <summary>Null if there is none.</summary>
+        public T? Take() => _idle.TryPop(out T? spare) ? spare : null;
+
+        public void Return(T spare)
+        {
+            if (_idle.Count < Kept)
+            {
+                _idle.Push(spare);
+            }
+        }
+    }
+}
