@@ -4,7 +4,7 @@ namespace Storage.Client;
 
 /// <summary>
 /// The operations on one PG, which leave in the order of issue: while one of them must be sent (again), later ones wait
-/// behind it. Exists while there are any.
+/// behind it. It outlives them until the next map, which spares the next one looking the PG up.
 /// </summary>
 internal sealed class GroupLane
 {

@@ -45,7 +45,11 @@ public sealed partial class ObjectClient
         Invariant.Holds(admitted == _admitted && bytes == _bytesInFlight, "the budget does not know what is under way");
         foreach (GroupLane lane in _lanes.Values)
         {
-            Invariant.Holds(lane.Operations > 0 && lane.Unsent <= lane.Operations, "a PG has a lane and no operations");
+            Invariant.Holds(lane.Unsent <= lane.Operations, "a PG must send more operations than it has");
+            Invariant.Holds(
+                lane.Session is null || ReferenceEquals(lane.Session, _sessions.GetValueOrDefault(lane.Primary)),
+                "a PG's next operation would go to a session that has ended"
+            );
         }
     }
 }

@@ -31,6 +31,7 @@ public sealed partial class ObjectClient
             return;
         }
 
+        DropIdleLanes();
         ClusterMap? map = _map;
         if (!update.Full.IsEmpty)
         {

@@ -3,8 +3,7 @@ using Storage.Cluster;
 namespace Storage.Client;
 
 // In a stretched cluster a read is first offered to the copy at the client's own site; whatever goes wrong, it then
-// goes
-// to the primary. It keeps its place among the client's writes to the same object.
+// goes to the primary. It keeps its place among the client's writes to the same object.
 public sealed partial class ObjectClient
 {
     private const int Slots = 1024;
@@ -28,7 +27,7 @@ public sealed partial class ObjectClient
         {
             Uncount(operation);
         }
-        else if (slot.Writes == 0 && FindNear(operation) is { CanSend: true } near && near != primary)
+        else if (FindNear(operation) is { CanSend: true } near && near != primary && slot.Writes == 0)
         {
             slot.NearReads++;
             operation.IsCounted = true;

@@ -8,6 +8,7 @@ namespace Storage.Client;
 // Which OSD an operation goes to, when it is sent, and what the OSD's answer means.
 public sealed partial class ObjectClient
 {
+    private const int KeptLanes = 4096;
     private static readonly TimeSpan s_disagreementPause = TimeSpan.FromMilliseconds(100);
 
     // The newest map that an OSD had when it answered.
@@ -17,7 +18,7 @@ public sealed partial class ObjectClient
     {
         foreach (GroupLane lane in _lanes.Values)
         {
-            if (ReferenceEquals(lane.Session, session))
+            if (lane.Operations > 0 && ReferenceEquals(lane.Session, session))
             {
                 return true;
             }
@@ -34,6 +35,7 @@ public sealed partial class ObjectClient
         }
 
         session.Retire();
+        DropIdleLanes();
     }
 
     /// <summary>Sends whatever can be sent, in the order of issue.</summary>
@@ -218,15 +220,37 @@ public sealed partial class ObjectClient
         }
 
         Invariant.Holds(lane.Unsent >= 0 && lane.Unsent <= lane.Operations);
-        if (lane.Operations == 0)
+        if (lane.Operations > 0)
         {
-            if (_lanes.TryGetValue(lane.Group, out GroupLane? known) && ReferenceEquals(known, lane))
-            {
-                _lanes.Remove(lane.Group);
-            }
-
-            _freeLanes.Push(lane);
+            return;
         }
+
+        (lane.WaitFor, lane.Held) = (Epoch.None, false);
+        if (lane.Fate is LaneFate.Regroup or LaneFate.PoolGone || _lanes.Count > KeptLanes)
+        {
+            Drop(lane);
+        }
+    }
+
+    private void DropIdleLanes()
+    {
+        foreach (GroupLane lane in _lanes.Values)
+        {
+            if (lane.Operations == 0)
+            {
+                Drop(lane);
+            }
+        }
+    }
+
+    private void Drop(GroupLane lane)
+    {
+        if (_lanes.TryGetValue(lane.Group, out GroupLane? known) && ReferenceEquals(known, lane))
+        {
+            _lanes.Remove(lane.Group);
+        }
+
+        _freeLanes.Push(lane);
     }
 
     private void MarkUnsent(PendingOperation operation)

@@ -232,6 +232,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
             operation.Fail(new ObjectDisposedException(nameof(ObjectClient)));
         }
 
+        DropIdleLanes();
         foreach (MapWaiter waiter in _mapWaiters.ToArray())
         {
             waiter.Completion.TrySetException(new ObjectDisposedException(nameof(ObjectClient)));

@@ -8,17 +8,20 @@ namespace Storage.Block;
 /// <param name="below">The volume that it stands before.</param>
 internal abstract class VolumeLayer(IVolume below) : IVolume
 {
+    // What each request asks about is asked there at once, not from layer to layer.
+    private readonly IVolume _base = below is VolumeLayer layer ? layer._base : below;
+
     /// <summary>The volume that it stands before.</summary>
     public IVolume Below => below;
 
     /// <inheritdoc/>
-    public VolumeInfo Info => below.Info;
+    public VolumeInfo Info => _base.Info;
 
     /// <inheritdoc/>
-    public long Size => below.Size;
+    public long Size => _base.Size;
 
     /// <inheritdoc/>
-    public bool IsReadOnly => below.IsReadOnly;
+    public bool IsReadOnly => _base.IsReadOnly;
 
     /// <inheritdoc/>
     public bool ZeroesFast => below.ZeroesFast;
