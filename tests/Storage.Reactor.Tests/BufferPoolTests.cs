@@ -39,6 +39,26 @@ public sealed class BufferPoolTests
         Assert.Equal(0, pool.Outstanding);
     }
 
+    [Theory]
+    [InlineData(256 << 10, 2 << 20)]
+    [InlineData(2 << 20, 4 << 10)]
+    public void What_an_earlier_load_has_left_gives_way_to_the_present_one(int earlier, int present)
+    {
+        const int Budget = 8 << 20;
+        var pool = new BufferPool(Budget);
+        Cycle(earlier, 2 * Budget / earlier);
+        Assert.Equal(Budget, pool.IdleBytes);
+        Assert.True(Cycle(present, 3).SetEquals(Cycle(present, 3)));
+        Assert.InRange(pool.IdleBytes, Budget / 2, Budget);
+
+        HashSet<PageBuffer> Cycle(int size, int count)
+        {
+            List<PageBuffer> held = [.. Enumerable.Range(0, count).Select(_ => pool.Rent(size))];
+            held.ForEach(buffer => buffer.Release());
+            return [.. held];
+        }
+    }
+
     [Fact]
     public void Going_out_and_coming_back_allocates_nothing()
     {

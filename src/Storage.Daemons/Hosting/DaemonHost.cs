@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
 using Storage.Monitoring;
+using Storage.Reactor;
 
 namespace Storage.Daemons.Hosting;
 
@@ -62,6 +63,11 @@ internal static class DaemonHost
         context.Log.LogInformation("{Daemon} started, process {Process}", name, Environment.ProcessId);
         NoteBuild(context, ProgramBuild.Note);
         Notify(systemd, ServiceState.Ready);
+        if (name.Split('.')[0] != "mon")
+        {
+            HugePages.StartMerging(context.Warn);
+        }
+
         if (daemon is IHandsOver giver)
         {
             await ServeAsync(context, giver, signals.First, logging).ConfigureAwait(false);

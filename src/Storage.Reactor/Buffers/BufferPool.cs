@@ -14,6 +14,7 @@ public sealed class BufferPool
     public const int LargestBuffer = 16 << 20;
 
     private const int Classes = 13;
+    private const int SmallerClassesGivingWay = 6; // so 64 buffers at most go for one
     private readonly BufferStack[] _free = new BufferStack[Classes];
     private readonly ConcurrentDictionary<PageBuffer, string>? _traces;
     private readonly long _idleBudget;
@@ -90,13 +91,11 @@ public sealed class BufferPool
             }
         }
 
-        foreach (BufferStack stack in _free)
+        for (int index = 0; index < Classes; index++)
         {
-            while (stack.Pop() is { } idle)
+            while (_free[index].Pop() is { } idle)
             {
-                Interlocked.Add(ref _idleBytes, -idle.Capacity);
-                stack.Forget(idle);
-                idle.Free();
+                Free(idle, index);
             }
         }
 
@@ -106,13 +105,13 @@ public sealed class BufferPool
     private PageBuffer Create(int index)
     {
         int capacity = PageBuffer.PageSize << index;
-        if (capacity != BufferRegion.HugePage / 2)
+        if (capacity != HugePages.Size / 2)
         {
             return new PageBuffer(this, capacity, new BufferRegion(capacity, 1));
         }
 
         // The most common large ones are half a huge page: two are made at once.
-        var region = new BufferRegion(BufferRegion.HugePage, 2);
+        var region = new BufferRegion(HugePages.Size, 2);
         Keep(new PageBuffer(this, capacity, region, capacity), index);
         return new PageBuffer(this, capacity, region);
     }
@@ -137,14 +136,37 @@ public sealed class BufferPool
 
     private void Keep(PageBuffer buffer, int index)
     {
-        if (Interlocked.Add(ref _idleBytes, buffer.Capacity) > _idleBudget)
+        if (Interlocked.Add(ref _idleBytes, buffer.Capacity) > _idleBudget && !TryMakeRoom(index))
         {
-            Interlocked.Add(ref _idleBytes, -buffer.Capacity);
-            _free[index].Forget(buffer);
-            buffer.Free();
+            Free(buffer, index);
             return;
         }
 
         _free[index].Push(buffer);
+    }
+
+    // Other sizes give way: what an earlier load has left would else keep the present one from using any buffer twice.
+    private bool TryMakeRoom(int index)
+    {
+        for (int other = Classes - 1; other >= Math.Max(0, index - SmallerClassesGivingWay); other--)
+        {
+            while (other != index && _free[other].Pop() is { } idle)
+            {
+                Free(idle, other);
+                if (IdleBytes <= _idleBudget)
+                {
+                    return true;
+                }
+            }
+        }
+
+        return false;
+    }
+
+    private void Free(PageBuffer idle, int index)
+    {
+        Interlocked.Add(ref _idleBytes, -idle.Capacity);
+        _free[index].Forget(idle);
+        idle.Free();
     }
 }

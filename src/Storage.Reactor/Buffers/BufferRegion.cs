@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using Storage.Reactor.Native;
 
 namespace Storage.Reactor;
 
@@ -7,12 +6,6 @@ namespace Storage.Reactor;
 /// Thread-safe.</summary>
 internal sealed unsafe class BufferRegion
 {
-    /// <summary>Regions of at least so many bytes ask for huge pages. The kernel looks at each page of what goes to a
-    /// disk or a socket, and a disk takes so many separate ones at a time; with these, 1 MiB is one piece and not
-    /// 256.</summary>
-    public const int HugePage = 2 << 20;
-
-    private const int AdviseHugePage = 14; // MADV_HUGEPAGE
     private int _buffers;
 
     /// <summary>Allocates a region.</summary>
@@ -22,11 +15,15 @@ internal sealed unsafe class BufferRegion
     {
         _buffers = buffers;
         Start = (byte*)
-            NativeMemory.AlignedAlloc((nuint)size, (nuint)(size >= HugePage ? HugePage : PageBuffer.PageSize));
-        if (size >= HugePage)
+            NativeMemory.AlignedAlloc(
+                (nuint)size,
+                (nuint)(size >= HugePages.Size ? HugePages.Size : PageBuffer.PageSize)
+            );
+        if (size >= HugePages.Size)
         {
-            // Refused where the kernel has none, which only costs time.
-            _ = Libc.Advise(Start, (nuint)size, AdviseHugePage);
+            // The kernel looks at each page of what goes to a disk or a socket, and a disk takes so many separate ones
+            // at a time; with these, 1 MiB is one piece and not 256.
+            HugePages.Prefer((nint)Start, size);
         }
     }
 

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Storage.Invariants;
+using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
 
@@ -190,6 +191,7 @@ internal sealed unsafe partial class DataCache : IDisposable
             return false; // a cache may stay smaller than it could be
         }
 
+        HugePages.Prefer(slab, SlabBytes);
         int first = _slabs.Count * SlabBlocks;
         _slabs.Add(slab);
         if (_slots.Length < first + SlabBlocks)
