@@ -19,6 +19,9 @@ namespace Storage.Monitor;
 /// </summary>
 public sealed partial class MonitorDaemon : IDisposable
 {
+    // Heartbeats are most of what an idle cluster costs, and a connection loses none of them alone.
+    private const int HeartbeatsPerElection = 5;
+
     private readonly IEventLoop _loop;
     private readonly ITransport _transport;
     private readonly IRaftStorage _storage;
@@ -135,7 +138,7 @@ public sealed partial class MonitorDaemon : IDisposable
             {
                 Self = new NodeId(_options.Id),
                 ElectionTicks = _options.ElectionTicks,
-                HeartbeatTicks = 1,
+                HeartbeatTicks = Math.Max(1, _options.ElectionTicks / HeartbeatsPerElection),
                 MaxAppendBytes = _options.RaftAppendBytes,
             },
             start,

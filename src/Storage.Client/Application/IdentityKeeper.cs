@@ -18,7 +18,7 @@ internal sealed class IdentityKeeper(
 ) : IAsyncDisposable
 {
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan s_retry = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_seldom = TimeSpan.FromSeconds(5);
     private static readonly AdminClientOptions s_hurry = new() { Timeout = TimeSpan.FromSeconds(15) };
 
     private readonly CancellationTokenSource _ending = new();
@@ -31,6 +31,9 @@ internal sealed class IdentityKeeper(
 
     /// <summary>More to be done at each look, before the renewal; may fail as that does.</summary>
     public Func<CancellationToken, Task>? Chore { get; set; }
+
+    // A cluster without TLS has nothing to keep, until it is secured.
+    private bool IsUnneeded => identity.Current is null && Map() is { Security.Authority: "" };
 
     /// <summary>Goes on looking until it is disposed of.</summary>
     public void Start() => _running = Task.Run(RunAsync);
@@ -146,7 +149,7 @@ internal sealed class IdentityKeeper(
             while (true)
             {
                 bool isWell = await LookAsync(_ending.Token).ConfigureAwait(false);
-                await Task.Delay(isWell ? s_look : s_retry, _ending.Token).ConfigureAwait(false);
+                await Task.Delay(isWell && !IsUnneeded ? s_look : s_seldom, _ending.Token).ConfigureAwait(false);
             }
         }
         catch (OperationCanceledException) when (_ending.IsCancellationRequested)

@@ -25,9 +25,8 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
     private long _logBefore;
 
     /// <summary>The environment of a monitor: measuring its chores before they are compiled for speed costs more than
-    /// it ever gains. Hexadecimal.</summary>
-    public static (string Name, string Value)[] MonitorRuntime =>
-        [("DOTNET_TieredPGO", "0"), ("DOTNET_TC_CallCountThreshold", "100")];
+    /// it ever gains.</summary>
+    public static (string Name, string Value) MonitorRuntime => ("DOTNET_TieredPGO", "0");
 
     /// <summary>What runs it on a node with systemd; null elsewhere.</summary>
     public SystemdUnit? Unit { get; } = SystemdUnit.Of(cluster, daemon);
@@ -184,9 +183,9 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 
         // Diagnostics cost a thread and a socket per daemon; a profiler's user asks for them in the environment.
         start.Environment.TryAdd("DOTNET_EnableDiagnostics", "0");
-        foreach ((string name, string value) in ProcessRole == "mon" ? MonitorRuntime : [])
+        if (ProcessRole == "mon")
         {
-            start.Environment[name] = value;
+            start.Environment[MonitorRuntime.Name] = MonitorRuntime.Value;
         }
 
         start.Environment.Remove(ClusterFile.EnvironmentVariable);

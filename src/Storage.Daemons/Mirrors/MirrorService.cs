@@ -20,6 +20,7 @@ internal sealed class MirrorService(MonitorView view, MonitorDaemon daemon) : IA
     private const int LooksUntilSplit = 3;
 
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_lookForPeers = TimeSpan.FromSeconds(5);
 
     private readonly CancellationTokenSource _ending = new();
     private readonly Lazy<Task<(ClientSession Session, MapAdmin Admin)>> _client = new(() => ConnectAsync(view));
@@ -88,7 +89,7 @@ internal sealed class MirrorService(MonitorView view, MonitorDaemon daemon) : IA
         {
             try
             {
-                await Task.Delay(s_look, _ending.Token);
+                await Task.Delay(MirrorSite.PoolIn(daemon.Map) is null ? s_lookForPeers : s_look, _ending.Token);
                 daemon.Mirrors = null;
                 await (
                     daemon.IsLeader && MirrorSite.PoolIn(daemon.Map) is { } pool

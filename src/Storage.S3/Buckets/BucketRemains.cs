@@ -196,14 +196,9 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
         }
 
         // Looked up after the shards were seen: a bucket that exists did so then, and is found.
-        await foreach (
-            ObjectId id in pool.Client.EnumerateObjectsAsync(await pool.GetIdAsync(cancellation), cancellation)
-        )
+        foreach (string name in await pool.ListNamesAsync(BucketNames.Prefix, cancellation))
         {
-            if (
-                id.Name.StartsWith(BucketNames.Prefix, StringComparison.Ordinal)
-                && (await _names.ReadAsync(id.Name[BucketNames.Prefix.Length..], cancellation)).Bucket is { } bucket
-            )
+            if ((await _names.ReadAsync(name, cancellation)).Bucket is { } bucket)
             {
                 _living[bucket.Id] = bucket;
             }

@@ -1,7 +1,5 @@
 using System.Globalization;
 using Microsoft.Extensions.Logging;
-using Storage.Client;
-using Storage.Cluster;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
 using Storage.Wire;
@@ -47,7 +45,7 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
         while (true)
         {
             // The day may get shorter meanwhile.
-            await Task.Delay(TimeSpan.FromSeconds(1), time, cancellation);
+            await Task.Delay(TimeSpan.FromSeconds(Math.Clamp(Day.TotalSeconds / 24, 1, 5)), time, cancellation);
             TimeSpan pause = Day / 24;
             if (time.GetElapsedTime(done) < pause)
             {
@@ -78,14 +76,11 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
         TimeSpan? period = null
     )
     {
-        long id = await pool.GetIdAsync(cancellation);
-        await foreach (ObjectId found in pool.Client.EnumerateObjectsAsync(id, cancellation))
+        foreach (string name in await pool.ListNamesAsync(BucketNames.Prefix, cancellation))
         {
-            foreach (
-                IBucketChore chore in found.Name.StartsWith(BucketNames.Prefix, StringComparison.Ordinal) ? chores : []
-            )
+            foreach (IBucketChore chore in chores)
             {
-                await TryAsync(chore, found.Name[BucketNames.Prefix.Length..], period, cancellation);
+                await TryAsync(chore, name, period, cancellation);
             }
         }
     }

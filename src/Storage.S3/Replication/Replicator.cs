@@ -33,9 +33,14 @@ internal sealed partial class Replicator(
     private readonly ConcurrentDictionary<string, bool> _changed = new(StringComparer.Ordinal);
     private readonly WorkLease _lease = new(pool, ReplicationLog.Lease, time);
     private readonly BucketNames _names = new(pool);
+    private volatile TaskCompletionSource _woken = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>Tells that the log of a bucket has grown.</summary>
-    internal void Wake(string bucket) => _changed[bucket] = true;
+    internal void Wake(string bucket)
+    {
+        _changed[bucket] = true;
+        _woken.TrySetResult();
+    }
 
     /// <summary>Goes on until it is told to end.</summary>
     internal async Task RunAsync(CancellationToken cancellation)
@@ -43,7 +48,7 @@ internal sealed partial class Replicator(
         long round = time.GetTimestamp();
         while (true)
         {
-            await Task.Delay(s_pause, time, cancellation);
+            await WaitForWorkAsync(s_round - time.GetElapsedTime(round), cancellation);
             try
             {
                 bool isRound = time.GetElapsedTime(round) >= s_round;
@@ -62,6 +67,17 @@ internal sealed partial class Replicator(
                 LogFailed(logger, error);
             }
         }
+    }
+
+    private async Task WaitForWorkAsync(TimeSpan longest, CancellationToken cancellation)
+    {
+        _woken = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (_changed.IsEmpty && longest > TimeSpan.Zero)
+        {
+            await _woken.Task.WaitAsync(longest, time, cancellation).Ended();
+        }
+
+        await Task.Delay(s_pause, time, cancellation); // what changes meanwhile goes with it
     }
 
     /// <summary>Sends what the log of a bucket names.</summary>
