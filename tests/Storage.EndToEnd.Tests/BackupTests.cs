@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
+using Amazon.S3;
 using Storage.EndToEnd.Tests.Kit;
 using Storage.Tests.Kit.Tools;
 
@@ -9,7 +10,7 @@ namespace Storage.EndToEnd.Tests;
 [Collection(ClusterCollection.Name)]
 public sealed class BackupTests(ClusterFixture cluster)
 {
-    [FactWith("qemu-io", "qemu-img", "aws")]
+    [FactWith("qemu-io", "qemu-img")]
     public async Task AVolumeIsBackedUpWhileItIsWrittenToAndRestoredToAnyPoint()
     {
         await cluster.WholeAsync();
@@ -18,7 +19,7 @@ public sealed class BackupTests(ClusterFixture cluster)
         await WriteAsync(volume, "write -P 1 0 20M");
         string first = await BackUpAsync(volume, bucket);
         await WriteAsync(volume, "write -P 2 1M 64k");
-        await Task.Delay(1000); // backups are told apart by the second
+        await NextSecondAsync();
         string second = await BackUpAsync(volume, bucket);
         await WriteAsync(volume, "write -P 3 0 64M");
         foreach (
@@ -42,7 +43,7 @@ public sealed class BackupTests(ClusterFixture cluster)
         (await StorageAsync("volume", "backup", "verify", volume, "-b", bucket)).Expect();
     }
 
-    [FactWith("qemu-io", "aws")]
+    [FactWith("qemu-io")]
     public async Task ABackupThatIsKilledIsRepeatedAndSendsTheRest()
     {
         await cluster.WholeAsync();
@@ -80,7 +81,7 @@ public sealed class BackupTests(ClusterFixture cluster)
         Assert.Equal(await Files.HashAsync(file), await Files.HashAsync(file + ".back"));
     }
 
-    [FactWith("qemu-io", "aws")]
+    [FactWith("qemu-io")]
     public async Task AGroupsVolumesAreBackedUpAtOneTimeAndThenOnlyWhatChanged()
     {
         await cluster.WholeAsync();
@@ -91,7 +92,7 @@ public sealed class BackupTests(ClusterFixture cluster)
         await WriteAsync(data, "write -P 1 0 8M");
         (await StorageAsync("volume", "group", "backup", "backed-up", "-b", bucket)).Expect();
         await WriteAsync(log, "write -P 2 0 64k");
-        await Task.Delay(1000); // backups are told apart by the second
+        await NextSecondAsync();
         using JsonDocument made = JsonDocument.Parse(
             (await StorageAsync("volume", "group", "backup", "backed-up", "-b", bucket, "--json")).Expect().Output
         );
@@ -113,17 +114,30 @@ public sealed class BackupTests(ClusterFixture cluster)
             ["--data", cluster.Data, .. arguments]
         );
 
+    // Backups are told apart by the second.
+    private Task NextSecondAsync()
+    {
+        long now = DateTimeOffset.UtcNow.ToUnixTimeSeconds();
+        return cluster.WaitAsync("the next second", () =>
+            Task.FromResult(DateTimeOffset.UtcNow.ToUnixTimeSeconds() > now)
+        );
+    }
+
     private async Task<string> BucketAsync(string name)
     {
-        (await AwsAsync("s3", "mb", $"s3://{name}")).Expect();
+        using AmazonS3Client s3 = cluster.S3Client(cluster.S3);
+        await s3.PutBucketAsync(name);
         return $"{name}/some/prefix";
     }
 
-    private async Task<int> ChunksAsync(string bucket) =>
-        (await AwsAsync("s3", "ls", "--recursive", $"s3://{bucket}/chunks/")).Output.Count(c => c == '\n');
-
-    private Task<Tool.Result> AwsAsync(params string[] arguments) =>
-        Tool.RunAsync(Environment, "aws", ["--endpoint-url", cluster.S3, .. arguments]);
+    // Not by a program: on a busy machine a backup is over before one has started.
+    private async Task<int> ChunksAsync(string repository)
+    {
+        using AmazonS3Client s3 = cluster.S3Client(cluster.S3);
+        string[] parts = repository.Split('/', 2);
+        return (await s3.ListObjectsV2Async(new() { BucketName = parts[0], Prefix = parts[1] + "/chunks/" })).KeyCount
+            ?? 0;
+    }
 
     private async Task<string> BackUpAsync(string volume, string bucket)
     {

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using Amazon.Runtime;
 using Amazon.S3;
 using Amazon.S3.Model;
 using Storage.EndToEnd.Tests.Kit;
@@ -19,8 +18,8 @@ public sealed class BucketRemovalTests(ClusterFixture cluster)
     {
         await cluster.WholeAsync();
         using SecondS3Gateway second = await SecondS3Gateway.StartAsync(cluster);
-        using AmazonS3Client here = Client(cluster.S3);
-        using AmazonS3Client there = Client("http://" + second.Address);
+        using AmazonS3Client here = cluster.S3Client(cluster.S3);
+        using AmazonS3Client there = cluster.S3Client("http://" + second.Address);
         await here.PutBucketAsync("kept");
         var acknowledged = new ConcurrentDictionary<string, byte>();
         using var done = new CancellationTokenSource();
@@ -74,8 +73,8 @@ public sealed class BucketRemovalTests(ClusterFixture cluster)
     {
         await cluster.WholeAsync();
         using SecondS3Gateway second = await SecondS3Gateway.StartAsync(cluster);
-        using AmazonS3Client here = Client(cluster.S3);
-        using AmazonS3Client there = Client("http://" + second.Address);
+        using AmazonS3Client here = cluster.S3Client(cluster.S3);
+        using AmazonS3Client there = cluster.S3Client("http://" + second.Address);
         for (int round = 0; round < 5; round++)
         {
             await here.PutBucketAsync("again");
@@ -141,17 +140,4 @@ public sealed class BucketRemovalTests(ClusterFixture cluster)
         } while (page.IsTruncated == true);
         return keys;
     }
-
-    // Without retries: each answer is the one to its request.
-    private AmazonS3Client Client(string address) =>
-        new(
-            new BasicAWSCredentials(cluster.AccessKey, cluster.SecretKey),
-            new AmazonS3Config
-            {
-                ServiceURL = address,
-                ForcePathStyle = true,
-                AuthenticationRegion = "us-east-1",
-                MaxErrorRetry = 0,
-            }
-        );
 }

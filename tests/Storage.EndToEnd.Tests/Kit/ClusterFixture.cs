@@ -2,6 +2,8 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
+using Amazon.Runtime;
+using Amazon.S3;
 
 namespace Storage.EndToEnd.Tests.Kit;
 
@@ -135,6 +137,19 @@ public sealed class ClusterFixture : IAsyncLifetime
             await Task.Delay(s_poll);
         }
     }
+
+    /// <summary>A client of a gateway, without retries: each answer is the one to its request.</summary>
+    public AmazonS3Client S3Client(string address) =>
+        new(
+            new BasicAWSCredentials(AccessKey, SecretKey),
+            new AmazonS3Config
+            {
+                ServiceURL = address,
+                ForcePathStyle = true,
+                AuthenticationRegion = "us-east-1",
+                MaxErrorRetry = 0,
+            }
+        );
 
     /// <summary>The OSD that leads most PGs of the volumes' pool that hold data.</summary>
     public async Task<string> PrimaryOsdAsync()
