@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Disk;
 using Storage.Reactor;
@@ -16,24 +17,25 @@ public sealed class CacheTests
     {
         using var cache = new DataCache { Budget = 8 << 20 };
         byte[] block = new byte[4096];
+        uint[] checksums = new uint[10_001];
         for (uint unit = 1; unit <= 10_000; unit++)
         {
             BitConverter.TryWriteBytes(block, unit);
-            cache.Add(unit, unit * 3, block);
-            Assert.True(unit < 7 || cache.TryCopy(7, 21, block) && BitConverter.ToUInt32(block) == 7);
+            cache.Add(unit, checksums[unit] = Crc32C.Compute(block), block);
+            Assert.True(unit < 7 || cache.TryCopy(7, checksums[7], block) && BitConverter.ToUInt32(block) == 7);
         }
 
         Assert.Equal(8 << 20, cache.Bytes);
         Assert.Equal(2048, cache.Count);
         cache.Remove(7);
-        Assert.False(cache.TryCopy(7, 21, block));
+        Assert.False(cache.TryCopy(7, checksums[7], block));
         cache.Budget = 4 << 20;
         cache.Trim();
         Assert.Equal(4 << 20, cache.Bytes);
         int found = 0;
         for (uint unit = 1; unit <= 10_000; unit++)
         {
-            if (cache.TryCopy(unit, unit * 3, block))
+            if (cache.TryCopy(unit, checksums[unit], block))
             {
                 found++;
                 Assert.Equal(unit, BitConverter.ToUInt32(block));
@@ -46,6 +48,43 @@ public sealed class CacheTests
         Assert.Equal(0, cache.Bytes);
         cache.Add(1, 3, block);
         Assert.Equal(0, cache.Count);
+    }
+
+    [Fact]
+    public void ABlockThatHasChangedInTheCacheIsMissedUntilItIsReadAgain()
+    {
+        using var cache = new DataCache { Budget = 8 << 20 };
+        byte[] sound = new byte[4096];
+        byte[] copy = [1, .. sound[1..]];
+        uint checksum = Crc32C.Compute(sound);
+        cache.Add(7, checksum, copy);
+        Assert.False(cache.TryCopy(7, checksum, copy));
+        cache.Add(7, checksum, sound);
+        Assert.True(cache.TryCopy(7, checksum, copy));
+        Assert.Equal(sound, copy);
+    }
+
+    [Fact]
+    public void AnObjectsAttributesAreWhatASortedDictionaryWouldHold()
+    {
+        var random = new Random(1);
+        var expected = new SortedDictionary<string, byte[]>(StringComparer.Ordinal);
+        AttributeTable table = default;
+        for (int step = 0; step < 2000; step++)
+        {
+            string name = random.GetString("_aZ", random.Next(3));
+            Assert.Equal(expected.GetValueOrDefault(name), table.Find(name));
+            if (random.Next(2) == 0)
+            {
+                Assert.Equal(expected.Remove(name), table.Remove(name));
+            }
+            else
+            {
+                table.Set(name, expected[name] = random.GetItems<byte>([1, 2, 3], random.Next(3)));
+            }
+
+            Assert.Equal(expected.Keys, table.All.ToArray().Select(attribute => attribute.Name));
+        }
     }
 
     [Theory]

@@ -161,16 +161,22 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     /// <inheritdoc/>
     public bool TryGetAttribute(CollectionId collection, ObjectId id, string name, out ReadOnlyMemory<byte> value)
     {
-        value = default;
-        return _parts.Objects.Find(collection, id) is { Attributes: { } attributes }
-            && attributes.TryGetValue(name, out value);
+        byte[]? found = _parts.Objects.Find(collection, id)?.Attributes.Find(name);
+        value = found;
+        return found is not null;
     }
 
     /// <inheritdoc/>
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> GetAttributes(
         CollectionId collection,
         ObjectId id
-    ) => _parts.Objects.Find(collection, id) is { Attributes: { } attributes } ? [.. attributes] : [];
+    ) =>
+        _parts.Objects.Find(collection, id) is { } onode
+            ? Array.ConvertAll(onode.Attributes.All.ToArray(), one => new KeyValuePair<string, ReadOnlyMemory<byte>>(
+                one.Name,
+                one.Value
+            ))
+            : [];
 
     /// <inheritdoc/>
     public bool TryGetOmap(CollectionId collection, ObjectId id, ReadOnlySpan<byte> key, out ReadOnlyMemory<byte> value)

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Storage.Coding;
 using Storage.Invariants;
 using Storage.Reactor;
 
@@ -32,7 +33,7 @@ internal sealed unsafe partial class DataCache : IDisposable
 
     public long Misses { get; private set; }
 
-    /// <summary>Copies a block if it is there.</summary>
+    /// <summary>Copies a block if it is there, and still has its checksum: memory loses bits too.</summary>
     public bool TryCopy(long unit, uint checksum, Span<byte> destination)
     {
         if (_index.TryGetValue(unit, out int slot))
@@ -40,8 +41,11 @@ internal sealed unsafe partial class DataCache : IDisposable
             Invariant.Holds(_slots[slot].Checksum == checksum); // whoever changes a unit removes it here
             _slots[slot].Referenced = true;
             Block(slot).CopyTo(destination);
-            Hits++;
-            return true;
+            if (Crc32C.Compute(destination) == checksum)
+            {
+                Hits++;
+                return true;
+            }
         }
 
         Misses++;

@@ -269,7 +269,7 @@ internal sealed class BlockMaps(
         onode.Number = 0;
         onode.OmapNumber = 0;
         onode.Size = 0;
-        onode.Attributes = null;
+        onode.Attributes = default;
         onode.Chunks = [];
         onode.PersistedChunks = 0;
         onode.Omap = null;

@@ -9,6 +9,8 @@ namespace Storage.ObjectStore.Disk;
 /// </summary>
 internal sealed class Onode(DiskCollection collection, ObjectId id) : ILinked<Onode>
 {
+    private AttributeTable _attributes;
+
     public DiskCollection Collection { get; } = collection;
 
     public ObjectId Id { get; } = id;
@@ -23,7 +25,7 @@ internal sealed class Onode(DiskCollection collection, ObjectId id) : ILinked<On
 
     public long Size { get; set; }
 
-    public SortedList<string, ReadOnlyMemory<byte>>? Attributes { get; set; }
+    public ref AttributeTable Attributes => ref _attributes;
 
     public Chunk?[] Chunks { get; set; } = [];
 

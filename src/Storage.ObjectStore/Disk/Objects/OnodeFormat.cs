@@ -19,11 +19,11 @@ internal static class OnodeFormat
         writer.WriteBoolean(onode.OmapPersisted);
         writer.WriteInt64(onode.Size);
         writer.WriteInt32(onode.PersistedChunks);
-        writer.WriteInt32(onode.Attributes?.Count ?? 0);
-        for (int i = 0; i < (onode.Attributes?.Count ?? 0); i++)
+        writer.WriteInt32(onode.Attributes.All.Length);
+        foreach ((string name, byte[] value) in onode.Attributes.All)
         {
-            writer.WriteString(onode.Attributes!.GetKeyAtIndex(i));
-            writer.WriteBytes(onode.Attributes.GetValueAtIndex(i).Span);
+            writer.WriteString(name);
+            writer.WriteBytes(value);
         }
     }
 
@@ -40,15 +40,9 @@ internal static class OnodeFormat
         onode.OmapPersisted = reader.ReadBoolean();
         onode.Size = reader.ReadInt64();
         onode.PersistedChunks = reader.ReadInt32();
-        int attributes = reader.ReadCount(8);
-        if (attributes > 0)
+        for (int left = reader.ReadCount(8); left > 0; left--)
         {
-            onode.Attributes = new SortedList<string, ReadOnlyMemory<byte>>(attributes, StringComparer.Ordinal);
-            for (int i = 0; i < attributes; i++)
-            {
-                string name = reader.ReadString();
-                onode.Attributes.Add(name, reader.ReadBytes().ToArray());
-            }
+            onode.Attributes.Set(reader.ReadString(), reader.ReadBytes());
         }
     }
 }

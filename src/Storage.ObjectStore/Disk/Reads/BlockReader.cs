@@ -135,6 +135,7 @@ internal sealed class BlockReader
             long unit = chunk.Units[index];
             if (MayCache && reader._cache.TryCopy(unit, chunk.Checksums[index], Block(block)))
             {
+                _buffer!.Checksums.Keep(block, chunk.Checksums[index]);
                 return;
             }
 

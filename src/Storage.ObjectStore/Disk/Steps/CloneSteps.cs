@@ -27,16 +27,9 @@ internal sealed class CloneSteps(
 
         whole.Create(target);
         target.Size = source.Size;
-        if (source.Attributes is not null)
+        foreach ((string name, byte[] value) in source.Attributes.All)
         {
-            target.Attributes = new SortedList<string, ReadOnlyMemory<byte>>(
-                source.Attributes.Count,
-                StringComparer.Ordinal
-            );
-            foreach ((string name, ReadOnlyMemory<byte> attribute) in source.Attributes)
-            {
-                target.Attributes.Add(name, attribute.ToArray());
-            }
+            target.Attributes.Set(name, value);
         }
 
         for (int i = 0; i < OnodeCache.ChunkCount(source); i++)

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Storage.Cluster;
 using Storage.Invariants;
 
@@ -35,29 +34,13 @@ internal sealed class ObjectSteps(
     /// <summary>Sets an attribute to a copy of a value.</summary>
     public void SetAttribute(Onode onode, string name, ReadOnlySpan<byte> value)
     {
-        SortedList<string, ReadOnlyMemory<byte>> attributes = onode.Attributes ??= new SortedList<
-            string,
-            ReadOnlyMemory<byte>
-        >(StringComparer.Ordinal);
-
-        // The memory of a value is its onode's alone, so that the version of an object, which changes with every write,
-        // stays where it is.
-        int at = attributes.IndexOfKey(name);
-        if (at >= 0 && attributes.GetValueAtIndex(at) is var known && known.Length == value.Length)
-        {
-            value.CopyTo(MemoryMarshal.AsMemory(known).Span);
-        }
-        else
-        {
-            attributes[name] = value.ToArray();
-        }
-
+        onode.Attributes.Set(name, value);
         dirty.Mark(onode);
     }
 
     public void RemoveAttribute(Onode onode, string name)
     {
-        if (onode.Exists && onode.Attributes is not null && onode.Attributes.Remove(name))
+        if (onode.Exists && onode.Attributes.Remove(name))
         {
             dirty.Mark(onode);
         }
