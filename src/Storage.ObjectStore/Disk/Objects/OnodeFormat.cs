@@ -42,7 +42,13 @@ internal static class OnodeFormat
         onode.PersistedChunks = reader.ReadInt32();
         for (int left = reader.ReadCount(8); left > 0; left--)
         {
-            onode.Attributes.Set(reader.ReadString(), reader.ReadBytes());
+            string name = reader.ReadString();
+            if (onode.Attributes.Find(name) is not null)
+            {
+                throw new MalformedDataException($"object metadata names the attribute '{name}' twice");
+            }
+
+            onode.Attributes.Set(name, reader.ReadBytes());
         }
     }
 }
