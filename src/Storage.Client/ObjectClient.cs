@@ -15,7 +15,6 @@ namespace Storage.Client;
 /// </summary>
 public sealed partial class ObjectClient : IObjectClient, IDisposable
 {
-    private const int PooledOperations = 1024;
     private const long CostPerOperation = 512;
     private static readonly TimeSpan s_lately = TimeSpan.FromSeconds(30);
 
@@ -23,7 +22,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     private readonly Random _random;
     private readonly MonitorLink _monitor;
     private readonly WireWriter _body = new(1024);
-    private readonly Stack<PendingOperation> _free = new();
+    private readonly Spares<PendingOperation> _spares = new();
     private readonly Stack<GroupLane> _freeLanes = new();
     private readonly Dictionary<ulong, PendingOperation> _operations = [];
     private readonly Dictionary<PgId, GroupLane> _lanes = [];
@@ -255,10 +254,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         operation.Operation = null;
         operation.Context = default;
         operation.Cancellation = default;
-        if (_free.Count < PooledOperations)
-        {
-            _free.Push(operation);
-        }
+        _spares.Return(operation);
     }
 
     /// <summary>The next pause of a series: doubles from the first to the longest, less up to a quarter so that clients
@@ -287,7 +283,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
             );
         }
 
-        PendingOperation pending = _free.TryPop(out PendingOperation? pooled) ? pooled : new PendingOperation(this);
+        PendingOperation pending = _spares.Take() ?? new PendingOperation(this);
         pending.Pool = pool;
         pending.Operation = operation;
         pending.Context = context;

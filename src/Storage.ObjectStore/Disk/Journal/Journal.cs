@@ -38,7 +38,7 @@ internal sealed class Journal
 
     // One for each transaction that is not durable yet.
     private readonly Queue<(IStoreCompletion? Completion, ulong Token)> _waiting = new();
-    private readonly Stack<JournalBatch> _batchPool = new();
+    private readonly Spares<JournalBatch> _spares = new(KeptBatches);
     private JournalBatch _open;
     private JournalBatch? _writing;
     private bool _pumpScheduled;
@@ -266,7 +266,7 @@ internal sealed class Journal
 
     private JournalBatch NewBatch(PageBuffer buffer, int start)
     {
-        if (!_batchPool.TryPop(out JournalBatch? batch))
+        if (_spares.Take() is not { } batch)
         {
             return new JournalBatch(buffer, start);
         }
@@ -401,11 +401,9 @@ internal sealed class Journal
             }
 
             _live.Dequeue();
-            if (_batchPool.Count < KeptBatches)
-            {
-                // Not sooner: as long as it is in the queue its place tells where a mount begins.
-                _batchPool.Push(batch);
-            }
+
+            // Not sooner: as long as it is in the queue its place tells where a mount begins.
+            _spares.Return(batch);
         }
 
         return (_head, _nextSequence);

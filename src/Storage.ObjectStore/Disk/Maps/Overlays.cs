@@ -1,4 +1,5 @@
 using Storage.Invariants;
+using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
 
@@ -7,8 +8,7 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class Overlays(UnitReferences references, WriteBack writeBack)
 {
     // Some 100 bytes each; as many as small writes wait for a checkpoint under load.
-    private const int Kept = 1 << 16;
-    private readonly Stack<OverlayBlock> _pool = new();
+    private readonly Spares<OverlayBlock> _spares = new(kept: 1 << 16);
 
     /// <summary>Blocks in memory.</summary>
     public long Count { get; private set; }
@@ -20,7 +20,7 @@ internal sealed class Overlays(UnitReferences references, WriteBack writeBack)
     public long Version { get; private set; }
 
     /// <summary>One without content.</summary>
-    public OverlayBlock Rent() => _pool.TryPop(out OverlayBlock? block) ? block : new OverlayBlock();
+    public OverlayBlock Rent() => _spares.Take() ?? new OverlayBlock();
 
     /// <summary>Lets go of one that no map has, and of what it refers to.</summary>
     public void Recycle(OverlayBlock block)
@@ -38,10 +38,7 @@ internal sealed class Overlays(UnitReferences references, WriteBack writeBack)
 
         block.Clear();
         Touch(block);
-        if (_pool.Count < Kept)
-        {
-            _pool.Push(block);
-        }
+        _spares.Return(block);
     }
 
     /// <summary>Lays one over a hole.</summary>

@@ -26,7 +26,7 @@ internal sealed class ClientReads
     private readonly IOperationWaits _waits;
     private readonly StoredListing _listing;
     private readonly SnapshotChanges _changes;
-    private readonly GroupPools.Spares<ClientRead> _spares;
+    private readonly Spares<ClientRead> _spares;
 
     public ClientReads(
         IPlacementGroupHost host,

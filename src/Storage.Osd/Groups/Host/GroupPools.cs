@@ -45,23 +45,4 @@ internal sealed class GroupPools
         transaction.Clear();
         _transactions.Return(transaction);
     }
-
-    /// <summary>Objects that are used again; the one given back last comes first.</summary>
-    internal sealed class Spares<T>
-        where T : class
-    {
-        private const int Kept = 1024;
-        private readonly Stack<T> _idle = new();
-
-        /// <summary>Null if there is none.</summary>
-        public T? Take() => _idle.TryPop(out T? spare) ? spare : null;
-
-        public void Return(T spare)
-        {
-            if (_idle.Count < Kept)
-            {
-                _idle.Push(spare);
-            }
-        }
-    }
 }

@@ -23,7 +23,7 @@ internal sealed class Replication : IEntryWriter
     private readonly Queue<InFlightWrite> _inFlight = new();
     private readonly Dictionary<ObjectId, ObjectWrites> _writing = [];
     private readonly List<DeferredReply> _deferred = [];
-    private readonly GroupPools.Spares<InFlightWrite> _spares;
+    private readonly Spares<InFlightWrite> _spares;
     private readonly List<BufferSegment> _pieces;
     private readonly WireWriter _steps;
 
