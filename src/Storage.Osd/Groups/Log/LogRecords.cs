@@ -19,6 +19,7 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
     private readonly Queue<PgLogMark> _marks = new();
     private long _lastMark;
     private long _forgetBefore;
+    private int _entryAt;
 
     // Written as this PG's disk wrote logs before: converted once all is read.
     private bool _hasOldLog;
@@ -27,7 +28,7 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
     public void AppendWrite(in PgLogEntry entry, PgVersion logTail)
     {
         _record.Clear();
-        PgLogRecord.WriteEntry(_record, in entry, logTail, state.Info.Objects, state.Info.Bytes);
+        _entryAt = PgLogRecord.WriteEntry(_record, in entry, logTail, state.Info.Objects, state.Info.Bytes);
         store.Transaction.AppendLog(state.Collection, _record.WrittenMemory);
         if (_forgetBefore > 0)
         {
@@ -40,7 +41,7 @@ internal sealed class LogRecords(IGroupEnvironment host, GroupState state, Group
     {
         _forgetBefore = 0;
         state.Log.AddPacked(
-            _record.WrittenSpan[PgLogRecord.EntryAt..],
+            _record.WrittenSpan[_entryAt..],
             new PgLogEntry.Outline(entry.Version, entry.Operation, entry.Object.Hash)
         );
     }

@@ -35,19 +35,19 @@ internal enum PgLogRecordKind : byte
 /// </summary>
 internal static class PgLogRecord
 {
-    /// <summary>Bytes before the entry in a record of that kind.</summary>
-    public const int EntryAt = 30;
-
     private const byte FormatVersion = 1;
 
-    public static void WriteEntry(WireWriter writer, in PgLogEntry entry, PgVersion logTail, long objects, long bytes)
+    /// <returns>Where the entry itself begins in the writer.</returns>
+    public static int WriteEntry(WireWriter writer, in PgLogEntry entry, PgVersion logTail, long objects, long bytes)
     {
         writer.WriteByte(FormatVersion);
         writer.WriteByte((byte)PgLogRecordKind.Entry);
         writer.WriteVersion(logTail);
         writer.WriteInt64(objects);
         writer.WriteInt64(bytes);
+        int entryAt = writer.Length;
         entry.Encode(writer);
+        return entryAt;
     }
 
     /// <param name="writer">Where to.</param>
