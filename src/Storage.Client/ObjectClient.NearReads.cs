@@ -27,7 +27,7 @@ public sealed partial class ObjectClient
         {
             Uncount(operation);
         }
-        else if (FindNear(operation) is { CanSend: true } near && near != primary && slot.Writes == 0)
+        else if (slot.Writes == 0 && FindNear(operation) is { CanSend: true } near && near != primary)
         {
             slot.NearReads++;
             operation.IsCounted = true;
