@@ -5,6 +5,13 @@ namespace Storage.Cli.Tests;
 
 public sealed class DaemonProcessTests
 {
+    [Fact]
+    public void AMonitorHasTheSameRuntimeUnderSystemd() =>
+        Assert.Contains(
+            "Environment=" + string.Join(' ', DaemonProcess.MonitorRuntime.Select(one => $"{one.Name}={one.Value}")),
+            File.ReadAllLines(Path.Combine(AppContext.BaseDirectory, "storage-mon@.service"))
+        );
+
     [Theory]
     [InlineData("/opt/storage osd run --data /d/osd.1")]
     [InlineData("/usr/bin/dotnet /opt/storage.dll osd run --data /d/osd.1")]

@@ -43,11 +43,12 @@ internal static class DaemonHost
             logging.Dispose(); // writes out what is queued
         });
         var systemd = new SystemdNotifier();
+        string role = name.Split('.')[0];
         IDaemon daemon;
         IDisposable? traces;
         try
         {
-            traces = name.Split('.')[0] is "mon" or "osd" ? null : TraceExport.Start(name);
+            traces = role is "mon" or "osd" ? null : TraceExport.Start(name);
             daemon = create(context);
             await daemon.StartAsync(CancellationToken.None).ConfigureAwait(false);
         }
@@ -63,7 +64,7 @@ internal static class DaemonHost
         context.Log.LogInformation("{Daemon} started, process {Process}", name, Environment.ProcessId);
         NoteBuild(context, ProgramBuild.Note);
         Notify(systemd, ServiceState.Ready);
-        if (name.Split('.')[0] != "mon")
+        if (role != "mon")
         {
             HugePages.StartMerging(context.Warn);
         }

@@ -24,9 +24,10 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
     private static readonly TimeSpan s_readyPatience = TimeSpan.FromSeconds(15);
     private long _logBefore;
 
-    /// <summary>The environment of a monitor: measuring its chores before they are compiled for speed costs more than
-    /// it ever gains.</summary>
-    public static (string Name, string Value) MonitorRuntime => ("DOTNET_TieredPGO", "0");
+    /// <summary>The environment of a monitor, as in its systemd unit. Chores are all that it does: they are compiled
+    /// for speed after 30 calls (in hex), and not measured first, which costs more than it ever gains.</summary>
+    public static (string Name, string Value)[] MonitorRuntime =>
+        [("DOTNET_TieredPGO", "0"), ("DOTNET_TC_CallCountThreshold", "1E")];
 
     /// <summary>What runs it on a node with systemd; null elsewhere.</summary>
     public SystemdUnit? Unit { get; } = SystemdUnit.Of(cluster, daemon);
@@ -183,9 +184,9 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 
         // Diagnostics cost a thread and a socket per daemon; a profiler's user asks for them in the environment.
         start.Environment.TryAdd("DOTNET_EnableDiagnostics", "0");
-        if (ProcessRole == "mon")
+        foreach ((string name, string value) in ProcessRole == "mon" ? MonitorRuntime : [])
         {
-            start.Environment[MonitorRuntime.Name] = MonitorRuntime.Value;
+            start.Environment[name] = value;
         }
 
         start.Environment.Remove(ClusterFile.EnvironmentVariable);

@@ -53,7 +53,7 @@ internal sealed class Jobs(MonitorView view)
             RedirectStandardError = true,
         };
         start.Environment.Remove(ReadySocket.Variable);
-        start.Environment.Remove(DaemonProcess.MonitorRuntime.Name);
+        Array.ForEach(DaemonProcess.MonitorRuntime, setting => start.Environment.Remove(setting.Name));
         job.Ended = FollowAsync(job, Process.Start(start)!, input, output, gone);
         _jobs.Enqueue(job);
         if (_jobs.Count > MostKept)
