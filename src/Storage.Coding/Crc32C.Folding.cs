@@ -27,20 +27,21 @@ public static partial class Crc32C
         public static bool IsSupported => Pclmulqdq.V512.IsSupported && Avx512F.IsSupported && Sse42.X64.IsSupported;
 
         /// <summary>Goes on with a CRC register over at least <see cref="Shortest"/> bytes.</summary>
-        public static uint Compute(ref byte p, int length, uint crc)
+        public static uint Compute<TBytes>(TBytes bytes, int length, uint crc)
+            where TBytes : IBytes, allows ref struct
         {
-            Vector512<ulong> a = Load(ref p, 0) ^ Vector512.CreateScalar((ulong)crc);
-            Vector512<ulong> b = Load(ref p, 64);
-            Vector512<ulong> c = Load(ref p, 128);
-            Vector512<ulong> d = Load(ref p, 192);
+            Vector512<ulong> a = bytes.Load(0) ^ Vector512.CreateScalar((ulong)crc);
+            Vector512<ulong> b = bytes.Load(64);
+            Vector512<ulong> c = bytes.Load(128);
+            Vector512<ulong> d = bytes.Load(192);
             int at = 256;
             Vector512<ulong> far = Spread(s_by2048);
             for (; at <= length - 256; at += 256)
             {
-                a = Fold(a, far) ^ Load(ref p, at);
-                b = Fold(b, far) ^ Load(ref p, at + 64);
-                c = Fold(c, far) ^ Load(ref p, at + 128);
-                d = Fold(d, far) ^ Load(ref p, at + 192);
+                a = Fold(a, far) ^ bytes.Load(at);
+                b = Fold(b, far) ^ bytes.Load(at + 64);
+                c = Fold(c, far) ^ bytes.Load(at + 128);
+                d = Fold(d, far) ^ bytes.Load(at + 192);
             }
 
             Vector512<ulong> near = Spread(s_by512);
@@ -49,7 +50,7 @@ public static partial class Crc32C
             d ^= Fold(c, near);
             for (; at < length; at += 64)
             {
-                d = Fold(d, near) ^ Load(ref p, at);
+                d = Fold(d, near) ^ bytes.Load(at);
             }
 
             Vector128<ulong> rest = d.GetLower().GetLower();
@@ -60,10 +61,6 @@ public static partial class Crc32C
         }
 
         [MethodImpl(MethodImplOptions.AggressiveInlining)]
-        private static Vector512<ulong> Load(ref byte p, int offset) =>
-            Vector512.LoadUnsafe(ref p, (nuint)offset).AsUInt64();
-
-        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         private static Vector512<ulong> Spread(Vector128<ulong> constants) =>
             Vector512.Create(Vector256.Create(constants, constants), Vector256.Create(constants, constants));
 
@@ -71,6 +68,7 @@ public static partial class Crc32C
         private static Vector512<ulong> Fold(Vector512<ulong> x, Vector512<ulong> by) =>
             Pclmulqdq.V512.CarrylessMultiply(x, by, 0x00) ^ Pclmulqdq.V512.CarrylessMultiply(x, by, 0x11);
 
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
         private static Vector128<ulong> Fold(Vector128<ulong> x) =>
             Pclmulqdq.CarrylessMultiply(x, s_by128, 0x00) ^ Pclmulqdq.CarrylessMultiply(x, s_by128, 0x11);
 
@@ -88,6 +86,33 @@ public static partial class Crc32C
             }
 
             return (ulong)power << 1;
+        }
+    }
+
+    private interface IBytes
+    {
+        Vector512<ulong> Load(int offset);
+    }
+
+    private readonly ref struct BytesInPlace(ref byte source) : IBytes
+    {
+        private readonly ref byte _source = ref source;
+
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        public Vector512<ulong> Load(int offset) => Vector512.LoadUnsafe(ref _source, (nuint)offset).AsUInt64();
+    }
+
+    private readonly ref struct BytesCopied(ref byte source, ref byte target) : IBytes
+    {
+        private readonly ref byte _source = ref source;
+        private readonly ref byte _target = ref target;
+
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        public Vector512<ulong> Load(int offset)
+        {
+            Vector512<byte> bytes = Vector512.LoadUnsafe(ref _source, (nuint)offset);
+            bytes.StoreUnsafe(ref _target, (nuint)offset);
+            return bytes.AsUInt64();
         }
     }
 }

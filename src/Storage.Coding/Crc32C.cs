@@ -42,6 +42,24 @@ public static partial class Crc32C
     /// <returns>What <see cref="Compute"/> gives for all of them.</returns>
     public static uint AppendBlock(uint before, uint block) => Shift(s_shiftBlock, before) ^ block;
 
+    /// <summary>Copies a block and computes the checksum of the copy: in one go, where the processor folds.</summary>
+    /// <param name="source">At least <see cref="BlockBytes"/>; so many are copied.</param>
+    /// <param name="target">At least as many, elsewhere.</param>
+    /// <returns>What <see cref="Compute"/> gives for the copy, even if the source changes meanwhile.</returns>
+    public static uint CopyBlock(ReadOnlySpan<byte> source, Span<byte> target)
+    {
+        source = source[..BlockBytes];
+        target = target[..BlockBytes];
+        if (Folding.IsSupported)
+        {
+            var bytes = new BytesCopied(ref MemoryMarshal.GetReference(source), ref MemoryMarshal.GetReference(target));
+            return ~Folding.Compute(bytes, BlockBytes, ~0u);
+        }
+
+        source.CopyTo(target);
+        return Compute(target);
+    }
+
     internal static uint ComputeSoftware(ReadOnlySpan<byte> data, uint seed) => ~Software(data, ~seed);
 
     private static uint Hardware(ReadOnlySpan<byte> data, uint crc)
@@ -51,7 +69,7 @@ public static partial class Crc32C
         if (length >= Folding.Shortest && Folding.IsSupported)
         {
             int folded = length & ~(Folding.Unit - 1);
-            crc = Folding.Compute(ref p, folded, crc);
+            crc = Folding.Compute(new BytesInPlace(ref p), folded, crc);
             p = ref Unsafe.Add(ref p, folded);
             length -= folded;
         }

@@ -36,6 +36,24 @@ public class Crc32CTests
             == Crc32C.Compute([.. before, .. block]);
     }
 
+    [Property]
+    public void A_block_is_copied_with_its_checksum_and_nothing_beside_it(byte from, byte to, int seed)
+    {
+        var source = new byte[2 * Crc32C.BlockBytes];
+        var target = new byte[source.Length];
+        new Random(seed).NextBytes(source);
+        byte[] block = source[from..][..Crc32C.BlockBytes];
+        Assert.Equal(Crc32C.ComputeSoftware(block, 0), Crc32C.CopyBlock(source.AsSpan(from), target.AsSpan(to)));
+        Assert.Equal([.. new byte[to], .. block, .. new byte[Crc32C.BlockBytes - to]], target);
+    }
+
+    [Fact]
+    public void Less_than_a_block_is_not_copied()
+    {
+        Assert.Throws<ArgumentOutOfRangeException>(() => Crc32C.CopyBlock(new byte[4095], new byte[4096]));
+        Assert.Throws<ArgumentOutOfRangeException>(() => Crc32C.CopyBlock(new byte[4096], new byte[4095]));
+    }
+
     [Fact]
     public void Hardware_and_table_agree_at_every_length_and_alignment()
     {

@@ -156,6 +156,36 @@ public sealed class SharedMemoryTests
         one.AssertNoBuffersOut();
     }
 
+    [Theory]
+    [InlineData(4096, 100)]
+    [InlineData(1 << 20, 100)]
+    [InlineData(1 << 20, 500_000)]
+    [InlineData(1 << 20, (1 << 20) - 1)]
+    public void DataThatChangedAfterItsChecksumEndsTheConnection(int length, int changed)
+    {
+        using LoopFixture one = new(),
+            two = new();
+        var handler = new ScriptHandler
+        {
+            Received = (IConnection connection, in Message _) => connection.Close(),
+            Closed = (_, _) => two.Finished.Set(),
+        };
+        NodeAddress address = default;
+        two.Run(() => address = new TcpTransport(two.Loop, s_osd, Guid.Empty).Listen(s_anyPort, _ => handler).Address);
+        one.Run(() =>
+        {
+            BufferSegment data = one.Pool.Rent(length).Slice(0, length);
+            data.ComputeChecksum();
+            data.Span[changed] ^= 1;
+            new TcpTransport(one.Loop, s_client, Guid.Empty)
+                .Connect(address, new ScriptHandler())
+                .Send(MessageType.Operation, [1], data);
+            data.Buffer!.Release();
+        });
+        two.Await();
+        Assert.Equal(["opened client.c11e", "closed Protocol"], handler.Trace);
+    }
+
     private static List<string> TraceOfPeer(long position, bool kill)
     {
         using var fixture = new LoopFixture();

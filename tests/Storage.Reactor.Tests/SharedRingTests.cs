@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Storage.Coding;
 using Storage.Reactor.Native;
 using Storage.Reactor.Sockets;
 using Xunit;
@@ -76,6 +77,41 @@ public sealed unsafe class SharedRingTests : IDisposable
 
         Drain();
         Assert.Equal(_sent, _received);
+    }
+
+    [Fact]
+    public void PayloadsArriveWithTheirChecksumsHoweverTheyAreCut()
+    {
+        const int Ring = 32 << 10;
+        var random = new Random(31);
+        var pool = new BufferPool();
+        PageBuffer memory = pool.Rent(Ring);
+        var writer = new SharedRingWriter(_tail, _head, (byte*)memory.Address, Ring);
+        var reader = new SharedRingReader(_tail, _head, (byte*)memory.Address, Ring);
+        int kept = 0;
+        for (int i = 0; i < 2000; i++)
+        {
+            int length = random.Next(1, 3 * Ring);
+            BufferSegment sent = pool.Rent(length).Slice(0, length);
+            BufferSegment got = pool.Rent(length).Slice(0, length);
+            random.NextBytes(sent.Span);
+            for ((int written, int read) = (0, 0); read < length; )
+            {
+                int offered = Math.Min(random.Next(Ring), length - written);
+                var range = new IoVec { Base = sent.Buffer!.Address + written, Length = (nuint)offered };
+                written += writer.Write(&range, 1);
+                Assert.Equal(written - read, reader.Available());
+                read += reader.ReadAndSum(got.Slice(read, Math.Min(random.Next(Ring), length - read)));
+            }
+
+            kept += got.Buffer!.Checksums.TryGet(0, out _) ? 1 : 0;
+            Assert.True(sent.Span.SequenceEqual(got.Span));
+            Assert.Equal(Crc32C.Compute(sent.Span), got.ComputeChecksum());
+            sent.Buffer!.Release();
+            got.Buffer.Release();
+        }
+
+        Assert.InRange(kept, 1000, 1999); // a block that came in two pieces has none
     }
 
     [Theory]

@@ -91,8 +91,9 @@ internal sealed partial class TcpConnection
             }
 
             PageBuffer copy = Pool.Rent(header.DataLength);
-            rest.Slice(small, header.DataLength).CopyTo(copy.Span);
-            Dispatch(header, body, copy.Slice(0, header.DataLength));
+            BufferSegment payload = copy.Slice(0, header.DataLength);
+            payload.FillAndSum(rest.Slice(small, header.DataLength));
+            Dispatch(header, body, payload);
             copy.Release();
         }
 
@@ -197,7 +198,7 @@ internal sealed partial class TcpConnection
     {
         _bodyComplete = true;
         _data = Pool.Rent(_current.DataLength);
-        _stream!.ReceiveInto(_data.Slice(0, _current.DataLength));
+        _stream!.ReceiveAndSum(_data.Slice(0, _current.DataLength));
     }
 
     private void Dispatch(in FrameHeader header, ReadOnlySpan<byte> body, BufferSegment data)

@@ -74,7 +74,24 @@ public sealed class BlockChecksums
         return Crc32C.Compute(bytes[at..], checksum);
     }
 
-    /// <summary>Computes the checksum of a range and keeps those of its whole blocks.</summary>
+    /// <summary>Copies bytes into a buffer and keeps the checksums of the blocks that they fill.</summary>
+    internal static void CopyAndKeep(ReadOnlySpan<byte> source, PageBuffer buffer, int offset)
+    {
+        Span<byte> target = buffer.Span.Slice(offset, source.Length);
+        int at = Math.Min(-offset & (BlockSize - 1), source.Length);
+        source[..at].CopyTo(target);
+        for (; source.Length - at >= BlockSize; at += BlockSize)
+        {
+            // The processor's own look ahead ends with each page.
+            ReadOnlySpan<byte> rest = source[(at + BlockSize)..];
+            ProcessorCache.Prefetch(rest[..Math.Min(BlockSize, rest.Length)]);
+            buffer.Checksums.Keep((offset + at) / BlockSize, Crc32C.CopyBlock(source[at..], target[at..]));
+        }
+
+        source[at..].CopyTo(target[at..]);
+    }
+
+    /// <summary>The checksum of a range; those of its whole blocks are kept, where they are not yet.</summary>
     internal static uint ComputeAndKeep(in BufferSegment segment)
     {
         ReadOnlySpan<byte> bytes = segment.Span;
@@ -88,8 +105,13 @@ public sealed class BlockChecksums
         int at = 0;
         for (; bytes.Length - at >= BlockSize; at += BlockSize)
         {
-            uint block = Crc32C.Compute(bytes.Slice(at, BlockSize));
-            kept.Keep((segment.Offset + at) / BlockSize, block);
+            int number = (segment.Offset + at) / BlockSize;
+            if (!kept.TryGet(number, out uint block))
+            {
+                block = Crc32C.Compute(bytes.Slice(at, BlockSize));
+                kept.Keep(number, block);
+            }
+
             checksum = Crc32C.AppendBlock(checksum, block);
         }
 

@@ -128,10 +128,19 @@ public readonly record struct BufferSegment(PageBuffer? Buffer, int Offset, int 
     /// <returns>The checksum.</returns>
     public uint Checksum(uint seed = 0) => BlockChecksums.Compute(in this, seed);
 
-    /// <summary>Computes the CRC-32C of the bytes, and keeps those of its whole blocks with the buffer. For bytes that
-    /// do not change any more.</summary>
+    /// <summary>As <see cref="Checksum"/>, and keeps those of its whole blocks with the buffer. For bytes that do not
+    /// change any more.</summary>
     /// <returns>The checksum.</returns>
     public uint ComputeChecksum() => BlockChecksums.ComputeAndKeep(in this);
+
+    /// <summary>Copies bytes to the segment's start, and keeps the checksums of the blocks that they fill: that costs
+    /// little more than the copy. For bytes that do not change any more.</summary>
+    /// <param name="bytes">At most <see cref="Length"/>.</param>
+    public void FillAndSum(ReadOnlySpan<byte> bytes)
+    {
+        Invariant.Holds(bytes.Length <= Length);
+        BlockChecksums.CopyAndKeep(bytes, Buffer!, Offset);
+    }
 
     /// <summary>A part of this segment.</summary>
     /// <param name="offset">First byte, counted from this segment's start.</param>

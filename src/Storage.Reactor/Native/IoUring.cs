@@ -256,7 +256,7 @@ internal sealed unsafe class IoUring : IoRing
             &argument,
             (nuint)sizeof(GetEventsArgument)
         );
-        return result < 0 ? Libc.LastError : 0;
+        return result < 0 ? Marshal.GetLastSystemError() : 0;
     }
 
     public override bool TryTake(out Cqe cqe)

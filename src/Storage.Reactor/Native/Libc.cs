@@ -50,7 +50,8 @@ internal static unsafe partial class Libc
     [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true)]
     public static partial long SysSetup(long number, uint entries, IoUringParams* parameters);
 
-    [LibraryImport("libc", EntryPoint = "syscall", SetLastError = true)]
+    // Keeping errno costs four calls, also when there is none: who gets -1 asks Marshal.GetLastSystemError at once.
+    [LibraryImport("libc", EntryPoint = "syscall")]
     public static partial long SysEnter(
         long number,
         int fd,

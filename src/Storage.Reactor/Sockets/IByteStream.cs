@@ -49,6 +49,11 @@ public interface IByteStream
     /// <param name="payload">Where they go; not empty. The previous payload must be complete.</param>
     void ReceiveInto(BufferSegment payload);
 
+    /// <summary>As <see cref="ReceiveInto"/>, for a payload that will not change and whose checksum will be needed: a
+    /// stream that copies it may keep those of its blocks (<see cref="BufferSegment.FillAndSum"/>).</summary>
+    /// <param name="payload">Where it goes; not empty, in a buffer just rented.</param>
+    void ReceiveAndSum(BufferSegment payload) => ReceiveInto(payload);
+
     /// <summary>Stops deliveries until <see cref="ResumeReceiving"/>; the peer is slowed down once the buffers between
     /// are full.</summary>
     void PauseReceiving();

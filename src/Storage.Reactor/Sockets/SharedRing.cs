@@ -27,6 +27,8 @@ internal struct SharedRingTail
 /// <param name="size">Its bytes, a power of two.</param>
 internal sealed unsafe class SharedRingWriter(SharedRingTail* tail, ulong* head, byte* data, int size)
 {
+    private const int LongCopy = PageBuffer.PageSize;
+
     private ulong _written;
     private ulong _read; // as the reader told last; _read <= _written <= _read + size
     private ulong _leftAt; // where writing stopped before it began anew: the reader tells this until it has seen that
@@ -71,10 +73,8 @@ internal sealed unsafe class SharedRingWriter(SharedRingTail* tail, ulong* head,
             int length = (int)Math.Min((nuint)left, ranges->Length);
             int offset = (int)_written & (size - 1);
             int first = Math.Min(length, size - offset);
-            new ReadOnlySpan<byte>((void*)ranges->Base, first).CopyTo(new Span<byte>(data + offset, first));
-            new ReadOnlySpan<byte>((byte*)ranges->Base + first, length - first).CopyTo(
-                new Span<byte>(data, length - first)
-            );
+            Copy((byte*)ranges->Base, data + offset, first);
+            Copy((byte*)ranges->Base + first, data, length - first);
             _written += (uint)length;
             left -= length;
         }
@@ -85,6 +85,18 @@ internal sealed unsafe class SharedRingWriter(SharedRingTail* tail, ulong* head,
         }
 
         return room - left;
+    }
+
+    private static void Copy(byte* source, byte* target, int length)
+    {
+        if (length >= LongCopy)
+        {
+            ProcessorCache.CopyPast(source, target, length);
+        }
+        else
+        {
+            Buffer.MemoryCopy(source, target, length, length);
+        }
     }
 }
 
@@ -161,5 +173,18 @@ internal sealed unsafe class SharedRingReader(SharedRingTail* tail, ulong* head,
 
         Volatile.Write(ref *head, _read);
         return available - left;
+    }
+
+    /// <summary>As <see cref="Read"/>, to one range and with the checksums of the blocks that it fills.</summary>
+    public int ReadAndSum(BufferSegment target)
+    {
+        int length = Math.Min((int)(_written - _read), target.Length);
+        int offset = (int)_read & (size - 1);
+        int first = Math.Min(length, size - offset);
+        target.FillAndSum(new ReadOnlySpan<byte>(data + offset, first));
+        target.Slice(first, length - first).FillAndSum(new ReadOnlySpan<byte>(data, length - first));
+        _read += (uint)length;
+        Volatile.Write(ref *head, _read);
+        return length;
     }
 }

@@ -151,6 +151,9 @@ internal sealed unsafe class SharedStream : IDisposable
     /// <returns>Bytes received.</returns>
     public int Read(IoVec* ranges, int count) => _incoming.Read(ranges, count);
 
+    /// <summary>As <see cref="Read"/>, with the checksums of the blocks that it fills.</summary>
+    public int ReadAndSum(BufferSegment target) => _incoming.ReadAndSum(target);
+
     /// <summary>Has the peer woken if it waits for the room that reading made.</summary>
     /// <returns>Whether it is to be woken.</returns>
     public bool EndReading()

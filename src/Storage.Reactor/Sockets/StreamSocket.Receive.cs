@@ -13,6 +13,7 @@ public sealed unsafe partial class StreamSocket
     private int _end; // end of what was received; _start <= _end <= capacity
     private BufferSegment _payload;
     private int _payloadFilled;
+    private bool _sumsPayload;
     private bool _paused;
     private bool _delivering;
     private bool _pollFirst;
@@ -28,6 +29,14 @@ public sealed unsafe partial class StreamSocket
         payload.Buffer.Retain();
         _payload = payload;
         _payloadFilled = 0;
+        _sumsPayload = false;
+    }
+
+    /// <inheritdoc/>
+    public void ReceiveAndSum(BufferSegment payload)
+    {
+        ReceiveInto(payload);
+        _sumsPayload = true;
     }
 
     /// <inheritdoc/>

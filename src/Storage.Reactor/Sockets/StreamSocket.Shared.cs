@@ -100,7 +100,10 @@ public sealed unsafe partial class StreamSocket
 
         while (_receive.InFlight && available > 0)
         {
-            int count = _shared.Read(_native->ReceiveHeader.Vectors, (int)_native->ReceiveHeader.VectorCount);
+            int count =
+                _receivesPayload && _sumsPayload
+                    ? _shared.ReadAndSum(_payload.Slice(_payloadFilled, _payload.Length - _payloadFilled))
+                    : _shared.Read(_native->ReceiveHeader.Vectors, (int)_native->ReceiveHeader.VectorCount);
             available -= count;
             _receive.Complete(count);
         }

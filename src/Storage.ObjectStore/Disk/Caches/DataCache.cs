@@ -40,8 +40,7 @@ internal sealed unsafe partial class DataCache : IDisposable
         {
             Invariant.Holds(_slots[slot].Checksum == checksum); // whoever changes a unit removes it here
             _slots[slot].Referenced = true;
-            Block(slot).CopyTo(destination);
-            if (Crc32C.Compute(destination) == checksum)
+            if (Crc32C.CopyBlock(Block(slot), destination) == checksum)
             {
                 Hits++;
                 return true;

@@ -280,7 +280,7 @@ internal sealed class BlockReader
                 ReadOnlySpan<byte> stored = read.Page.Span[..(read.Blob.Units * BlockSize)];
                 _matches =
                     _matches
-                    && read.Blob.HasChecksums(stored)
+                    && (read.WasCached || read.Blob.HasChecksums(stored))
                     && packer.UnpackPart(
                         read.Blob.Algorithm,
                         stored[..read.Blob.Length],

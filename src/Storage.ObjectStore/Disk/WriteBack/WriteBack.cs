@@ -254,13 +254,29 @@ internal sealed class WriteBack
 
     private void AddCandidates(WriteBackOperation write, bool mayReturn, bool inPlace)
     {
-        foreach ((Chunk chunk, int block) in _candidates)
+        for (int i = 0; i < _candidates.Count; i++)
         {
+            (Chunk chunk, int block) = _candidates[i];
             OverlayBlock overlay = chunk.Overlay![block]!;
             bool hasPlace = mayReturn && overlay.Home != 0 && overlay.IsInMemory;
             if (hasPlace == inPlace)
             {
+                Prefetch(i + 1);
                 write.Add(chunk, block, overlay, inPlace ? overlay.Home : 0);
+            }
+        }
+    }
+
+    // What was written seconds ago has left the processor's caches.
+    private void Prefetch(int candidate)
+    {
+        if (candidate < _candidates.Count)
+        {
+            (Chunk chunk, int block) = _candidates[candidate];
+            ref readonly Piece piece = ref chunk.Overlay![block]![0];
+            if (piece.Kind == PieceKind.Journal)
+            {
+                ProcessorCache.Prefetch(piece.Batch!.Span.Slice(piece.Source, piece.Length));
             }
         }
     }
