@@ -6,6 +6,8 @@ import subprocess
 import typing
 import urllib.request
 
+from . import slices
+
 TICK = os.sysconf("SC_CLK_TCK")
 
 
@@ -81,7 +83,7 @@ def children_cpu():
     return spent.ru_utime + spent.ru_stime
 
 
-def fio(uris, size, words, extra):
+def fio(uris, size, words, extra, turn=None):
     """Runs a load on each of some volumes at once; the figures are of all of them together."""
     command = [
         "fio",
@@ -97,19 +99,20 @@ def fio(uris, size, words, extra):
     ]
     for number, uri in enumerate(uris):
         command += [f"--name=job{number}", f"--uri={uri}"]
-    done = subprocess.run(command, capture_output=True, text=True)
+    done = subprocess.run(command, capture_output=True, text=True) if turn is None else slices.run(command, turn)
     if done.returncode != 0:
         raise SystemExit(f"fio failed: {done.stderr.strip() or done.stdout.strip()}")
     return json.loads(done.stdout[done.stdout.index("{") :])["jobs"][0]
 
 
-def run(cluster, load, seconds, size):
-    """One load on a cluster: what fio saw, and what each daemon spent per operation."""
+def run(cluster, load, seconds, size, turn=None):
+    """One load on a cluster: what fio saw, and what each daemon spent per operation. With a turn (see slices), fio is
+    stopped for half of the seconds: its counts hold, its rates and times do not."""
     if load.snapshot:
         cluster.snapshot()
     client = children_cpu()
     account = Account(cluster)
-    job = fio(cluster.uris, load.size or size, load.words, ["--time_based", f"--runtime={seconds}"])
+    job = fio(cluster.uris, load.size or size, load.words, ["--time_based", f"--runtime={seconds}"], turn)
     sides = [job[side] for side in ("read", "write") if job[side]["total_ios"] > 0]
     operations = sum(side["total_ios"] for side in sides)
     slower = max(sides, key=lambda side: side["clat_ns"]["percentile"]["99.000000"])  # of a mix, what hurts
