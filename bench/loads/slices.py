@@ -19,7 +19,9 @@ def send(pid, number):
 
 def run(command, turn):
     """Runs a command in every other turn of the clock, the even (0) or the odd ones (1), and stops it in between."""
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+    # In a session of its own: the kernel hangs up on a stopped program when the shell that began its group ends.
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+    with subprocess.Popen(command, start_new_session=True, **pipes) as process:
         try:
             while True:
                 number, gone = divmod(time.monotonic(), TURN)
