@@ -20,20 +20,18 @@ public sealed class BufferPoolTests
     }
 
     [Theory]
-    [InlineData(1 << 20, 64 << 20)]
-    [InlineData(1 << 20, 0)]
-    [InlineData(256 << 10, 64 << 20)]
-    [InlineData(256 << 10, 1 << 20)]
-    public void Buffers_that_share_a_huge_page_lie_beside_each_other(int size, long idleBudget)
+    [InlineData(64 << 20)]
+    [InlineData(0)]
+    public void Two_buffers_of_half_a_huge_page_lie_beside_each_other(long idleBudget)
     {
         var pool = new BufferPool(idleBudget);
-        PageBuffer[] buffers = [.. Enumerable.Range(0, 20).Select(_ => pool.Rent(size))];
+        PageBuffer[] buffers = [.. Enumerable.Range(0, 6).Select(_ => pool.Rent(1 << 20))];
         for (int i = 0; i < buffers.Length; i++)
         {
             buffers[i].Span.Fill((byte)(i + 1));
         }
 
-        Assert.All(buffers, buffer => Assert.Equal(0, buffer.Address % size));
+        Assert.All(buffers, buffer => Assert.Equal(0, buffer.Address % (1 << 20)));
         Assert.All(Enumerable.Range(0, buffers.Length), i =>
             Assert.Equal(-1, buffers[i].Span.IndexOfAnyExcept((byte)(i + 1)))
         );

@@ -14,7 +14,6 @@ public sealed class BufferPool
     public const int LargestBuffer = 16 << 20;
 
     private const int Classes = 13;
-    private const int SmallestInHugePage = 256 << 10;
     private const int SmallerClassesGivingWay = 6; // so 64 buffers at most go for one
     private readonly BufferStack[] _free = new BufferStack[Classes];
     private readonly ConcurrentDictionary<PageBuffer, string>? _traces;
@@ -106,18 +105,14 @@ public sealed class BufferPool
     private PageBuffer Create(int index)
     {
         int capacity = PageBuffer.PageSize << index;
-        if (capacity is < SmallestInHugePage or >= HugePages.Size)
+        if (capacity != HugePages.Size / 2)
         {
             return new PageBuffer(this, capacity, new BufferRegion(capacity, 1));
         }
 
-        // Those of large requests and of the journal share a huge page, and are made at once.
-        var region = new BufferRegion(HugePages.Size, HugePages.Size / capacity);
-        for (int offset = HugePages.Size - capacity; offset > 0; offset -= capacity)
-        {
-            Keep(new PageBuffer(this, capacity, region, offset), index);
-        }
-
+        // The most common large ones are half a huge page: two are made at once.
+        var region = new BufferRegion(HugePages.Size, 2);
+        Keep(new PageBuffer(this, capacity, region, capacity), index);
         return new PageBuffer(this, capacity, region);
     }
 
