@@ -65,6 +65,20 @@ public sealed class CacheTests
     }
 
     [Fact]
+    public void IdleBuffersAreGivenUpOnlyWhenTheDataCacheLacksMemory()
+    {
+        using var kit = new StoreKit();
+        DiskObjectStore store = kit.Open();
+        Array.ForEach([.. Enumerable.Range(0, 32).Select(_ => kit.Pool.Rent(1 << 20))], buffer => buffer.Release());
+        store.MemoryTargetBytes = 1L << 40;
+        Assert.False(kit.Loop.RunUntil(() => kit.Pool.IdleBytes < 32 << 20, TimeSpan.FromMinutes(10)));
+        store.MemoryTargetBytes = 1 << 20;
+        _ = kit.Loop.RunUntil(() => false, TimeSpan.FromSeconds(6));
+        Assert.True(SpinWait.SpinUntil(() => kit.Pool.IdleBytes == 0, TimeSpan.FromSeconds(30)));
+        kit.Close(store);
+    }
+
+    [Fact]
     public void AnObjectsAttributesAreWhatASortedDictionaryWouldHold()
     {
         var random = new Random(1);

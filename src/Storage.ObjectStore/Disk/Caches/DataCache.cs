@@ -27,6 +27,9 @@ internal sealed unsafe partial class DataCache : IDisposable
     /// <summary>Bytes it has taken.</summary>
     public long Bytes => (long)_slabs.Count * SlabBytes;
 
+    /// <summary>Whether its budget lets it take no more memory.</summary>
+    public bool IsFull => Bytes + SlabBytes > Budget;
+
     public int Count => _index.Count;
 
     public long Hits { get; private set; }
@@ -159,7 +162,7 @@ internal sealed unsafe partial class DataCache : IDisposable
             return true;
         }
 
-        if (Bytes + SlabBytes <= Budget && TryAddSlab())
+        if (!IsFull && TryAddSlab())
         {
             slot = _free.Pop();
             return true;

@@ -10,6 +10,8 @@ namespace Storage.ObjectStore.Disk;
 internal sealed partial class MemoryBudget
 {
     private const long GrowthPerLook = 64 << 20;
+    private const long MostIdleBuffers = 16 << 20;
+    private const int LooksUntilUnneeded = 5;
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_trimPause = TimeSpan.FromSeconds(15);
     private readonly IEventLoop _loop;
@@ -23,6 +25,7 @@ internal sealed partial class MemoryBudget
     private MemoryAccount.Member? _memory;
     private long _target;
     private TimeSpan _lastTrim;
+    private int _looksAtIdleBuffers;
 
     /// <summary>Sizes the caches as the options say.</summary>
     /// <param name="loop">The store's loop.</param>
@@ -112,6 +115,7 @@ internal sealed partial class MemoryBudget
         _database.SetCacheCapacity(split.Database);
         _cache.Budget = Math.Min(split.Data, _cache.Bytes + GrowthPerLook);
         _cache.Trim();
+        GiveIdleBuffersToCache();
         long target = _memory.ProcessTarget;
         if (resident > target + target / 50 && _memory.IsFirst && _loop.Now - _lastTrim > s_trimPause)
         {
@@ -122,6 +126,17 @@ internal sealed partial class MemoryBudget
         }
 
         Arm();
+    }
+
+    // What a burst of writes has left would else keep blocks out of the cache for good.
+    private void GiveIdleBuffersToCache()
+    {
+        _looksAtIdleBuffers = _cache.IsFull && _options.Pool.IdleBytes > MostIdleBuffers ? _looksAtIdleBuffers + 1 : 0;
+        if (_looksAtIdleBuffers == LooksUntilUnneeded)
+        {
+            _looksAtIdleBuffers = 0;
+            ThreadPool.UnsafeQueueUserWorkItem(static pool => pool.Trim(), _options.Pool, preferLocal: false);
+        }
     }
 
     private void Leave()
