@@ -1,11 +1,17 @@
-"""Lets two programs run by turns that are shorter than a shared machine's changes of speed."""
+"""Lets two programs run by turns."""
 import contextlib
 import os
 import signal
 import subprocess
 import time
+import typing
 
-TURN = 0.25  # seconds
+
+class Turn(typing.NamedTuple):
+    """Every other stretch of the clock: the even ones (0) or the odd ones (1)."""
+
+    parity: int
+    seconds: float
 
 
 def send(pid, number):
@@ -18,16 +24,16 @@ def send(pid, number):
 
 
 def run(command, turn):
-    """Runs a command in every other turn of the clock, the even (0) or the odd ones (1), and stops it in between."""
+    """Runs a command in its turns, and stops it in between."""
     # In a session of its own: the kernel hangs up on a stopped program when the shell that began its group ends.
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(command, start_new_session=True, **pipes) as process:
         try:
             while True:
-                number, gone = divmod(time.monotonic(), TURN)
-                send(process.pid, signal.SIGCONT if number % 2 == turn else signal.SIGSTOP)
+                number, gone = divmod(time.monotonic(), turn.seconds)
+                send(process.pid, signal.SIGCONT if number % 2 == turn.parity else signal.SIGSTOP)
                 with contextlib.suppress(subprocess.TimeoutExpired):
-                    out, errors = process.communicate(timeout=TURN - gone)
+                    out, errors = process.communicate(timeout=turn.seconds - gone)
                     return subprocess.CompletedProcess(command, process.returncode, out, errors)
         finally:
             if process.returncode is None:
