@@ -92,6 +92,7 @@ public sealed unsafe partial class ReactorLoop
                 sqe->Address = (ulong)_doorbell!.One;
                 sqe->Length = sizeof(ulong);
                 sqe->UserData = Ignored;
+                _ring.HurryLast(); // the peer can work while this loop's own disk write is still being started
             }
         }
     }

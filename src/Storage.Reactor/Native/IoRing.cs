@@ -64,6 +64,10 @@ internal abstract unsafe class IoRing : IDisposable
     /// <summary>The next free submission entry, zeroed; null if the ring is full.</summary>
     public abstract Sqe* TryNext();
 
+    /// <summary>Lets the entry that was written last be carried out first, where that is cheap; the others keep their
+    /// order. Pointers to entries are void afterwards.</summary>
+    public virtual void HurryLast() { }
+
     /// <summary>Submits what was written and takes in completions.</summary>
     /// <param name="wait">Sleep until there is a completion.</param>
     /// <param name="timeout">Longest sleep; null is forever.</param>

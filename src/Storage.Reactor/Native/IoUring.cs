@@ -142,6 +142,7 @@ internal sealed unsafe class IoUring : IoRing
     private const uint SqOverflow = 2,
         SqTaskrun = 4;
     private const uint RegisterEnableRings = 12;
+    private const uint MostPassed = 8;
     private const long OffsetSqes = 0x10000000;
 
     private readonly nuint _ringSize;
@@ -233,6 +234,17 @@ internal sealed unsafe class IoUring : IoRing
         *sqe = default;
         _tail++;
         return sqe;
+    }
+
+    public override void HurryLast()
+    {
+        uint first = _tail - Unsubmitted;
+        for (uint at = _tail - 1; at != first && _tail - first <= MostPassed; at--)
+        {
+            Sqe* later = _sqes + (at & _sqMask);
+            Sqe* earlier = _sqes + ((at - 1) & _sqMask);
+            (*earlier, *later) = (*later, *earlier);
+        }
     }
 
     public override int Enter(bool wait, TimeSpan? timeout)
