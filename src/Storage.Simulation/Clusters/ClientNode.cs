@@ -101,6 +101,22 @@ internal sealed class ClientNode : SimulatedNode
         }
     }
 
+    /// <summary>Starts to read every object, as it is and in each snapshot, and every volume.</summary>
+    public Task[] ReadEverything()
+    {
+        ulong[] shown = [0, .. Cluster.Snapshots?.Readable() ?? []];
+        return
+        [
+            .. Enumerable
+                .Range(0, Cluster.Scenario.Objects)
+                .SelectMany(i =>
+                    shown.Select(snapshot => Do(() => Workload!.ReadAsync(ObjectWorkload.NameOf(i), snapshot)))
+                ),
+            .. Volumes.Select(volume => Do(volume.ReadAllAsync)),
+            Do(Locked!.ReadAsync),
+        ];
+    }
+
     // Drawn at each start: operation ids of two lives must not meet.
     protected override ulong IdOf(ulong instance) => instance;
 

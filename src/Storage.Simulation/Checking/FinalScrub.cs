@@ -1,0 +1,79 @@
+using Storage.Cluster;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
+
+namespace Storage.Simulation.Checking;
+
+/// <summary>The repairs that an operator asks for once the faults are over.</summary>
+internal sealed class FinalScrub(SimulatedCluster cluster, RunClock clock)
+{
+    /// <summary>Repairs where a scrub found no copy of an object whole, and left it to the operator.</summary>
+    public void RepairUncertain()
+    {
+        PoolInfo? pool = cluster.NewestMap?.FindPool(cluster.Pool);
+        for (uint seed = 0; seed < (uint)(pool?.PgCount ?? 0); seed++)
+        {
+            var group = new PgId(cluster.Pool, seed);
+            if (
+                cluster.NewestMap!.Locate(group).Primary is { IsSome: true } primary
+                && cluster.Osds[primary.Value] is { IsRunning: true } osd
+                && osd.ScrubStatusOf(group) is { IsPending: false, Errors: > 0 }
+                && osd.ListInconsistent(group)!.Contains("\"certain\": false", StringComparison.Ordinal)
+            )
+            {
+                osd.Repair(group);
+            }
+        }
+    }
+
+    /// <summary>A deep scrub has to find and repair what bit flips are left; nothing else may be wrong.</summary>
+    public void ScrubAll()
+    {
+        PoolInfo pool = cluster.NewestMap!.FindPool(cluster.Pool)!;
+        bool flipped = cluster.Damaged.Count > 0;
+        var groups = new List<(PgId Group, long Before)>();
+        for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
+        {
+            var group = new PgId(pool.Id, seed);
+            OsdNode primary = PrimaryOf(group);
+            groups.Add((group, primary.ScrubStatusOf(group)!.Value.LastDeepScrub));
+            primary.Repair(group);
+        }
+
+        clock.Await(
+            () => groups.TrueForAll(IsScrubbed),
+            cluster.Loop.Now + TimeSpan.FromSeconds(120),
+            "not every PG was deep-scrubbed",
+            NotScrubbed
+        );
+        clock.Await(cluster.IsClean, cluster.Loop.Now + TimeSpan.FromSeconds(60), "not clean after the last scrub");
+        foreach ((PgId group, _) in groups)
+        {
+            if (PrimaryOf(group).ScrubStatusOf(group)!.Value.Errors > 0)
+            {
+                throw new SimulationFailedException(
+                    $"pg {group} is not right after repair: {PrimaryOf(group).ListInconsistent(group)}"
+                );
+            }
+        }
+
+        cluster.Coverage.Count(flipped ? "check.scrubbed_after_flips" : "check.scrubbed");
+
+        OsdNode PrimaryOf(PgId group) => cluster.Osds[cluster.NewestMap!.Locate(group).Primary.Value];
+
+        bool IsScrubbed((PgId Group, long Before) entry) =>
+            PrimaryOf(entry.Group).ScrubStatusOf(entry.Group) is { IsPending: false } status
+            && status.LastDeepScrub != entry.Before;
+
+        string NotScrubbed() =>
+            string.Join(
+                "; ",
+                groups
+                    .Where(entry => !IsScrubbed(entry))
+                    .Select(entry =>
+                        $"pg {entry.Group} of {PrimaryOf(entry.Group).Name}, {entry.Before} before, now "
+                        + $"{PrimaryOf(entry.Group).ScrubStatusOf(entry.Group)}"
+                    )
+            );
+    }
+}

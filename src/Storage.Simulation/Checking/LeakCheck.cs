@@ -1,0 +1,112 @@
+using Storage.Rpc.Admin;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
+using Storage.Simulation.Workloads;
+
+namespace Storage.Simulation.Checking;
+
+/// <summary>Everything is removed: no object may be left on any disk, and no block in use.</summary>
+internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
+{
+    /// <summary>Removes what the workloads made, and then the pool.</summary>
+    /// <param name="remover">An idle client.</param>
+    /// <param name="gaveUp">Whether an operator has given data up.</param>
+    public void Run(ClientNode remover, bool gaveUp)
+    {
+        if (
+            cluster.Snapshots?.Live(cluster.NewestMap!.FindPool(cluster.Pool)!.SnapshotSequence).ToArray() is
+            { Length: > 0 } left
+        )
+        {
+            cluster.Command(
+                "PoolSnapshotRemove",
+                new PoolSnapshotRemoveRequest { PoolId = cluster.Pool, Snapshots = { left } },
+                ChangeReply.Parser
+            );
+        }
+
+        clock.AwaitAll(
+            [
+                .. remover.Volumes.Select(volume => remover.Do(volume.RemoveAsync)),
+                remover.Do(remover.Locked!.RemoveAsync),
+            ],
+            TimeSpan.FromSeconds(30),
+            "volumes are not removed"
+        );
+        clock.AwaitAll(
+            [
+                .. Enumerable
+                    .Range(0, cluster.Scenario.Objects)
+                    .Select(ObjectWorkload.NameOf)
+                    .Append("volume_directory")
+                    .Select(name => remover.Do(() => remover.Workload!.RemoveAsync(name))),
+            ],
+            TimeSpan.FromSeconds(30),
+            "objects are not removed"
+        );
+        // The directory or a header of a volume may be among what was given up: nothing but a listing leads to its data
+        // any more. And who dies while it makes a volume leaves a header that is in no directory
+        // (VolumeStore.CreateAsync).
+        bool clientDied =
+            cluster.Coverage.Counts.GetValueOrDefault("fault.CrashClient") > 0
+            || cluster.Coverage.Counts.GetValueOrDefault("volume.command_died") > 0;
+        if (gaveUp || clientDied)
+        {
+            clock.AwaitAll(
+                [remover.Do(() => remover.Workload!.RemoveListedAsync(gaveUp ? "" : "volume_header."))],
+                TimeSpan.FromSeconds(30),
+                "what a listing shows is not removed"
+            );
+        }
+
+        if (cluster.Scenario.Guests > 0)
+        {
+            Task[] gateways = [remover.Do(() => remover.Workload!.RemoveListedAsync("volume_gateway."))];
+            clock.AwaitAll(gateways, TimeSpan.FromSeconds(30), "gateways' signs of life are not removed");
+        }
+
+        clock.Await(
+            () => FindLeak() is null,
+            cluster.Loop.Now + TimeSpan.FromSeconds(60),
+            "removed objects are left",
+            () => FindLeak()
+        );
+        cluster.Command(
+            "PoolRemove",
+            new PoolRemoveRequest { Name = SimulatedCluster.PoolName, Confirmed = true },
+            ChangeReply.Parser
+        );
+        clock.Await(
+            () =>
+                cluster.Osds.All(osd =>
+                    osd.Disk.UsedBytes == 0 && !osd.Store!.ListCollections().Any(c => c.Group.Pool == cluster.Pool)
+                ),
+            cluster.Loop.Now + TimeSpan.FromSeconds(60),
+            "the removed pool has left collections or blocks"
+        );
+    }
+
+    private string? FindLeak()
+    {
+        var objects = new List<Cluster.ObjectId>();
+        foreach (OsdNode osd in cluster.Osds)
+        {
+            foreach (ObjectStore.CollectionId collection in osd.Store!.ListCollections())
+            {
+                objects.Clear();
+                osd.Store.ListObjects(collection, null, int.MaxValue, objects);
+                if (objects.Find(id => id.Name.Length > 0 && collection != ObjectStore.CollectionId.Meta) is { } left)
+                {
+                    return $"{osd.Name} has {left} in pg {collection}";
+                }
+            }
+
+            if (osd.Disk.UsedBytes > 0)
+            {
+                return $"{osd.Name} uses {osd.Disk.UsedBytes} bytes";
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,109 @@
+using Storage.Cluster;
+using Storage.Rpc.Admin;
+using Storage.Simulation.Checking;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Histories;
+
+namespace Storage.Simulation.Running;
+
+/// <summary>What an operator does when the faults have taken more than the pool can bear.</summary>
+internal sealed class LostData(SimulatedCluster cluster, History history, RunClock clock)
+{
+    private TimeSpan? _outrunSince;
+
+    /// <summary>Whether damage has reached every copy of an object, and waiting has not helped.</summary>
+    public bool IsOutrun()
+    {
+        if (cluster.IsDataGivenUp || !OutrunDamage.Exists(cluster))
+        {
+            _outrunSince = null;
+            return false;
+        }
+
+        _outrunSince ??= cluster.Loop.Now;
+        // Until then somebody else may turn out to have it.
+        return cluster.Loop.Now - _outrunSince > TimeSpan.FromSeconds(30);
+    }
+
+    /// <summary>Ends the clients, and gives up the objects of which no copy is whole.</summary>
+    public void GiveUpOutrun(SimulatedNode[] clients)
+    {
+        cluster.Coverage.Count("damage.outrun");
+        cluster.IsDataGivenUp = true;
+        foreach (SimulatedNode client in clients)
+        {
+            client.Crash(); // what it waits for may come back as something else
+        }
+
+        GiveUpUnfound();
+    }
+
+    /// <summary>More disks are gone than copies may be. Whatever is still answered must be right; what cannot be known
+    /// is not answered, until an operator declares the disks lost. Then the cluster goes on with the rest.</summary>
+    public void GiveUpWhatIsLost(SimulatedNode[] clients, TimeSpan deadline)
+    {
+        TimeSpan settled = cluster.Loop.Now + TimeSpan.FromSeconds(30);
+        while (cluster.Loop.Now < settled && !cluster.IsClean())
+        {
+            clock.RunFor(TimeSpan.FromMilliseconds(500));
+        }
+
+        var reader = new ClientNode(cluster, cluster.Scenario.Clients + 1, history, clock.OnBroken, isIdle: true);
+        reader.Start();
+        Task[] reads = reader.ReadEverything();
+        clock.RunFor(TimeSpan.FromSeconds(10));
+        cluster.Coverage.Count("beyond.reads_answered", reads.Count(r => r.IsCompleted));
+        cluster.Coverage.Count("beyond.reads_unavailable", reads.Count(r => !r.IsCompleted));
+        if (cluster.IsClean())
+        {
+            cluster.Coverage.Count("beyond.survived");
+            reader.Crash();
+            return;
+        }
+
+        cluster.Coverage.Count("beyond.lost");
+        cluster.IsDataGivenUp = true;
+        foreach (SimulatedNode client in clients.Append(reader))
+        {
+            client.Crash(); // what it waits for may come back as something else, or never
+        }
+
+        foreach (OsdNode osd in cluster.Destroyed.OrderBy(o => o.Id).ToArray())
+        {
+            osd.Crash();
+            clock.Await(
+                () => cluster.NewestMap is { } map && !map.IsUp(osd.Id),
+                deadline,
+                $"{osd.Name} is not marked down"
+            );
+            cluster.Command("OsdLost", new OsdLostRequest { Osd = osd.Id.Value, Confirmed = true }, ChangeReply.Parser);
+            osd.Start();
+        }
+    }
+
+    /// <summary>Logs may tell of versions that were on the lost disks only: they are given up.</summary>
+    public void GiveUpUnfound()
+    {
+        Random draws = cluster.NextRandom();
+        TimeSpan settled = cluster.Loop.Now + TimeSpan.FromSeconds(60);
+        for (int look = 1; cluster.Loop.Now < settled && !cluster.IsClean(); look++)
+        {
+            clock.RunFor(TimeSpan.FromMilliseconds(500));
+            for (
+                uint seed = 0;
+                look % 10 == 0 && cluster.NewestMap is { } map && seed < map.FindPool(cluster.Pool)!.PgCount;
+                seed++
+            )
+            {
+                var group = new PgId(cluster.Pool, seed);
+                if (
+                    map.Locate(group).Primary is { IsSome: true } primary
+                    && cluster.Osds[primary.Value] is { IsRunning: true } osd
+                )
+                {
+                    osd.GiveUpUnfound(group, revert: draws.Next(2) == 0);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,402 @@
+using Storage.S3.Backend;
+using Storage.Simulation.Buckets;
+using Storage.Simulation.Checking;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Faults;
+using Storage.Simulation.Histories;
+using Storage.Simulation.Mirrors;
+using Storage.Simulation.Workloads;
+
+namespace Storage.Simulation.Running;
+
+/// <summary>What a run does with its formed cluster, in this order: work, check, remove everything.</summary>
+internal sealed class RunStages(SimulatedCluster cluster, History history, RunClock clock)
+{
+    // The few histories that take more stay undecided after five times as many too, and took as long as all others of a
+    // hundred seeds.
+    private const long MostStates = 100_000;
+
+    private readonly LostData _lost = new(cluster, history, clock);
+    private readonly FinalScrub _scrub = new(cluster, clock);
+    private ClientNode? _reader;
+    private bool _isGone;
+
+    /// <summary>Lets clients work under faults, ends the faults, and waits until all is clean and answered.</summary>
+    public void Work(FaultPlan plan)
+    {
+        var buckets = new BucketModel();
+        BucketNode[] gateways = StartS3Gateways(buckets);
+        SnapshotNode? snapshots = StartSnapshots();
+        ClientNode[] clients =
+        [
+            .. Enumerable
+                .Range(0, cluster.Scenario.Clients)
+                .Select(i => new ClientNode(cluster, i, history, clock.OnBroken)),
+        ];
+        foreach (ClientNode client in clients)
+        {
+            client.Start();
+        }
+
+        LockNode[] lockers = StartLockers();
+        GuestNode[] guests =
+        [
+            .. Enumerable.Range(0, cluster.Scenario.Guests).Select(i => new GuestNode(cluster, i, clock.OnBroken)),
+        ];
+        foreach (GuestNode guest in guests)
+        {
+            guest.Start();
+        }
+
+        CloneNode[] cloners =
+        [
+            .. Enumerable.Range(0, cluster.Scenario.Cloners).Select(i => new CloneNode(cluster, i, clock.OnBroken)),
+        ];
+        foreach (CloneNode cloner in cloners)
+        {
+            cloner.Start();
+        }
+
+        var writes = new DependentWrites(cluster.Scenario.Groupers, chains: 3);
+        GroupNode[] groupers =
+        [
+            .. Enumerable
+                .Range(0, cluster.Scenario.Groupers)
+                .Select(i => new GroupNode(cluster, i, writes, clock.OnBroken)),
+        ];
+        foreach (GroupNode grouper in groupers)
+        {
+            grouper.Start();
+        }
+
+        SettingsWorkload[] operators =
+        [
+            .. Enumerable
+                .Range(0, cluster.Scenario.Operators)
+                .Select(i => new SettingsWorkload(cluster, i, history, cluster.NextRandom(), lanes: 1, pace: 3)),
+        ];
+        foreach (SettingsWorkload each in operators)
+        {
+            cluster.Operator.Run(_ => each.Start(clock.OnBroken), null);
+        }
+
+        MirrorWorkload? mirrors = StartMirrors();
+        var driver = new FaultDriver(
+            cluster,
+            [.. clients, .. lockers, .. guests, .. groupers, .. gateways],
+            clock.OnBroken
+        );
+        driver.Start(plan);
+        Task upgrade = RunUnderFaults(driver);
+        driver.HealAll();
+
+        // Clients go on for a while on the healed cluster, then end.
+        clock.RunFor(TimeSpan.FromSeconds(5));
+        foreach (ClientNode client in clients)
+        {
+            client.Stop();
+        }
+
+        snapshots?.Stop();
+        mirrors?.Stop();
+        Array.ForEach(gateways, gateway => gateway.Workload?.Stop());
+        foreach (LockNode locker in lockers)
+        {
+            locker.Workload?.Stop();
+        }
+
+        foreach (GuestNode guest in guests)
+        {
+            guest.Workload?.Stop();
+        }
+
+        foreach (CloneNode cloner in cloners)
+        {
+            cloner.Workload!.Stop();
+        }
+
+        foreach (GroupNode grouper in groupers)
+        {
+            grouper.Workload?.Stop();
+        }
+
+        foreach (SettingsWorkload each in operators)
+        {
+            each.Stop();
+        }
+
+        // There may have been no leader yet: what monitors kept for it takes effect in whatever order.
+        TimeSpan deadline = cluster.Loop.Now + cluster.Scenario.ConvergenceBound;
+        clock.Await(() => upgrade.IsCompleted, deadline, "the upgrade is not finished");
+        clock.Await(() => !cluster.HasCommandsUnderWay, deadline, "an operator's command without an answer");
+        driver.Settle();
+        if (cluster.Scenario.BeyondRedundancy && cluster.Destroyed.Count >= cluster.Scenario.MinSize)
+        {
+            _lost.GiveUpWhatIsLost([.. clients, .. lockers], deadline);
+            if (cluster.IsDataGivenUp)
+            {
+                _lost.GiveUpUnfound();
+
+                // Nobody may be left who even knows a group's past, or no copy that was whole; it stays unavailable.
+                _isGone =
+                    !cluster.IsClean()
+                    && (cluster.Destroyed.Count >= cluster.Scenario.Size || cluster.HasIncompleteGroup());
+                if (_isGone)
+                {
+                    cluster.Coverage.Count("beyond.group_gone");
+                    return;
+                }
+            }
+        }
+
+        if (!AwaitRest(snapshots, deadline))
+        {
+            _lost.GiveUpOutrun([.. clients, .. lockers]);
+            AwaitRest(snapshots, deadline);
+        }
+
+        cluster.Coverage.Count(
+            "time.clean_ms",
+            (long)(cluster.Loop.Now - deadline + cluster.Scenario.ConvergenceBound).TotalMilliseconds
+        );
+        clock.Await(
+            () =>
+                !clients.Any(c => c.IsBusy)
+                && operators.All(o => o.Running == 0)
+                && lockers.All(l => l.Workload is null or { IsRunning: false })
+                && guests.All(g => g.Workload is null or { IsRunning: false })
+                && gateways.All(g => g.Workload is null or { IsRunning: false })
+                && mirrors is not { IsRunning: true }
+                && cloners.All(c => !c.Workload!.IsRunning)
+                && groupers.All(g => g.Workload is null or { IsRunning: false }),
+            deadline,
+            "calls without an answer"
+        );
+
+        // What every client sees in the end is a part of the history; unless an operator has given data up, which no
+        // history explains.
+        _reader = new ClientNode(cluster, cluster.Scenario.Clients, history, clock.OnBroken, isIdle: true);
+        _reader.Start();
+        if (!cluster.IsDataGivenUp)
+        {
+            clock.AwaitAll(_reader.ReadEverything(), TimeSpan.FromSeconds(30), "final reads without an answer");
+        }
+
+        if (!cluster.IsDataGivenUp && gateways.Length > 0)
+        {
+            Task end = _reader.Do(new BucketOwner(_reader, buckets).EndAsync);
+            clock.AwaitAll([end], TimeSpan.FromMinutes(10), "buckets are not read and removed");
+        }
+    }
+
+    /// <summary>The same for a cluster of monitors alone.</summary>
+    public void WorkOnSettings(FaultPlan plan)
+    {
+        SettingsWorkload[] operators =
+        [
+            .. Enumerable
+                .Range(0, cluster.Scenario.Clients)
+                .Select(i => new SettingsWorkload(cluster, i, history, cluster.NextRandom())),
+        ];
+        foreach (SettingsWorkload each in operators)
+        {
+            cluster.Operator.Run(_ => each.Start(clock.OnBroken), null);
+        }
+
+        var driver = new FaultDriver(cluster, [], clock.OnBroken);
+        driver.Start(plan);
+        Task upgrade = RunUnderFaults(driver);
+        driver.HealAll();
+        TimeSpan deadline = cluster.Loop.Now + cluster.Scenario.ConvergenceBound;
+        clock.Await(() => cluster.Leader is not null, deadline, "no leader");
+        clock.Await(() => upgrade.IsCompleted, deadline, "the upgrade is not finished");
+        cluster.Coverage.Count(
+            "time.leader_ms",
+            (long)(cluster.Loop.Now - deadline + cluster.Scenario.ConvergenceBound).TotalMilliseconds
+        );
+        clock.RunFor(TimeSpan.FromSeconds(3));
+        driver.Settle();
+        foreach (SettingsWorkload each in operators)
+        {
+            each.Stop();
+        }
+
+        clock.Await(() => operators.All(o => o.Running == 0), deadline, "calls without an answer");
+        var reads = new List<Task>();
+        cluster.Operator.Run(
+            _ => reads.AddRange(Enumerable.Range(0, cluster.Scenario.Objects).Select(operators[0].ReadAsync)),
+            null
+        );
+        clock.Await(() => reads.TrueForAll(r => r.IsCompleted), deadline, "final reads without an answer");
+    }
+
+    /// <summary>Checks that the calls can be explained, and that all copies are the same.</summary>
+    public void Check()
+    {
+        foreach ((string name, List<HistoryEntry> calls) in history.ByObject())
+        {
+            CheckResult result = LinearizabilityChecker.Check(calls, MostStates);
+            cluster.Coverage.Count("check.states", result.Steps);
+            if (result.Verdict == Verdict.Violation)
+            {
+                throw new SimulationFailedException($"{name} is not linearizable: {result.Explanation}");
+            }
+
+            if (result.Verdict == Verdict.Undecided)
+            {
+                cluster.Coverage.Count("check.undecided");
+            }
+        }
+
+        MonitorComparison.Compare(cluster);
+        if (cluster.Osds.Length > 0 && !_isGone)
+        {
+            _scrub.ScrubAll();
+
+            // Disks settle what was under way, then all copies are compared.
+            clock.RunFor(TimeSpan.FromSeconds(2));
+            CopyComparison.Compare(cluster);
+            SnapshotCheck.Check(cluster, history);
+            clock.AwaitAll(
+                [_reader!.Do(() => RestCheck.CheckListingAsync(cluster, _reader.Client!))],
+                TimeSpan.FromSeconds(30),
+                "a listing without an answer"
+            );
+            RestCheck.Check(cluster);
+        }
+
+        if (cluster.Crashes == 0)
+        {
+            // A scrub may be reading just now.
+            clock.Await(
+                () => cluster.Buffers.Outstanding == 0,
+                cluster.Loop.Now + TimeSpan.FromSeconds(20),
+                "buffers are not given back",
+                () => $"{cluster.Buffers.Outstanding} are left"
+            );
+        }
+    }
+
+    /// <summary>Removes everything, and checks that nothing is left; unless a group is gone for good.</summary>
+    public void CheckLeaks()
+    {
+        if (cluster.Osds.Length > 0 && !_isGone)
+        {
+            new LeakCheck(cluster, clock).Run(_reader!, cluster.IsDataGivenUp);
+        }
+    }
+
+    private MirrorWorkload? StartMirrors()
+    {
+        if (cluster.Scenario.Mirrors == 0)
+        {
+            return null;
+        }
+
+        var node = new ClientNode(cluster, cluster.Scenario.Clients + 3, history, clock.OnBroken, isIdle: true);
+        node.Start();
+        var workload = new MirrorWorkload(node, clock.OnBroken);
+        node.Loop!.Run(_ => workload.Start(clock.OnBroken), null);
+        return workload;
+    }
+
+    private BucketNode[] StartS3Gateways(BucketModel model)
+    {
+        if (cluster.Scenario.S3Gateways == 0)
+        {
+            return [];
+        }
+
+        RandomText.Simulated = cluster.NextRandom();
+        var owner = new ClientNode(cluster, cluster.Scenario.Clients + 2, history, clock.OnBroken, isIdle: true);
+        owner.Start();
+        clock.AwaitAll([owner.Do(new BucketOwner(owner, model).BeginAsync)], TimeSpan.FromSeconds(30), "no buckets");
+        BucketNode[] gateways =
+        [
+            .. Enumerable
+                .Range(0, cluster.Scenario.S3Gateways)
+                .Select(i => new BucketNode(cluster, i, model, clock.OnBroken)),
+        ];
+        Array.ForEach(gateways, gateway => gateway.Start());
+        return gateways;
+    }
+
+    private LockNode[] StartLockers()
+    {
+        if (cluster.NextRandom().NextDouble() >= cluster.Scenario.LockShare)
+        {
+            return [];
+        }
+
+        LockNode[] lockers =
+        [
+            .. Enumerable
+                .Range(0, cluster.Scenario.Lockers)
+                .Select(i => new LockNode(cluster, i, history, clock.OnBroken)),
+        ];
+        foreach (LockNode locker in lockers)
+        {
+            locker.Start();
+        }
+
+        return lockers;
+    }
+
+    private SnapshotNode? StartSnapshots()
+    {
+        if (cluster.NextRandom().NextDouble() >= cluster.Scenario.SnapshotShare)
+        {
+            return null;
+        }
+
+        cluster.Snapshots = new SnapshotRegistry();
+        var node = new SnapshotNode(cluster, history, clock.OnBroken);
+        node.Start();
+        return node;
+    }
+
+    // The time of faults; in some runs all daemons are updated in the middle of it.
+    private Task RunUnderFaults(FaultDriver driver)
+    {
+        if (!cluster.Upgrade.Happens)
+        {
+            clock.RunFor(cluster.Scenario.Duration);
+            return Task.CompletedTask;
+        }
+
+        clock.RunFor(cluster.Scenario.Duration / 2);
+        Task upgrade = Task.CompletedTask;
+        cluster.Operator.Run(_ => upgrade = driver.UpgradeAsync(), null);
+        Workload.Watch(upgrade, clock.OnBroken);
+        clock.RunFor(cluster.Scenario.Duration / 2);
+        return upgrade;
+    }
+
+    // False if an operator has to decide first.
+    private bool AwaitRest(SnapshotNode? snapshots, TimeSpan deadline)
+    {
+        clock.Await(
+            () => snapshots is not { IsBusy: true } || _lost.IsOutrun(),
+            deadline,
+            "a snapshot is still being taken or removed"
+        );
+        clock.Await(
+            () => !cluster.HasCommandsUnderWay || _lost.IsOutrun(),
+            deadline,
+            "an operator's command without an answer"
+        );
+        clock.Await(IsAtRest, deadline, "not clean");
+        return !_lost.IsOutrun();
+
+        bool IsAtRest()
+        {
+            if (cluster.IsClean() || _lost.IsOutrun())
+            {
+                return true;
+            }
+
+            _scrub.RepairUncertain();
+            return false;
+        }
+    }
+}
