@@ -23,7 +23,7 @@ internal sealed class ReplyContent
     private const int LargestKeptInline = 64 << 10;
 
     [ThreadStatic]
-    private static Stack<ReplyContent>? t_free;
+    private static Spares<ReplyContent>? t_spares;
 
     private StepAnswer[] _answers = new StepAnswer[2];
     private byte[] _inline = [];
@@ -39,8 +39,7 @@ internal sealed class ReplyContent
 
     public BufferSegment Data { get; private set; }
 
-    public static ReplyContent Rent() =>
-        (t_free ??= new Stack<ReplyContent>()).TryPop(out ReplyContent? content) ? content : new ReplyContent();
+    public static ReplyContent Rent() => t_spares?.Take() ?? new ReplyContent();
 
     public void Fill(ResultCode result, PgVersion version, int stepCount, ReadOnlySpan<byte> steps, BufferSegment data)
     {
@@ -114,10 +113,6 @@ internal sealed class ReplyContent
             _inline = [];
         }
 
-        Stack<ReplyContent> free = t_free ??= new Stack<ReplyContent>();
-        if (free.Count < KeptPerThread)
-        {
-            free.Push(this);
-        }
+        (t_spares ??= new Spares<ReplyContent>(KeptPerThread)).Return(this);
     }
 }

@@ -16,8 +16,8 @@ public sealed partial class Volume : IVolume
     private const int CachedNames = 1024;
 
     private readonly IObjectClient _client;
-    private readonly Stack<VolumeRequest> _requests = new();
-    private readonly Stack<ObjectPart> _parts = new();
+    private readonly Spares<VolumeRequest> _requests = new(PooledRequests);
+    private readonly Spares<ObjectPart> _parts = new(PooledRequests);
     private readonly (long Index, string? Name)[] _names = new (long, string?)[CachedNames];
     private readonly Queue<VolumeRequest> _flushes = new();
 
@@ -500,24 +500,15 @@ public sealed partial class Volume : IVolume
         }
     }
 
-    internal ObjectPart RentPart() => _parts.TryPop(out ObjectPart? part) ? part : new ObjectPart();
+    internal ObjectPart RentPart() => _parts.Take() ?? new ObjectPart();
 
     internal void Return(ObjectPart part)
     {
         part.Clear();
-        if (_parts.Count < PooledRequests)
-        {
-            _parts.Push(part);
-        }
+        _parts.Return(part);
     }
 
-    internal void Return(VolumeRequest request)
-    {
-        if (_requests.Count < PooledRequests)
-        {
-            _requests.Push(request);
-        }
-    }
+    internal void Return(VolumeRequest request) => _requests.Return(request);
 
     internal void StartPart(
         VolumeRequest request,
@@ -564,8 +555,7 @@ public sealed partial class Volume : IVolume
         return buffer;
     }
 
-    private VolumeRequest RentRequest() =>
-        _requests.TryPop(out VolumeRequest? request) ? request : new VolumeRequest(this);
+    private VolumeRequest RentRequest() => _requests.Take() ?? new VolumeRequest(this);
 
     private ValueTask<ResultCode> Start(
         RequestKind kind,

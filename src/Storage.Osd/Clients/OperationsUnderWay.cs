@@ -15,7 +15,7 @@ internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
     private const int MostListed = 50;
     private const string WaitsForMap = "waits for a newer map";
 
-    private readonly Stack<ClientOperation> _pool = new();
+    private readonly Spares<ClientOperation> _spares = new(MostPooled);
     private readonly LinkedItems<ClientOperation> _operations = new();
 
     public int Count => _operations.Count;
@@ -28,7 +28,7 @@ internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
         BufferSegment data
     )
     {
-        ClientOperation operation = _pool.TryPop(out ClientOperation? pooled) ? pooled : new ClientOperation();
+        ClientOperation operation = _spares.Take() ?? new ClientOperation();
         operation.Begin(session, connection, in request, ObjectId.Intern(request.Name, request.Hash), data, state.Now);
         _operations.Add(operation);
         return operation;
@@ -39,10 +39,7 @@ internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
     {
         _operations.Remove(operation);
         operation.End();
-        if (_pool.Count < MostPooled)
-        {
-            _pool.Push(operation);
-        }
+        _spares.Return(operation);
     }
 
     /// <summary>How many operations have waited for longer than is usual, and what the oldest one waits for.</summary>
