@@ -99,8 +99,12 @@ public sealed class BufferPool
             }
         }
 
-        Libc.TrimHeap();
+        TrimHeap();
     }
+
+    /// <summary>Gives native memory that was freed back to the system. It may take milliseconds: not for a loop's
+    /// thread.</summary>
+    public static void TrimHeap() => Libc.TrimHeap();
 
     private PageBuffer Create(int index)
     {

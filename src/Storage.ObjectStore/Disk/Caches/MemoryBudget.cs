@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
 using Storage.ObjectStore.Metadata;
 using Storage.Reactor;
 
@@ -7,7 +6,7 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>One budget for the daemon: once a second the caches are sized by what the process really has in memory, and
 /// by what other stores in it have. Loop only.</summary>
-internal sealed partial class MemoryBudget
+internal sealed class MemoryBudget
 {
     private const long GrowthPerLook = 64 << 20;
     private const long MostIdleBuffers = 16 << 20;
@@ -122,7 +121,7 @@ internal sealed partial class MemoryBudget
             // Memory that was freed but not given back: the heap's own, and that of native allocations.
             _lastTrim = _loop.Now;
             GC.Collect(2, GCCollectionMode.Forced, blocking: false, compacting: false);
-            ThreadPool.UnsafeQueueUserWorkItem(static _ => _ = TrimHeap(0), null);
+            ThreadPool.UnsafeQueueUserWorkItem(static _ => BufferPool.TrimHeap(), null);
         }
 
         Arm();
@@ -153,7 +152,4 @@ internal sealed partial class MemoryBudget
         int to = text.IndexOf(' ', from);
         return long.Parse(text.AsSpan(from, to - from), CultureInfo.InvariantCulture) * Environment.SystemPageSize;
     }
-
-    [LibraryImport("libc", EntryPoint = "malloc_trim")]
-    private static partial int TrimHeap(nuint keep);
 }
