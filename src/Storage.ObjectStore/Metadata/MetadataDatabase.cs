@@ -125,7 +125,7 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         // step back. A disk that serves one request after the other, as those of virtual machines do, kept every commit
         // waiting for up to 16 ms behind a write of a MiB to a new file.
         Api.rocksdb_options_set_use_direct_io_for_flush_and_compaction(options, 1);
-        Api.rocksdb_options_set_writable_file_max_buffer_size(options, 32 << 10);
+        Api.rocksdb_options_set_writable_file_max_buffer_size(options, 128 << 10);
         Api.rocksdb_options_set_bytes_per_sync(options, 1 << 20);
         nint env = Api.rocksdb_create_default_env(); // a handle on that of the process
         Api.rocksdb_env_lower_thread_pool_cpu_priority(env);
