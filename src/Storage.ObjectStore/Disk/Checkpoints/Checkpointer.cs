@@ -24,7 +24,7 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="freed">Units that become free by it.</param>
 /// <param name="numbers">Written down with it.</param>
 /// <param name="health">Ends it all.</param>
-/// <param name="interval">The longest time from a change to a checkpoint; zero leaves it to the amount.</param>
+/// <param name="interval">See <see cref="DiskStoreOptions.CheckpointInterval"/>.</param>
 internal sealed class Checkpointer(
     IEventLoop loop,
     IBlockDevice device,
@@ -55,7 +55,11 @@ internal sealed class Checkpointer(
         Settle,
     }
 
+    private const long LongestTrickle = 4 << 20; // bytes of the journal: a mount replays them in no time
+    private const int MostIntervals = 30;
+
     private Stage _stage;
+    private int _intervals; // that have passed since the last one
     private bool _isWanted;
     private ILoopTimer? _timer;
     private TaskCompletionSource? _idle;
@@ -94,16 +98,7 @@ internal sealed class Checkpointer(
     {
         if (_timer is null && interval > TimeSpan.Zero && !health.IsClosed)
         {
-            _timer = loop.Schedule(
-                interval,
-                static state =>
-                {
-                    var self = (Checkpointer)state!;
-                    self._timer = null;
-                    self.Start(paced: true);
-                },
-                this
-            );
+            _timer = loop.Schedule(interval, static state => ((Checkpointer)state!).OnInterval(), this);
         }
     }
 
@@ -197,6 +192,20 @@ internal sealed class Checkpointer(
         idle?.SetResult();
     }
 
+    // Gateways' signs of life never end. Alone they are not worth a file in the database and its syncs each time.
+    private void OnInterval()
+    {
+        _timer = null;
+        bool concernsData = dirty.HasChunks || writeBack.HasBlocks || freed.Waiting > 0;
+        if (!concernsData && journal.BytesSinceCheckpoint < LongestTrickle && ++_intervals < MostIntervals)
+        {
+            Schedule();
+            return;
+        }
+
+        Start(paced: true);
+    }
+
     private void Start(bool paced)
     {
         if (_stage != Stage.Idle || !health.IsRunning)
@@ -205,6 +214,7 @@ internal sealed class Checkpointer(
         }
 
         _isWanted = false;
+        _intervals = 0;
         _timer?.Cancel();
         _timer = null;
         _stage = Stage.WriteBack;

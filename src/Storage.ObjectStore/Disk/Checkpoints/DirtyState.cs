@@ -23,6 +23,9 @@ internal sealed class DirtyState(Action changed)
     /// <summary>True if there is anything to write down.</summary>
     public bool Any => _objects.Count > 0 || _collections.Count > 0;
 
+    /// <summary>True if a block map has changed.</summary>
+    public bool HasChunks { get; private set; }
+
     /// <summary>Notes a change of an object that the snapshot under way does not wait for any more.</summary>
     public void Mark(Onode onode)
     {
@@ -38,6 +41,7 @@ internal sealed class DirtyState(Action changed)
     public void Mark(Chunk chunk)
     {
         chunk.Dirty = true;
+        HasChunks = true;
         Mark(chunk.Owner!);
     }
 
@@ -87,6 +91,7 @@ internal sealed class DirtyState(Action changed)
         _collections.Clear();
         trimmedSegments.AddRange(_trimmedSegments);
         _trimmedSegments.Clear();
+        HasChunks = false;
         Generation++;
     }
 }

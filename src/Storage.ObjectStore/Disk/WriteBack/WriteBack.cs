@@ -90,6 +90,9 @@ internal sealed class WriteBack
     /// <summary>True if the last write-back wrote anything.</summary>
     public bool HasWritten { get; private set; }
 
+    /// <summary>True if any block is in memory, and not yet in its place.</summary>
+    public bool HasBlocks => _overlays().Blocks > 0;
+
     /// <summary>Chunks that may hold blocks in memory.</summary>
     public IEnumerable<Chunk> Chunks => _waiting.Concat(_collecting.Skip(_nextChunk));
 
