@@ -21,7 +21,7 @@ public sealed class MetadataDatabaseTests : IDisposable
             {
                 "atomic_flush=true",
                 "use_direct_io_for_flush_and_compaction=true",
-                "writable_file_max_buffer_size=32768",
+                "writable_file_max_buffer_size=131072",
                 "bytes_per_sync=1048576",
                 "max_open_files=512",
                 "keep_log_file_num=4",
