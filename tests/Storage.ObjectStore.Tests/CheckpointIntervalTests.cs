@@ -12,6 +12,7 @@ public sealed class CheckpointIntervalTests : IDisposable
     private static readonly CollectionId C = new(new PgId(1, 0));
     private static readonly ObjectId Data = new("data", 42);
     private static readonly ObjectId Life = new("life", 43);
+    private static readonly TimeSpan s_overAnInterval = TimeSpan.FromSeconds(1.4);
     private readonly StoreKit _kit = new(StoreKit.Small with { CheckpointInterval = TimeSpan.FromSeconds(1) });
     private readonly DiskObjectStore _store;
     private readonly long _before;
@@ -47,10 +48,18 @@ public sealed class CheckpointIntervalTests : IDisposable
     }
 
     [Fact]
+    public void WriteThatNothingFollowsWaitsForOneIntervalMore()
+    {
+        Renew(1);
+        _kit.Loop.RunFor(2 * s_overAnInterval);
+        Assert.Equal(_before + 1, _store.Checkpoints);
+    }
+
+    [Fact]
     public void WhatWaitsForItSurvivesACrash()
     {
         Renew(7);
-        _kit.Settle();
+        _kit.Loop.RunFor(s_overAnInterval);
         Assert.Equal(_before, _store.Checkpoints);
 
         _store.Abandon();
@@ -66,7 +75,7 @@ public sealed class CheckpointIntervalTests : IDisposable
     public void DataAndSpaceDoNotWaitWithThem(string change)
     {
         Renew(1);
-        _kit.Settle();
+        _kit.Loop.RunFor(s_overAnInterval);
         Submit(t =>
         {
             if (change == "removal")
@@ -79,7 +88,7 @@ public sealed class CheckpointIntervalTests : IDisposable
             }
         });
 
-        _kit.Settle();
+        _kit.Loop.RunFor(s_overAnInterval);
         Assert.Equal(_before + 1, _store.Checkpoints);
         Assert.Equal(0, _store.JournalBytesInUse);
     }

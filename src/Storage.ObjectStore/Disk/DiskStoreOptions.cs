@@ -20,7 +20,8 @@ public sealed record DiskStoreOptions
     public long CheckpointBytes { get; init; } = 96 << 20;
 
     /// <summary>A checkpoint is made at least this often while there is anything to write; zero leaves it to the
-    /// amount. Less than 4 MiB of changes to omaps, attributes and logs alone wait up to 30 times as long.</summary>
+    /// amount. Less than 4 MiB of changes to omaps, attributes and logs alone wait up to 30 times as long, while
+    /// more of them keep coming.</summary>
     public TimeSpan CheckpointInterval { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>Share of the space from which data is refused, whoever writes it. The rest is the store's own: small

@@ -60,6 +60,7 @@ internal sealed class Checkpointer(
 
     private Stage _stage;
     private int _intervals; // that have passed since the last one
+    private long _trickled; // bytes of the journal in those
     private bool _isWanted;
     private ILoopTimer? _timer;
     private TaskCompletionSource? _idle;
@@ -193,12 +194,15 @@ internal sealed class Checkpointer(
     }
 
     // Gateways' signs of life never end. Alone they are not worth a file in the database and its syncs each time.
+    // A write that nothing follows does not wait: if the disk damaged it, a mount would take it for torn.
     private void OnInterval()
     {
         _timer = null;
         bool concernsData = dirty.HasChunks || writeBack.HasBlocks || freed.Waiting > 0;
-        if (!concernsData && journal.BytesSinceCheckpoint < LongestTrickle && ++_intervals < MostIntervals)
+        bool trickles = journal.BytesSinceCheckpoint > _trickled && journal.BytesSinceCheckpoint < LongestTrickle;
+        if (!concernsData && trickles && ++_intervals < MostIntervals)
         {
+            _trickled = journal.BytesSinceCheckpoint;
             Schedule();
             return;
         }
@@ -214,7 +218,7 @@ internal sealed class Checkpointer(
         }
 
         _isWanted = false;
-        _intervals = 0;
+        (_intervals, _trickled) = (0, 0);
         _timer?.Cancel();
         _timer = null;
         _stage = Stage.WriteBack;
