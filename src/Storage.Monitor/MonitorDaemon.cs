@@ -629,6 +629,9 @@ public sealed partial class MonitorDaemon : IDisposable
             Skews = _clockSkew
                 .Where(entry => Monitors.Any(monitor => monitor.Id == entry.Key))
                 .ToDictionary(entry => NameOf(entry.Key), entry => entry.Value),
+            IsRemovingMonitor =
+                _raft?.Configuration is { } members
+                && members.Voters.Concat(members.Learners).Any(node => IsDropped(node.Value)),
             Levels = Monitors.ToDictionary(
                 monitor => monitor.Name,
                 monitor => monitor.Id == _options.Id ? _options.Level : _peers.GetValueOrDefault(monitor.Id)?.Level ?? 0

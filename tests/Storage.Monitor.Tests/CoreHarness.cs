@@ -58,6 +58,8 @@ internal sealed class CoreHarness
     /// <summary>The formats that monitors read.</summary>
     public Dictionary<string, byte> MonitorLevels { get; } = new() { ["a"] = FormatLevel.Newest };
 
+    public bool IsRemovingMonitor { get; set; }
+
     public int Proposals { get; private set; }
 
     public static Guid Uuid(int osd) => new(osd + 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11);
@@ -73,7 +75,12 @@ internal sealed class CoreHarness
         new AdminChanges(
             Leader,
             () => Now,
-            () => new QuorumView(["a"], ["a"], "a", 1, Now) { Levels = MonitorLevels }
+            () =>
+                new QuorumView(["a"], ["a"], "a", 1, Now)
+                {
+                    Levels = MonitorLevels,
+                    IsRemovingMonitor = IsRemovingMonitor,
+                }
         ).AddTo(_verbs);
         new IdentityVerbs(Leader).AddTo(_verbs);
         new JoinVerbs(Leader).AddTo(_verbs);

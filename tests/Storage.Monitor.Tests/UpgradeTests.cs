@@ -23,6 +23,9 @@ public sealed class UpgradeTests
         core.MonitorLevels["a"] = 0;
         ExpectRefusal(core, "mon.a does not run");
         core.MonitorLevels["a"] = FormatLevel.Newest;
+        core.IsRemovingMonitor = true;
+        ExpectRefusal(core, "a monitor that was removed has not left the quorum yet");
+        core.IsRemovingMonitor = false;
 
         (Refusal refusal, Google.Protobuf.IMessage? reply) = Finish(core);
         Assert.Equal(RefusalReason.None, refusal.Reason);

@@ -13,6 +13,16 @@ public sealed class ClusterSimulationTests
         FaultInterval = TimeSpan.FromSeconds(4),
     };
 
+    // In this seed a monitor of the older build is removed just before the operator finishes the upgrade.
+    [Fact]
+    public void UpgradeIsNotFinishedWhileARemovedMonitorStillVotes()
+    {
+        SimulationResult result = new SimulationRun(92006112, Scenario.Load("default")).Execute();
+
+        Assert.Null(result.Failure);
+        Assert.Equal(1, result.Coverage["operator.upgrade_finished"]);
+    }
+
     [Fact]
     public void ASeedRepeatsItself()
     {

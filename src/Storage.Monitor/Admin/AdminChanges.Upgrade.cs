@@ -19,13 +19,23 @@ internal sealed partial class AdminChanges
                     return Verdict.NoChange;
                 }
 
-                string[] older = [.. OlderMonitors(quorum()).Concat(OlderOsds(draft.Base))];
+                QuorumView view = quorum();
+                string[] older = [.. OlderMonitors(view).Concat(OlderOsds(draft.Base))];
                 if (older.Length > 0)
                 {
                     return change.Refuse(
                         RefusalReason.NotAllowedNow,
                         $"{string.Join(", ", older)}: update and start them first; daemons of an older release cannot "
                             + "come back afterwards"
+                    );
+                }
+
+                // It may be of an older release, and its vote may be needed to take it out.
+                if (view.IsRemovingMonitor)
+                {
+                    return change.Refuse(
+                        RefusalReason.NotAllowedNow,
+                        "a monitor that was removed has not left the quorum yet: try again in a few seconds"
                     );
                 }
 

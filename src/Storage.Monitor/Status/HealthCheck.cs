@@ -52,6 +52,9 @@ public sealed record QuorumView(
     /// <summary>The newest formats that monitors read, by name; 0 of one that is not connected.</summary>
     public IReadOnlyDictionary<string, byte> Levels { get; init; } = new Dictionary<string, byte>();
 
+    /// <summary>Whether Raft still has a member that the map has dropped: it is sent the log as all others.</summary>
+    public bool IsRemovingMonitor { get; init; }
+
     /// <summary>Now, by the leader's wall clock.</summary>
     public long UnixMilliseconds { get; init; }
 
