@@ -18,6 +18,9 @@ internal abstract class Load(DiskObjectStore store, int depth) : IStoreCompletio
     // Inside Start: what memory answers at once must not pile up on the stack.
     private readonly Stack<int> _ended = new();
 
+    /// <summary>Operations per second, once the load has ended.</summary>
+    public double Rate { get; private set; }
+
     protected DiskObjectStore Store => store;
 
     protected Transaction Transaction { get; } = new();
@@ -39,7 +42,7 @@ internal abstract class Load(DiskObjectStore store, int depth) : IStoreCompletio
         }
 
         await _done.Task;
-        _meter.Print(name, bytesPerOperation);
+        Rate = _meter.Print(name, bytesPerOperation);
     }
 
     public void OnCommitted(ulong token) => End((int)token);

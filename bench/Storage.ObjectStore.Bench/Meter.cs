@@ -38,7 +38,9 @@ internal sealed class Meter
         _lastEnd = now;
     }
 
-    public void Print(string name, long bytesPerOperation)
+    /// <summary>Prints the row.</summary>
+    /// <returns>Operations per second.</returns>
+    public double Print(string name, long bytesPerOperation)
     {
         double seconds = Stopwatch.GetElapsedTime(_start).TotalSeconds;
         _process.Refresh();
@@ -68,6 +70,7 @@ internal sealed class Meter
                     + $"{_process.WorkingSet64 >> 20, 8}"
             )
         );
+        return _latencies.Count / seconds;
     }
 
     // What the process gave to the block layer, direct and through the page cache.

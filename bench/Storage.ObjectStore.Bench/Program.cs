@@ -21,6 +21,11 @@ const string Usage = """
     came, "own" the processor time that the loop's thread took meanwhile: what checkpoints and all
     else on the loop cost others, without what the scheduler and garbage add.
     """;
+if (args.Length > 0 && !args[0].StartsWith('-'))
+{
+    return LargeBench.Run(args[0], args[1..]);
+}
+
 var settings = new BenchSettings();
 try
 {
@@ -80,7 +85,9 @@ try
 }
 catch (FormatException error)
 {
-    await Console.Error.WriteLineAsync(error.Message + "\n\n" + Usage).ConfigureAwait(false);
+    await Console
+        .Error.WriteLineAsync(error.Message + "\n\n" + Usage + "\n\n" + LargeSettings.Usage)
+        .ConfigureAwait(false);
     return 2;
 }
 
