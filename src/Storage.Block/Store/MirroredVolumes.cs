@@ -77,8 +77,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
             },
             cancellation
         );
-        await store.WriteHeaderAsync(info, cancellation);
-        await store.EnterAsync(info, cancellation);
+        await store.Creation.CreateAsync(info, cancellation);
     }
 
     /// <summary>Removes a copy with its snapshots.</summary>

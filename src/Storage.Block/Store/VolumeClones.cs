@@ -71,7 +71,7 @@ internal sealed class VolumeClones(VolumeStore store)
         // The parent knows of the clone before anybody can use it. A clone that it knows and that has no header, or
         // another parent, is none.
         ulong maker = store.NewNumber();
-        await store.WriteHeaderAsync(clone, cancellation, maker);
+        await store.Creation.BeginAsync(clone, maker, cancellation);
         while (!await TryEnterCloneAsync(origin, clone, maker, cancellation))
         {
             try
@@ -90,12 +90,12 @@ internal sealed class VolumeClones(VolumeStore store)
             }
             catch (VolumeException)
             {
-                await store.DropAsync(clone, cancellation);
+                await store.Creation.GiveUpAsync(clone, cancellation);
                 throw;
             }
         }
 
-        await store.EnterAsync(clone, cancellation, maker);
+        await store.Creation.FinishAsync(clone, maker, cancellation);
         return clone;
     }
 
@@ -323,7 +323,7 @@ internal sealed class VolumeClones(VolumeStore store)
                 continue;
             }
 
-            var look = new ObjectOperation().AddAttribute(OperationCode.GetAttribute, MakerAttribute);
+            var look = new ObjectOperation().Add(OperationCode.GetAttributes);
             using OperationResult maker = await store.Client.ExecuteAsync(
                 clone.PoolId,
                 clone.HeaderObject,
@@ -336,12 +336,22 @@ internal sealed class VolumeClones(VolumeStore store)
             }
 
             maker.ThrowIfFailed($"read who makes clone {clone.Name}");
+            Dictionary<string, byte[]> attributes = maker.AttributesOf(0);
+            if (!attributes.TryGetValue(MakerAttribute, out byte[]? number))
+            {
+                return true; // no command is making it
+            }
+
             Epoch epoch = await store.Authority.FenceAsync(
-                BinaryPrimitives.ReadUInt64LittleEndian(maker.InlineOf(0)),
+                BinaryPrimitives.ReadUInt64LittleEndian(number),
                 cancellation
             );
             await store.Client.WaitForMapAsync(epoch, cancellation);
             isFenced = true;
+            if (attributes.TryGetValue(VolumeNames.Attribute, out byte[]? name))
+            {
+                await store.Creation.ForgetAsync(clone.PoolId, Encoding.UTF8.GetString(name), clone.Id, cancellation);
+            }
         }
     }
 

@@ -44,6 +44,7 @@ internal sealed class VolumeMover(VolumeStore store)
 
         await store.Groups.ReplaceMemberAsync(source.Place, source.MovedTo!, cancellation);
         VolumeName moved = await store.Moved.FindNameAsync(source, source.MovedTo!, cancellation);
+        await store.Creation.RemoveAbandonedAsync(source.MovedTo!.PoolId, moved, cancellation);
         return await store.Flattener.FlattenAsync(moved, progress, cancellation);
     }
 
@@ -185,7 +186,7 @@ internal sealed class VolumeMover(VolumeStore store)
         VolumeInfo moved = await ReadMovedAsync(source, cancellation) with { Name = target };
         try
         {
-            await store.EnterNameAsync(moved, cancellation, volume.Maintenance?.Owner ?? 0);
+            await store.Creation.EnterMovedAsync(moved, volume.Maintenance?.Owner ?? 0, cancellation);
         }
         catch (Exception e)
             when (e is VolumeException or ObjectOperationException { Result: not ResultCode.Blocklisted })

@@ -9,6 +9,8 @@ public sealed partial class VolumeStore
 
     internal VolumeCopier Copier => field ??= new(this);
 
+    internal VolumeCreation Creation => field ??= new(this);
+
     internal VolumeExport Export => field ??= new(this);
 
     internal CloneFlattener Flattener => field ??= new(this);

@@ -116,14 +116,12 @@ public sealed partial class VolumeStore
             Maker = maker,
         };
         info = await Maps.WithMapAsync(info, cancellation);
-        await WriteHeaderAsync(info, cancellation);
-        await EnterAsync(info, cancellation);
+        await Creation.CreateAsync(info, cancellation);
         return info;
     }
 
     internal string NewId() => _random.NextInt64().ToString("x16", CultureInfo.InvariantCulture);
 
-    // The header first: a crash in between leaves a small object that nothing points to, not a name without a volume.
     internal async ValueTask WriteHeaderAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
     {
         var header = new ObjectOperation()
@@ -169,57 +167,19 @@ public sealed partial class VolumeStore
         );
     }
 
-    // Removes the volume if its name is taken.
-    internal async ValueTask EnterAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
-    {
-        try
-        {
-            await EnterNameAsync(info, cancellation, maker);
-        }
-        catch (Exception exception) when (exception is VolumeException or ObjectOperationException)
-        {
-            await DropAsync(info, cancellation);
-            throw;
-        }
-    }
-
-    internal async ValueTask EnterNameAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
-    {
-        byte[] key = Encoding.UTF8.GetBytes(info.Name.Name);
-        ResultCode result;
-        do
-        {
-            var entry = new ObjectOperation()
-                .Add(OperationCode.CompareOmap, key: key)
-                .Add(OperationCode.SetOmap, key: key, value: EncodeEntry(info.Id));
-            await Namespaces.AddToNamespaceAsync(entry, info, cancellation);
-            result = await TryRunAsync(info.PoolId, Directory, entry, cancellation, owner: maker);
-        } while (
-            result == ResultCode.GuardFailed
-            && info.Name.Namespace is not null
-            && await TryFindEntryAsync(info.PoolId, info.Name, cancellation) is null
-        );
-
-        if (result != ResultCode.Ok && !(result == ResultCode.GuardFailed && await IsEnteredAsync(info, cancellation)))
-        {
-            throw result == ResultCode.GuardFailed
-                ? new VolumeException(VolumeProblem.Exists, $"volume {info.Name} exists")
-                : new ObjectOperationException(result, $"cannot enter volume {info.Name} into the directory: {result}");
-        }
-    }
-
     // Removes a volume that has no data.
     internal async ValueTask DropAsync(VolumeInfo info, CancellationToken cancellation)
     {
         await Clones.LeaveParentsAsync(info, cancellation);
         await Maps.RemoveMapAsync(info, cancellation);
-        await TryRunAsync(
+        ResultCode result = await TryRunAsync(
             info.PoolId,
             info.HeaderObject,
             new ObjectOperation().Add(OperationCode.Remove),
             cancellation,
             evenIfFull: true
         );
+        ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"remove the header of volume {info.Name}");
     }
 
     // An OSD remembers what it was asked for some time only. What was sent again after that finds its own work in the
@@ -464,6 +424,7 @@ public sealed partial class VolumeStore
         Mirrors.RefuseMirrored(volume.Info);
         await RunLockedAsync(volume, () => RenameAsync(volume, newName, cancellation), cancellation);
         await new VolumeNames(this).NoteAsync(volume.Info.PoolId, volume.Info.Id, newName, cancellation);
+        await Creation.RemoveAbandonedAsync(volume.Info.PoolId, newName, cancellation);
     }
 
     private async ValueTask RenameAsync(Volume volume, VolumeName newName, CancellationToken cancellation)

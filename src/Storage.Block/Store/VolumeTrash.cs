@@ -152,6 +152,7 @@ internal sealed class VolumeTrash(VolumeStore store)
             cancellation
         );
         await new VolumeNames(store).NoteAsync(pool.Id, trashed.Id, name, cancellation);
+        await store.Creation.RemoveAbandonedAsync(pool.Id, name, cancellation);
         return await store.RereadAsync(volume.Info with { Name = name }, cancellation);
 
         async ValueTask<VolumeInfo> ReadWholeAsync() =>
