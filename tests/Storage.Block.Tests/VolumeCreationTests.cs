@@ -60,7 +60,9 @@ public sealed class VolumeCreationTests
             {
                 await _world.EndsWithinAsync(command == "clone" ? 5 : 2, store => MakeAsync(store, command));
                 Assert.Empty(await Store.ListAsync("fast"));
-                Assert.Contains(await StoredAsync(), name => name.StartsWith("2 volume_header", StringComparison.Ordinal));
+                Assert.Contains(await StoredAsync(), name =>
+                    name.StartsWith("2 volume_header", StringComparison.Ordinal)
+                );
                 hasEnded = await _world.EndsWithinAsync(steps, store => MakeAsync(store, command));
                 await IsRefusedAsync(MakeAsync(Store, command));
                 await _world.RemoveAsync("fast/new");

@@ -167,7 +167,11 @@ internal sealed class VolumeCreation(VolumeStore store)
             );
             if (result != ResultCode.GuardFailed)
             {
-                VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"enter volume {info.Name} into the directory");
+                VolumeStore.ThrowUnless(
+                    result == ResultCode.Ok,
+                    result,
+                    $"enter volume {info.Name} into the directory"
+                );
                 return;
             }
 

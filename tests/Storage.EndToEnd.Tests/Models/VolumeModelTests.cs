@@ -74,6 +74,7 @@ public sealed class VolumeModelTests
                 new(3, MirrorAsync),
                 new(8, TwoAtOnceAsync),
                 new(1, KillTheGatewayAsync),
+                new(1, StartOverAsync),
             ],
             EndAsync
         );
@@ -101,8 +102,22 @@ public sealed class VolumeModelTests
         _checker.World = World.Change(first, volume => volume with { IsInGroup = true })!;
     }
 
-    // Whatever was killed or refused on the way has left no object behind.
     private async Task EndAsync()
+    {
+        await RemoveAllAsync();
+        await _site.RunAsync("mirror peer rm model-away");
+        await _site.RunAsync($"volume group rm {Group}");
+        foreach (string pool in VolumeCommands.Pools)
+        {
+            await _site.RunAsync($"pool rm {pool} --yes-i-really-mean-it");
+        }
+    }
+
+    // A soak finds what was left behind soon after the step that left it, and not only at its end.
+    private Task StartOverAsync() => _run.IsSoak ? RemoveAllAsync() : Task.CompletedTask;
+
+    // Whatever was killed or refused on the way has left no object behind.
+    private async Task RemoveAllAsync()
     {
         foreach ((string name, VolumeState volume) in World.Volumes)
         {
@@ -110,20 +125,17 @@ public sealed class VolumeModelTests
         }
 
         await _mirrors.EndAsync();
-        await _site.RunAsync("mirror peer rm model-away");
-        await _site.RunAsync($"volume group rm {Group}");
         foreach (string name in World.Volumes.Keys)
         {
             await _site.RunAsync(VolumeCommands.Remove(name).Line);
         }
 
+        _checker.World = VolumeWorld.Empty;
         foreach (string pool in VolumeCommands.Pools)
         {
-            // Kills and races can leave a header without a name. Only the soak looks for those, because the
-            // short run would fail by chance.
-            string leftovers = _run.IsSoak ? @"volume_(data|header|map)\." : @"volume_data\.";
-            Assert.DoesNotMatch(leftovers, await _site.RunAsync($"object ls --pool {pool}"));
-            await _site.RunAsync($"pool rm {pool} --yes-i-really-mean-it");
+            string left = await _site.RunAsync($"object ls --pool {pool}");
+            _run.Note($"left in {pool}: {left}");
+            Assert.DoesNotMatch(@"volume_(data|header|map)\.", left);
         }
     }
 
