@@ -52,7 +52,11 @@ internal sealed class OsdProcess(
             loop,
             device,
             Path.Combine(folder, DiskObjectStore.DatabaseName),
-            new DiskStoreOptions { Discard = BlockDevices.IsRawDevice(path) }
+            new DiskStoreOptions
+            {
+                Discard = BlockDevices.IsRawDevice(path),
+                OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),
+            }
         );
     }
 

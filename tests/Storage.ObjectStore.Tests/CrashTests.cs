@@ -25,16 +25,24 @@ public sealed class CrashTests
     [InlineData(21, WriteBackPlace.InPlace, PoolCompression.None, true)]
     [InlineData(22, WriteBackPlace.NewSpace, PoolCompression.None, true)]
     [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true)]
+    [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, true)]
+    [InlineData(14, WriteBackPlace.NewSpace, PoolCompression.None, false, true)]
+    [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, true)]
     public void EveryCrashPointMountsToATransactionBoundaryAtOrAfterTheLastAcknowledged(
         int seed,
         WriteBackPlace place,
         PoolCompression compression,
-        bool paced = false
+        bool paced = false,
+        bool separateJournal = false
     )
     {
         var random = new Random(seed);
         using var kit = new StoreKit(
-            paced ? StoreKit.Small with { CheckpointInterval = TimeSpan.FromMilliseconds(1) } : null,
+            StoreKit.Small with
+            {
+                CheckpointInterval = TimeSpan.FromMilliseconds(paced ? 1 : 0),
+                SeparateJournal = separateJournal,
+            },
             place,
             discard: seed % 2 == 0
         )
@@ -55,8 +63,9 @@ public sealed class CrashTests
         disk.Submit(setup, null, 0);
         kit.Close(disk);
 
-        byte[] start = kit.Image.ToArray();
         disk = kit.Open(record: true);
+        byte[] start = kit.Image.ToArray();
+        byte[] journalStart = kit.JournalImage.ToArray();
         string database = Path.Combine(kit.Directory, "db");
         var databases = new List<(int LogIndex, string Path)>();
         void SaveDatabase()
@@ -66,7 +75,7 @@ public sealed class CrashTests
             databases.Add((kit.Device!.Log.Count, copy));
         }
 
-        kit.Device!.Log.Clear(); // the mount itself writes nothing but a flush
+        kit.Device!.Log.Clear(); // what the mount wrote is durable, and in the copies
         SaveDatabase();
         var states = new List<string> { StoreCompare.Describe(kit, memory) };
         var acknowledged = new List<(int LogIndex, int Transactions)>();
@@ -112,6 +121,8 @@ public sealed class CrashTests
         {
             start.CopyTo(kit.Image, 0);
             DeviceOperation.Crash(kit.Image, writes, point, random);
+            journalStart.CopyTo(kit.JournalImage, 0);
+            DeviceOperation.Crash(kit.JournalImage, writes, point, random);
             string saved = databases.Last(entry => entry.LogIndex <= point).Path;
             System.IO.Directory.Delete(database, recursive: true);
             CopyFolder(saved, database);

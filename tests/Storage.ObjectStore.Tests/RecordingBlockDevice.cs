@@ -8,12 +8,17 @@ namespace Storage.ObjectStore.Tests;
 /// them.</summary>
 internal sealed class RecordingBlockDevice(IEventLoop loop, byte[] image, bool record = false) : IBlockDevice
 {
+    private TimeSpan _busyUntil;
+
+    /// <summary>How long each operation takes. Operations take turns, as at the one arm of a hard disk.</summary>
+    public TimeSpan AccessTime { get; init; }
+
     public byte[] Image { get; } = image;
 
     public long Length => Image.Length;
 
     /// <summary>Writes and flushes since the start, in the order they completed.</summary>
-    public List<DeviceOperation> Log { get; } = [];
+    public List<DeviceOperation> Log { get; init; } = [];
 
     /// <summary>Error number that writes return from now on; 0 for none.</summary>
     public int WriteError { get; set; }
@@ -22,15 +27,12 @@ internal sealed class RecordingBlockDevice(IEventLoop loop, byte[] image, bool r
     {
         Assert.True(offset % 4096 == 0 && destination.Length % 4096 == 0 && destination.Offset % 4096 == 0);
         PageBuffer buffer = destination.Buffer!.Retain();
-        loop.Post(
-            _ =>
-            {
-                Image.AsSpan((int)offset, destination.Length).CopyTo(destination.Span);
-                buffer.Release();
-                completion.OnDone(destination.Length);
-            },
-            null
-        );
+        Complete(_ =>
+        {
+            Image.AsSpan((int)offset, destination.Length).CopyTo(destination.Span);
+            buffer.Release();
+            completion.OnDone(destination.Length);
+        });
     }
 
     public void Write(long offset, BufferSegment source, bool durable, BlockCompletion completion)
@@ -38,90 +40,93 @@ internal sealed class RecordingBlockDevice(IEventLoop loop, byte[] image, bool r
         Assert.True(offset % 4096 == 0 && source.Length % 4096 == 0 && source.Offset % 4096 == 0);
         PageBuffer buffer = source.Buffer!.Retain();
         int issued = Log.Count;
-        loop.Post(
-            _ =>
+        Complete(_ =>
+        {
+            if (WriteError == 0)
             {
-                if (WriteError == 0)
+                source.Span.CopyTo(Image.AsSpan((int)offset));
+                if (record)
                 {
-                    source.Span.CopyTo(Image.AsSpan((int)offset));
-                    if (record)
-                    {
-                        Log.Add(new DeviceOperation(offset, source.Span.ToArray(), durable, issued));
-                    }
+                    Log.Add(new DeviceOperation(Image, offset, source.Span.ToArray(), durable, issued));
                 }
+            }
 
-                buffer.Release();
-                completion.OnDone(WriteError == 0 ? source.Length : -WriteError);
-            },
-            null
-        );
+            buffer.Release();
+            completion.OnDone(WriteError == 0 ? source.Length : -WriteError);
+        });
     }
 
     public void Flush(BlockCompletion completion)
     {
         int issued = Log.Count;
-        loop.Post(
-            _ =>
+        Complete(_ =>
+        {
+            if (record)
             {
-                if (record)
-                {
-                    Log.Add(new DeviceOperation(0, null, false, issued));
-                }
+                Log.Add(new DeviceOperation(Image, 0, null, false, issued));
+            }
 
-                completion.OnDone(0);
-            },
-            null
-        );
+            completion.OnDone(0);
+        });
     }
 
     // A discarded range may read as anything.
     public void Discard(long offset, long length, BlockCompletion completion)
     {
         int issued = Log.Count;
-        loop.Post(
-            _ =>
+        Complete(_ =>
+        {
+            byte[] garbage = new byte[length];
+            Array.Fill(garbage, (byte)0xDD);
+            garbage.CopyTo(Image, offset);
+            Discarded += length;
+            if (record)
             {
-                byte[] garbage = new byte[length];
-                Array.Fill(garbage, (byte)0xDD);
-                garbage.CopyTo(Image, offset);
-                Discarded += length;
-                if (record)
-                {
-                    Log.Add(new DeviceOperation(offset, garbage, false, issued));
-                }
+                Log.Add(new DeviceOperation(Image, offset, garbage, false, issued));
+            }
 
-                completion.OnDone(0);
-            },
-            null
-        );
+            completion.OnDone(0);
+        });
     }
 
     public long Discarded { get; private set; }
 
     public void Dispose() { }
+
+    private void Complete(Action<object?> operation)
+    {
+        if (AccessTime == TimeSpan.Zero)
+        {
+            loop.Post(operation, null);
+            return;
+        }
+
+        _busyUntil = (_busyUntil > loop.Now ? _busyUntil : loop.Now) + AccessTime;
+        loop.Schedule(_busyUntil - loop.Now, operation, null);
+    }
 }
 
 /// <summary>A write, or a flush if it has no data. Issued is the number of operations that had completed when it was
 /// issued.</summary>
-internal sealed record DeviceOperation(long Offset, byte[]? Data, bool Durable, int Issued)
+internal sealed record DeviceOperation(byte[] Image, long Offset, byte[]? Data, bool Durable, int Issued)
 {
     private const int Sector = 512;
 
     /// <summary>Brings an image to one of the states that a crash after so many completed operations may
-    /// leave.</summary>
+    /// leave. Operations on other images count as time only: a flush of one device does nothing for another.</summary>
     public static void Crash(byte[] image, List<DeviceOperation> log, int point, Random random)
     {
         int flushed = 0; // writes that completed before the last completed flush was issued are safe
         for (int i = 0; i < point; i++)
         {
-            flushed = log[i].Data is null ? Math.Max(flushed, log[i].Issued) : flushed;
+            flushed = log[i].Data is null && log[i].Image == image ? Math.Max(flushed, log[i].Issued) : flushed;
         }
 
         var unsafeWrites = new List<DeviceOperation>();
         for (int i = 0; i < log.Count; i++)
         {
             DeviceOperation write = log[i];
-            if (write.Data is null || (i >= point && write.Issued > point))
+            if (write.Data is null || write.Image != image || (i >= point && write.Issued > point))
             {
                 continue;
             }

@@ -45,7 +45,14 @@ internal sealed class StoreKit : IDisposable
         System.IO.Directory.CreateDirectory(Directory);
         Image = new byte[DiskBytes];
         var store = new Guid("6f3d0c51-2a7e-4a5b-9a0e-1c2d3e4f5a6b");
-        Superblock.Plan(store, DiskBytes, Options.JournalBytes).Write(Image.AsSpan(0, 4096));
+        Guid? journal = Options.SeparateJournal ? Guid.NewGuid() : null;
+        Superblock.Plan(store, DiskBytes, Options.JournalBytes, journal).Write(Image.AsSpan(0, 4096));
+        JournalImage = new byte[journal is null ? 0 : Superblock.HeadBytes + Options.JournalBytes];
+        if (journal is not null)
+        {
+            new JournalLabel(store, journal.Value).Write(JournalImage);
+        }
+
         StoreFolder.WriteFirstState(Path.Combine(Directory, "db"), store, Options);
     }
 
@@ -59,16 +66,27 @@ internal sealed class StoreKit : IDisposable
 
     public byte[] Image { get; }
 
+    /// <summary>The journal's device; empty unless the options ask for a separate journal.</summary>
+    public byte[] JournalImage { get; }
+
+    /// <summary>The data device. Its log also has the operations of the journal's device.</summary>
     public RecordingBlockDevice? Device { get; private set; }
 
     /// <summary>What the store is told about pool 1 whenever it is opened.</summary>
     public PoolCompression Compression { get; init; }
 
+    /// <summary>See <see cref="RecordingBlockDevice.AccessTime"/>; for the data device.</summary>
+    public TimeSpan AccessTime { get; init; }
+
     public DiskObjectStore Open(bool record = false)
     {
-        Device = new RecordingBlockDevice(Loop, Image, record);
+        Device = new RecordingBlockDevice(Loop, Image, record) { AccessTime = AccessTime };
+        DiskStoreOptions options = Options with
+        {
+            OpenJournal = () => new RecordingBlockDevice(Loop, JournalImage, record) { Log = Device.Log },
+        };
         DiskObjectStore store = Loop.Run(
-            () => DiskObjectStore.OpenAsync(Loop, Device, Path.Combine(Directory, "db"), Options),
+            () => DiskObjectStore.OpenAsync(Loop, Device, Path.Combine(Directory, "db"), options),
             TimeSpan.FromMinutes(1)
         );
         store.SetCompression(1, new CompressionSettings(Compression));

@@ -87,7 +87,12 @@ internal sealed class SoakedStore(
             loop,
             BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.BlockFileName)),
             Path.Combine(folder, DiskObjectStore.DatabaseName),
-            new DiskStoreOptions { MemoryTargetBytes = memory, WriteBackPlace = place }
+            new DiskStoreOptions
+            {
+                MemoryTargetBytes = memory,
+                WriteBackPlace = place,
+                OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),
+            }
         );
         store.Failed += error => throw new IOException("the store failed", error);
         foreach (CollectionId collection in Workload.Collections)

@@ -6,7 +6,7 @@ using Storage.ObjectStore.Disk;
 namespace Storage.StoreSoak;
 
 /// <summary>Starts the store's process again and again, kills it or lets it close, and compares what it says with the
-/// model.</summary>
+/// model. With an odd seed the store has its journal on another device.</summary>
 internal sealed class Supervisor(string folder, TimeSpan duration, long size, int seed)
 {
     // The soak's own share of the process comes on top of a daemon's: the text of the store, the transactions in
@@ -31,9 +31,18 @@ internal sealed class Supervisor(string folder, TimeSpan duration, long size, in
     /// <returns>The exit code: 0 if all was as it should be.</returns>
     public int Run()
     {
-        DiskObjectStore.Format(folder, size, Guid.NewGuid());
+        bool separateJournal = seed % 2 != 0;
+        DiskObjectStore.Format(
+            folder,
+            size,
+            Guid.NewGuid(),
+            new DiskStoreOptions { SeparateJournal = separateJournal }
+        );
         var clock = Stopwatch.StartNew();
-        Console.WriteLine($"soak of {duration.TotalMinutes:F0} minutes in {folder}, seed {seed}");
+        Console.WriteLine(
+            $"soak of {duration.TotalMinutes:F0} minutes in {folder}, seed {seed}, journal "
+                + (separateJournal ? "in a file of its own" : "in the block file")
+        );
         while (clock.Elapsed < duration && _problems.Count == 0)
         {
             Live(

@@ -49,6 +49,11 @@ internal static class DiskContent
             return "an OSD's store";
         }
 
+        if (JournalLabel.HasMagic(start))
+        {
+            return "an OSD's journal";
+        }
+
         foreach ((int offset, byte[] mark, string name) in s_marks)
         {
             if (start.Length >= offset + mark.Length && start.Slice(offset, mark.Length).SequenceEqual(mark))

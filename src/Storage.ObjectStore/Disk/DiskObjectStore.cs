@@ -9,7 +9,7 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>
 /// The production store: a block file or raw device with the journal ring and the data, and a metadata database beside
-/// it.
+/// it. The ring may have a faster device of its own.
 /// </summary>
 /// <remarks>
 /// A transaction is encoded into the open journal batch and applied to memory at once. Batches go to the ring one at a
@@ -25,6 +25,10 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     /// <summary>Name of the block file (or of a link to a raw device) in the store's directory.</summary>
     public const string BlockFileName = "block";
 
+    /// <summary>Name of the journal's file (or of a link to a raw device), in a store made with
+    /// <see cref="DiskStoreOptions.SeparateJournal"/>.</summary>
+    public const string JournalFileName = "journal";
+
     /// <summary>Name of the metadata database's directory.</summary>
     public const string DatabaseName = "db";
 
@@ -33,10 +37,14 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     private DiskObjectStore(
         IEventLoop loop,
         IBlockDevice device,
+        IBlockDevice? journal,
         MetadataDatabase database,
         Superblock super,
         DiskStoreOptions options
-    ) => _parts = new StoreParts(loop, device, database, super, options, failed: error => Failed?.Invoke(error));
+    ) =>
+        _parts = new StoreParts(loop, device, journal, database, super, options, failed: error =>
+            Failed?.Invoke(error)
+        );
 
     /// <summary>Makes a new store: allocates the block file, zeroes the journal ring and creates the database.
     /// Blocking.</summary>
@@ -67,6 +75,15 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     public static (long Before, long After) Grow(string directory, long sizeBytes) =>
         StoreFolder.Grow(directory, sizeBytes);
 
+    /// <summary>Moves the journal of a stopped store from its block file to <see cref="JournalFileName"/>, a file or a
+    /// link to a raw device. The ring keeps its size, and its old place stays unused. Does nothing if the journal has
+    /// moved already, so it can be repeated after a crash. Blocking.</summary>
+    /// <param name="directory">The store's directory.</param>
+    /// <exception cref="DiskNotEmptyException">The journal's device holds something else.</exception>
+    /// <exception cref="IOException">The store is in use, or the device is too small or refuses.</exception>
+    /// <exception cref="MalformedDataException">Not a store.</exception>
+    public static void MoveJournal(string directory) => StoreFolder.MoveJournal(directory);
+
     /// <summary>Opens a store: reads the metadata, replays the journal, makes a checkpoint.</summary>
     /// <param name="loop">The loop it lives on; called on it.</param>
     /// <param name="device">The block file or device; the store disposes it.</param>
@@ -90,13 +107,24 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
             throw new IOException($"the metadata database {databasePath} is missing");
         }
 
-        var database = new MetadataDatabase(
-            databasePath,
-            create: false,
-            options.DatabaseCacheBytes,
-            options.DatabaseCompaction
-        );
-        var store = new DiskObjectStore(loop, device, database, super, options);
+        IBlockDevice? journal = await SeparateJournal.OpenAsync(super, options);
+        MetadataDatabase database;
+        try
+        {
+            database = new MetadataDatabase(
+                databasePath,
+                create: false,
+                options.DatabaseCacheBytes,
+                options.DatabaseCompaction
+            );
+        }
+        catch
+        {
+            journal?.Dispose();
+            throw;
+        }
+
+        var store = new DiskObjectStore(loop, device, journal, database, super, options);
         try
         {
             await store._parts.MountAsync();
@@ -114,6 +142,9 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
 
     /// <summary>Identity of this store, as written by mkfs.</summary>
     public Guid StoreId => _parts.Super.Store;
+
+    /// <summary>True if the journal has a device of its own.</summary>
+    public bool HasSeparateJournal => _parts.Super.JournalId is not null;
 
     /// <summary>Why the store stopped accepting writes, or null while it is well.</summary>
     public Exception? Failure => _parts.Health.Failure;

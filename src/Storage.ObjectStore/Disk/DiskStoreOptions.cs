@@ -1,3 +1,4 @@
+using Storage.ObjectStore.Device;
 using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
@@ -8,6 +9,15 @@ public sealed record DiskStoreOptions
     /// <summary>Bytes of the journal ring; used by mkfs only. 0 chooses by the device's size: an eighth, 4 MiB to 512
     /// MiB.</summary>
     public long JournalBytes { get; init; }
+
+    /// <summary>Put the journal into <see cref="DiskObjectStore.JournalFileName"/> in the store's directory, a file or
+    /// a link to a raw device; used by mkfs only. On a device the ring has at most the device's size less 1
+    /// MiB.</summary>
+    public bool SeparateJournal { get; init; }
+
+    /// <summary>Opens the journal's device; called only for a store that was made with <see cref="SeparateJournal"/>.
+    /// The store disposes the device.</summary>
+    public Func<IBlockDevice>? OpenJournal { get; init; }
 
     /// <summary>Make the store although the disk holds something else; used by mkfs only.</summary>
     public bool Overwrite { get; init; }

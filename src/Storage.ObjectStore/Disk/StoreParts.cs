@@ -20,10 +20,12 @@ internal sealed class StoreParts : IDisposable
     private readonly CheckpointSnapshot _snapshot;
     private readonly DatabaseThread _databaseThread;
     private readonly Action<Exception> _failed;
+    private readonly IBlockDevice? _journalDevice; // null where the ring lies on the data device
 
     public StoreParts(
         IEventLoop loop,
         IBlockDevice device,
+        IBlockDevice? journalDevice,
         MetadataDatabase database,
         Superblock super,
         DiskStoreOptions options,
@@ -32,6 +34,7 @@ internal sealed class StoreParts : IDisposable
     {
         (Device, Database, Super, Pool) = (device, database, super, options.Pool);
         _failed = failed;
+        _journalDevice = journalDevice;
         var periods = new ReadPeriods();
         Health = new StoreHealth(OnFailed);
         _databaseThread = new DatabaseThread(options.InlineCheckpoints);
@@ -47,7 +50,7 @@ internal sealed class StoreParts : IDisposable
         // The ways to the disk: the journal, large writes, and write-back of small ones.
         Journal = new Journal(
             loop,
-            device,
+            journalDevice ?? device,
             super,
             Pool,
             Memory,
@@ -228,6 +231,7 @@ internal sealed class StoreParts : IDisposable
     {
         var mount = new StoreMount(
             Device,
+            _journalDevice ?? Device,
             Super,
             Database,
             Pool,
@@ -292,6 +296,7 @@ internal sealed class StoreParts : IDisposable
         _snapshot.Dispose();
         Database.Dispose();
         Device.Dispose();
+        _journalDevice?.Dispose();
         Cache.Dispose();
         _packer.Dispose();
         Exception reason = Health.Failure ?? new ObjectDisposedException(nameof(DiskObjectStore));

@@ -8,7 +8,8 @@ namespace Storage.ObjectStore.Disk;
 /// First block of a store, and a copy in the second; written by mkfs and when the store grows, the copy first: <c>0
 /// magic(8) 8 version(1) 9 zero(3) 12 block size(4) 16 store id(16) 32 length(8) 40 ring offset(8) 48 ring length(8) 56
 /// data offset(8) 64 data units(4) 68 parts 4092 CRC-32C(4)</c>. See <see cref="SuperblockPart"/>; the version is 2,
-/// and 3 where a part is required. Units that 4 bytes cannot count stand in the part <see cref="WideUnits"/>.
+/// and 3 where a part is required. Units that 4 bytes cannot count stand in the part <see cref="WideUnits"/>. With
+/// the part <see cref="JournalElsewhere"/>, the ring's offset and length are those on the journal device.
 /// </summary>
 internal sealed record Superblock(
     Guid Store,
@@ -28,6 +29,16 @@ internal sealed record Superblock(
     /// <summary>The part of a disk whose last units 32 bits cannot name: their number(8).</summary>
     private const string WideUnits = "disk above 16 TiB";
 
+    /// <summary>The part of a store whose journal has a device of its own: the <see cref="JournalId"/>(16).</summary>
+    private const string JournalElsewhere = "journal on another device";
+
+    /// <summary>Bytes at the start of a device that hold neither journal nor data.</summary>
+    public const long HeadBytes = 1 << 20;
+
+    /// <summary>The id in the <see cref="JournalLabel"/> of the device with the ring; null if the ring lies on this
+    /// device.</summary>
+    public Guid? JournalId { get; init; }
+
     /// <summary>What later builds added and this one does not know, but keeps when the store grows.</summary>
     public IReadOnlyList<SuperblockPart> UnknownParts { get; init; } = [];
 
@@ -37,10 +48,10 @@ internal sealed record Superblock(
     /// <summary>Where a unit of the data region begins on the device; units are numbered from 1.</summary>
     public long UnitOffset(long unit) => DataOffset + (unit - 1) * StoreLimits.BlockSize;
 
-    public static Superblock Plan(Guid store, long length, long ringLength)
+    public static Superblock Plan(Guid store, long length, long ringLength, Guid? journalId = null)
     {
-        const long RingStart = 1 << 20;
-        long units = (length - RingStart - ringLength) / StoreLimits.BlockSize;
+        long dataOffset = journalId is null ? HeadBytes + ringLength : HeadBytes;
+        long units = (length - dataOffset) / StoreLimits.BlockSize;
         if (units is < 256 or > SpaceMap.MostUnits)
         {
             throw new ArgumentException(
@@ -48,7 +59,7 @@ internal sealed record Superblock(
             );
         }
 
-        return new Superblock(store, length, RingStart, ringLength, RingStart + ringLength, units);
+        return new Superblock(store, length, HeadBytes, ringLength, dataOffset, units) { JournalId = journalId };
     }
 
     /// <summary>The same store on a longer device.</summary>
@@ -80,6 +91,11 @@ internal sealed record Superblock(
             byte[] units = new byte[sizeof(long)];
             BinaryPrimitives.WriteInt64LittleEndian(units, DataUnits);
             parts.Insert(0, new SuperblockPart(WideUnits, IsRequired: true, units));
+        }
+
+        if (JournalId is { } journal)
+        {
+            parts.Insert(0, new SuperblockPart(JournalElsewhere, IsRequired: true, journal.ToByteArray()));
         }
 
         block[8] = parts.Exists(static part => part.IsRequired) ? WithRequiredParts : Version;
@@ -132,8 +148,8 @@ internal sealed record Superblock(
         }
 
         List<SuperblockPart> parts = SuperblockPart.Read(block[PartsAt..ChecksumAt]);
-        SuperblockPart? wide = parts.Find(static part => part.Name == WideUnits);
-        parts.RemoveAll(static part => part.Name == WideUnits);
+        SuperblockPart? wide = TakePart(parts, WideUnits, sizeof(long));
+        SuperblockPart? journal = TakePart(parts, JournalElsewhere, 16);
         var result = new Superblock(
             new Guid(block.Slice(16, 16)),
             BinaryPrimitives.ReadInt64LittleEndian(block[32..]),
@@ -146,6 +162,7 @@ internal sealed record Superblock(
         )
         {
             UnknownParts = parts,
+            JournalId = journal is null ? null : new Guid(journal.Value.Span),
         };
         if (parts.Find(static part => part.IsRequired) is { } unknown)
         {
@@ -160,5 +177,15 @@ internal sealed record Superblock(
         }
 
         return result;
+    }
+
+    /// <summary>Removes a part that this build knows from the list; null if it is not there.</summary>
+    private static SuperblockPart? TakePart(List<SuperblockPart> parts, string name, int length)
+    {
+        SuperblockPart? found = parts.Find(part => part.Name == name);
+        parts.RemoveAll(part => part.Name == name);
+        return found is null || found.Value.Length == length
+            ? found
+            : throw new MalformedDataException($"the superblock's part '{name}' has {found.Value.Length} bytes");
     }
 }

@@ -71,7 +71,8 @@ internal sealed class JournalReader(IBlockDevice device, Superblock super, Buffe
                     {
                         throw new MalformedDataException(
                             $"journal batch {_nextSequence} at offset "
-                                + $"{super.RingOffset + (_head % super.RingLength)} of the block file is damaged, "
+                                + $"{super.RingOffset + (_head % super.RingLength)} of the "
+                                + $"{(super.JournalId is null ? "block file" : "journal device")} is damaged, "
                                 + $"but batch {sequence} after it is there: "
                                 + "the disk lost acknowledged writes. The store is left as it is; make the OSD anew "
                                 + "on a good disk and let it be filled from the other copies."

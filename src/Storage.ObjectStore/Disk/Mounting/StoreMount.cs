@@ -7,7 +7,8 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>A mount: the database says how things were at the last checkpoint, the journal what came after.</summary>
 /// <param name="device">The block file or device.</param>
-/// <param name="super">Its superblock.</param>
+/// <param name="journalDevice">The device with the ring: the same one, unless the superblock names another.</param>
+/// <param name="super">The superblock.</param>
 /// <param name="database">The metadata database.</param>
 /// <param name="pool">Memory for what the ring holds.</param>
 /// <param name="found">Keeps that while the mount lasts.</param>
@@ -17,6 +18,7 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="numbers">Go on behind the last checkpoint's.</param>
 internal sealed class StoreMount(
     IBlockDevice device,
+    IBlockDevice journalDevice,
     Superblock super,
     MetadataDatabase database,
     BufferPool pool,
@@ -64,12 +66,22 @@ internal sealed class StoreMount(
         }
 
         // What a killed process left in the device's cache must be durable before anything is built on having read it.
-        var flush = new AwaitableCompletion();
-        device.Flush(flush);
-        DeviceResult.Check(await flush.Task, 0, "flush");
+        await FlushAsync(device);
+        MountStamps? stamps = super.JournalId is { } id ? new MountStamps(device, journalDevice, id, pool) : null;
+        if (stamps is not null)
+        {
+            await FlushAsync(journalDevice);
+            await stamps.CheckAsync(state.Epoch);
+        }
+
         numbers.Resume(state.LastNumber);
         List<JournalBatch> batches = found.Begin();
-        await new JournalReader(device, super, pool, state).ReadAsync(batches);
+        await new JournalReader(journalDevice, super, pool, state).ReadAsync(batches);
+        if (stamps is not null)
+        {
+            await stamps.AdvanceAsync(state.Epoch + 1);
+        }
+
         journal.Resume(in state, batches);
         loader.Load();
         foreach (JournalBatch batch in batches)
@@ -79,5 +91,12 @@ internal sealed class StoreMount(
 
         found.End();
         journal.BeginEpoch(state.Epoch + 1);
+    }
+
+    private static async Task FlushAsync(IBlockDevice target)
+    {
+        var flush = new AwaitableCompletion();
+        target.Flush(flush);
+        DeviceResult.Check(await flush.Task, 0, "flush");
     }
 }
