@@ -37,6 +37,17 @@ public static class FormatLevel
     /// So gateways may write what those of level 4 would misread.</summary>
     public const byte Gateways = 5;
 
+    /// <summary>The map says for which volumes a snapshot barrier was moved; older monitors would not keep
+    /// that.</summary>
+    public const byte VolumeBarriers = Gateways;
+
+    /// <summary>OSDs count what each volume takes in a PG; older ones would leave the counters stale.</summary>
+    public const byte VolumeUsage = Gateways;
+
+    /// <summary>Buckets keep counters of what they store, which older OSDs could not add to and older gateways would
+    /// leave stale. Their indexes may be divided into ranges of keys.</summary>
+    public const byte BucketCounters = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

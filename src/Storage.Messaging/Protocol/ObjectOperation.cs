@@ -186,7 +186,7 @@ public readonly ref struct OperationStep
                 or OperationCode.SetAttribute
                 or OperationCode.RemoveAttribute
                 or >= OperationCode.SetOmap
-                and <= OperationCode.ClearOmap;
+                and <= OperationCode.AddToOmap;
 
     /// <summary>Whether a step takes Length bytes from the data segment.</summary>
     /// <param name="code">The step.</param>

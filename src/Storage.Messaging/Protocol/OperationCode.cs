@@ -90,6 +90,12 @@ public enum OperationCode : byte
     /// <summary>Remove all omap entries.</summary>
     ClearOmap = 35,
 
+    /// <summary>Add the numbers in Value to those of omap Key (<see cref="OmapCounters"/>); creates the object. A
+    /// missing entry counts as zeroes, and an entry that becomes all zeroes is removed. Invalid if the lengths differ.
+    /// OSDs know it from format level 5 on. An operation that is sent again may be carried out again, so it needs a
+    /// guard that fails the second time.</summary>
+    AddToOmap = 36,
+
     /// <summary>Guard: the object exists, else NotFound.</summary>
     AssertExists = 40,
 

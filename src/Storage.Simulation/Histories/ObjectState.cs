@@ -214,6 +214,13 @@ public sealed class ObjectState
                     omap = s_empty;
                     changes |= exists;
                     break;
+                case OperationCode.AddToOmap:
+                    // The workload's entries hold one number each.
+                    long sum = BitConverter.ToInt64(step.Value);
+                    sum += omap.TryGetValue(step.Key, out byte[]? before) ? BitConverter.ToInt64(before) : 0;
+                    omap = sum == 0 ? omap.Remove(step.Key) : omap.SetItem(step.Key, BitConverter.GetBytes(sum));
+                    exists = changes = true;
+                    break;
                 default:
                     throw new NotSupportedException($"the model has no step {step.Code}");
             }

@@ -255,7 +255,12 @@ internal sealed class ObjectWorkload : Workload
             case 16:
                 return ObjectCall.Of(
                     new CallStep(OperationCode.Create),
-                    new CallStep(OperationCode.RemoveOmap, Key: key)
+                    new CallStep(OperationCode.RemoveOmap, Key: key),
+                    new CallStep(
+                        OperationCode.AddToOmap,
+                        Key: "sum",
+                        Value: BitConverter.GetBytes(key == "a" ? -1L : 1)
+                    )
                 );
             case 17:
                 return ObjectCall.Of(

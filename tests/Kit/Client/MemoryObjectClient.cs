@@ -406,6 +406,15 @@ public sealed class MemoryObjectClient : IObjectClient
             case OperationCode.ClearOmap:
                 target?.Omap.Clear();
                 return ResultCode.Ok;
+            case OperationCode.AddToOmap:
+                byte[]? sums = OmapCounters.Add(run.Create().Omap.GetValueOrDefault(keyBytes), step.Value);
+                run.Object!.Omap.Remove(keyBytes);
+                if (sums is { Length: > 0 })
+                {
+                    run.Object.Omap[keyBytes] = sums;
+                }
+
+                return sums is null ? ResultCode.Invalid : ResultCode.Ok;
             case OperationCode.AssertExists:
                 return target is null ? ResultCode.NotFound : ResultCode.Ok;
             case OperationCode.AssertMissing:

@@ -111,6 +111,11 @@ internal sealed class Operations(Extremes random, ClusterMap map, PoolInfo pool,
         bool isLarge = random.OneIn(12);
         byte[] key = KeyFor(code, isLarge);
         byte[] value = random.Bytes(random.OneIn(3) ? 0 : Size(isLarge, FrameHeader.LongestBody - 1000));
+        if (code == OperationCode.AddToOmap && !random.OneIn(4))
+        {
+            value = random.Bytes(sizeof(long) * random.Pick(1, 1, 2, 16, 17)); // few other lengths are accepted
+        }
+
         long offset = random.Mostly(random.Length(1 << 20) & (random.OneIn(2) ? -1 : ~4095), 4);
         long length = OperationStep.CarriesData(code)
             ? random.Mostly(Size(isLarge, FrameHeader.LongestData), 30)

@@ -215,9 +215,33 @@ internal struct WriteEvaluation
                 }
 
                 return ResultCode.Ok;
+            case OperationCode.AddToOmap:
+                return AddToOmap(step.Key, step.Value);
             default:
                 return RunQuery(in step);
         }
+    }
+
+    // The transaction gets the sum, so replicas and the journal's replay add nothing themselves.
+    private ResultCode AddToOmap(ReadOnlySpan<byte> key, ReadOnlySpan<byte> amounts)
+    {
+        TryGetOmap(key, out ReadOnlyMemory<byte> stored);
+        if (OmapCounters.Add(stored.Span, amounts) is not { } sums)
+        {
+            return ResultCode.Invalid;
+        }
+
+        Create();
+        if (sums.Length == 0)
+        {
+            _transaction.RemoveOmap(_collection, _operation.Object, key.ToArray());
+        }
+        else
+        {
+            _transaction.SetOmap(_collection, _operation.Object, key.ToArray(), sums);
+        }
+
+        return ResultCode.Ok;
     }
 
     private void RemoveObject()
