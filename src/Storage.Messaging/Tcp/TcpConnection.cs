@@ -161,6 +161,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         {
             var remote = stream.RemoteEndPoint as IPEndPoint;
             RemoteAddress = remote is null ? default : new NodeAddress(remote.Address.ToString(), remote.Port);
+            _transport.Incoming.Add(this);
         }
 
         _helloTimer = _transport.Loop.Schedule(
@@ -215,6 +216,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
 
         _ended = true;
         Guard.OnClosed(this);
+        _transport.Incoming.Remove(this);
         _helloTimer?.Cancel();
         _cutTimer?.Cancel();
         _transport.Options.Filter?.Remove(this);
@@ -311,6 +313,12 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         }
 
         bool strange = hello.Fsid != Guid.Empty && _transport.Fsid != Guid.Empty && hello.Fsid != _transport.Fsid;
+        if (_accept is not null && !strange && !_transport.Incoming.TryAdmit(this))
+        {
+            CloseWith(CloseReason.Local);
+            return;
+        }
+
         if (_accept is not null)
         {
             GreetUnlessHeld(); // also to a stranger: it then knows why it is turned away

@@ -20,6 +20,12 @@ public sealed record TcpTransportOptions
     /// <summary>How long the peer has to say who it is. Default 10 s.</summary>
     public TimeSpan HelloTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>Accepted connections that have not said who they are; beyond that the oldest one ends.</summary>
+    internal int MostStrangers { get; init; } = 4096;
+
+    /// <summary>Accepted connections of clients, of OSDs, and of monitors, each; further ones are refused.</summary>
+    internal int MostOfOneKind { get; init; } = 16384;
+
     /// <summary>Bytes queued on one connection at which it is given up, whoever ignored the watermark. Default 256
     /// MiB.</summary>
     public long MaxQueuedBytes { get; init; } = 256L << 20;
@@ -71,6 +77,7 @@ public sealed class TcpTransport : ITransport
         Fsid = fsid;
         Options = options ?? new TcpTransportOptions();
         Guard = new ConnectionGuard(this, Options.Identity);
+        Incoming = new AcceptedConnections(this);
     }
 
     /// <summary>Something to log: a connection closed because of what the peer sent, or accepting failed.</summary>
@@ -98,6 +105,8 @@ public sealed class TcpTransport : ITransport
     internal TcpTransportOptions Options { get; }
 
     internal ConnectionGuard Guard { get; }
+
+    internal AcceptedConnections Incoming { get; }
 
     /// <inheritdoc/>
     public IConnection Connect(NodeAddress address, IConnectionHandler handler)
