@@ -99,6 +99,23 @@ public sealed class RawImageTests : IDisposable
         Assert.Contains(words, failure.Message, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task AProgramOutlivesTheThreadThatAskedForIt()
+    {
+        ImageTool? started = null;
+        var asking = new Thread(() =>
+        {
+            started = ImageTool.Start("sh", ["-c", "echo ready; cat"], TimeSpan.FromSeconds(10), "install it");
+            started.Output.ReadLine();
+        });
+        asking.Start();
+        asking.Join();
+        using ImageTool tool = started!;
+        tool.Feed(new MemoryStream("alive"u8.ToArray()), default);
+        Assert.Equal("alive", await tool.Output.ReadToEndAsync());
+        await tool.EndAsync("failed", 0, default);
+    }
+
     [Theory]
     [InlineData(0, null)]
     [InlineData(100, 200L)]

@@ -4,8 +4,9 @@ using System.Diagnostics;
 namespace Storage.Cli.Images;
 
 /// <summary>
-/// A running program that unpacks or converts an image. Disposing it ends the program. An image may come from anybody
-/// and the machine may be a monitor's, so the program has limits on its memory and its processor time.
+/// A running program that unpacks or converts an image. Disposing it ends the program, and so does the death of this
+/// process. An image may come from anybody and the machine may be a monitor's, so the program has limits on its memory
+/// and its processor time.
 /// </summary>
 internal sealed class ImageTool : IDisposable
 {
@@ -18,11 +19,12 @@ internal sealed class ImageTool : IDisposable
     private readonly Task<string> _complaint;
     private readonly string _whenMissing;
     private readonly long _seconds;
+    private readonly TaskCompletionSource _disposed;
     private Task _feeding = Task.CompletedTask;
 
-    private ImageTool(Process process, string whenMissing, long seconds)
+    private ImageTool(Process process, string whenMissing, long seconds, TaskCompletionSource disposed)
     {
-        (_process, _whenMissing, _seconds) = (process, whenMissing, seconds);
+        (_process, _whenMissing, _seconds, _disposed) = (process, whenMissing, seconds, disposed);
         _complaint = ReadComplaintAsync(process.StandardError);
     }
 
@@ -41,9 +43,10 @@ internal sealed class ImageTool : IDisposable
     public static ImageTool Start(string program, string[] arguments, TimeSpan time, string whenMissing)
     {
         long seconds = (long)time.TotalSeconds;
+        string[] limits = [$"--data={MostMemory}", $"--cpu={seconds}", "--core=0"];
         var start = new ProcessStartInfo(
-            "prlimit",
-            [$"--data={MostMemory}", $"--cpu={seconds}", "--core=0", "--", program, .. arguments]
+            "setpriv",
+            ["--pdeathsig", "KILL", "--", "prlimit", .. limits, "--", program, .. arguments]
         )
         {
             RedirectStandardInput = true,
@@ -52,11 +55,12 @@ internal sealed class ImageTool : IDisposable
         };
         try
         {
-            return new ImageTool(Process.Start(start)!, whenMissing, seconds);
+            var disposed = new TaskCompletionSource();
+            return new ImageTool(StartOnOwnThread(start, disposed.Task), whenMissing, seconds, disposed);
         }
         catch (Win32Exception e)
         {
-            throw new OperatorException($"{program} runs under prlimit, which is missing: install util-linux.", e);
+            throw new OperatorException($"{program} runs under setpriv, which is missing: install util-linux.", e);
         }
     }
 
@@ -90,6 +94,26 @@ internal sealed class ImageTool : IDisposable
     {
         _process.Kill();
         _process.Dispose();
+        _disposed.TrySetResult();
+    }
+
+    // Linux sends the signal of a parent's death when the starting thread ends, and an idle thread of the pool does.
+    private static Process StartOnOwnThread(ProcessStartInfo start, Task disposed)
+    {
+        var starting = new Task<Process>(() => Process.Start(start)!);
+        new Thread(() =>
+        {
+            starting.RunSynchronously(TaskScheduler.Default);
+            if (starting.IsCompletedSuccessfully)
+            {
+                disposed.Wait();
+            }
+        })
+        {
+            IsBackground = true,
+            Name = "image tool",
+        }.Start();
+        return starting.GetAwaiter().GetResult();
     }
 
     // A damaged image can make the program print a line for each cluster: the first ones are kept.
