@@ -244,7 +244,11 @@ public sealed partial class DiffImportTests
                 }
             );
             await removal!;
-            Assert.IsAssignableFrom<IOException>(failure);
+            Assert.Contains(
+                $"@{removed} was removed",
+                Assert.IsType<VolumeException>(failure).Message,
+                StringComparison.Ordinal
+            );
 
             void Remove(double done) =>
                 removal ??= _store.RemoveSnapshotAsync(s_source with { Snapshot = removed }).AsTask();

@@ -134,6 +134,17 @@ public sealed class MovedVolumeTests
         });
 
     [Fact]
+    public void AnOldNameLeadsIntoNoOtherPoolForWhoeverHasRightsOnlyInItsOwn() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await Store.Moved.OpenInPlaceAsync(Name("disk"), default);
+            await MoveAsync(Store, "disk", "fast/disk");
+            await RefusalAsync(() => Store.Moved.OpenInPlaceAsync(Name("disk"), default).AsTask());
+            await Store.Moved.OpenInPlaceAsync(Name("fast/disk"), default);
+        });
+
+    [Fact]
     public void AVolumeIsFoundByItsIdWithoutReadingTheDirectoryAndOnceWithItIfAnOlderReleaseNamedIt() =>
         _world.Run(async () =>
         {

@@ -119,6 +119,22 @@ public sealed class VolumeCreationTests
             Assert.Empty(await StoredAsync());
         });
 
+    [Fact]
+    public void AnUnfinishedCopyIsNotGivenToAMirrorAndCanBeRepeated() =>
+        _world.Run(async () =>
+        {
+            await BeginAsync();
+            Assert.False(await _world.EndsWithinAsync(12, store => MakeAsync(store, "copy")));
+            var mark = new MirrorMark(1, false);
+            VolumeInfo unfinished = await Store.GetAsync(Name("fast/new"));
+            VolumeException refusal = await RefusalAsync(() =>
+                Store.Mirrors.MarkAsync(unfinished, mark, default).AsTask()
+            );
+            Assert.Contains("repeat 'storage volume copy'", refusal.Message, StringComparison.Ordinal);
+            await MakeAsync(Store, "copy");
+            await Store.Mirrors.MarkAsync(await Store.GetAsync(Name("fast/new")), mark, default);
+        });
+
     private static async Task MakeAsync(VolumeStore store, string command)
     {
         VolumeName name = Name("fast/new");

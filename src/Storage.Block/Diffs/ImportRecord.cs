@@ -81,17 +81,8 @@ internal sealed record ImportRecord(string From, string To, string Source, long 
         CancellationToken cancellation
     )
     {
-        VolumeInfo info = volume.Info;
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
         VolumeStore.Put(operation, Attribute, value);
-        ResultCode result = await store.TryRunAsync(
-            info.PoolId,
-            info.HeaderObject,
-            operation,
-            cancellation,
-            evenIfFull: true,
-            volume.Maintenance
-        );
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {info.Name}");
+        await store.ChangeLockedHeaderAsync(volume, operation, cancellation);
     }
 }

@@ -65,15 +65,7 @@ internal sealed class SnapshotOrigins
             key: Encoding.UTF8.GetBytes(KeyOf(snapshot)),
             value: Encoding.UTF8.GetBytes(isConfirmed ? origin : Unconfirmed + origin)
         );
-        ResultCode result = await store.TryRunAsync(
-            info.PoolId,
-            info.HeaderObject,
-            operation,
-            cancellation,
-            evenIfFull: true,
-            volume.Maintenance
-        );
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {info.Name}");
+        await store.ChangeLockedHeaderAsync(volume, operation, cancellation);
     }
 
     /// <summary>Whether an import has noted where a snapshot comes from.</summary>

@@ -6,7 +6,8 @@ namespace Storage.Block;
 internal sealed class MirroredVolumes(VolumeStore store)
 {
     /// <summary>Gives a volume to a mirror, makes it a copy or usable again, or gives it free.</summary>
-    /// <exception cref="VolumeException">It is another mirror's, or is to be a copy and is in use.</exception>
+    /// <exception cref="VolumeException">It is another mirror's, or not finished, or is to be a copy and is in
+    /// use.</exception>
     internal async ValueTask MarkAsync(VolumeInfo info, MirrorMark mark, CancellationToken cancellation)
     {
         if (info.Mirror.IsSome && mark.IsSome && info.Mirror.Id != mark.Id)
@@ -17,6 +18,12 @@ internal sealed class MirroredVolumes(VolumeStore store)
         if (mark.IsSome)
         {
             VolumeStore.RefuseMoved(info);
+        }
+
+        // No moment could be taken of such a volume, and a mirrored one cannot be removed to repeat its command.
+        if (mark.IsSome && !info.Mirror.IsSome && (info.IsImporting || info.IsRemoving || info.Maker is not null))
+        {
+            store.RefuseUnlessWhole(info);
         }
 
         if (mark.IsCopy)

@@ -39,6 +39,17 @@ internal sealed class MovedVolumes(VolumeStore store)
             );
     }
 
+    /// <summary>Opens a volume only in the pool that its name says, for a caller who has checked the rights to that
+    /// pool.</summary>
+    /// <exception cref="VolumeException">It cannot be opened, or the name is the old one of a moved volume.</exception>
+    internal async ValueTask<Volume> OpenInPlaceAsync(VolumeName name, CancellationToken cancellation)
+    {
+        Volume volume = await store.OpenAsync(name, null, cancellation);
+        return volume.Info.Name.Pool == name.Pool
+            ? volume
+            : throw new VolumeException(VolumeProblem.NotFound, $"volume {name} was moved: use its new name");
+    }
+
     /// <summary>Refuses the removal of what is left while it holds data that the moved volume lacks.</summary>
     internal async ValueTask RefuseWhileNeededAsync(VolumeInfo info, CancellationToken cancellation)
     {

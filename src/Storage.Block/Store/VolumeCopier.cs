@@ -148,15 +148,9 @@ internal sealed class VolumeCopier(VolumeStore store)
                     {
                         Snapshot = VolumeMaker.SnapshotFor(copy.Info),
                     },
+                    source.Id,
                     cancellation
                 );
-
-            // The snapshot was taken by name, and the name may have passed to another volume.
-            if (end.Id != source.Id)
-            {
-                await store.RemoveSnapshotAsync(end, end.Snapshot!.Name, cancellation);
-                throw new VolumeException(VolumeProblem.Conflict, $"volume {name} was replaced meanwhile: try again");
-            }
 
             // Snapshots of mirrors and of other copies are left out: they may go at any moment.
             VolumeSnapshot[] stages =
@@ -221,7 +215,7 @@ internal sealed class VolumeCopier(VolumeStore store)
     )
     {
         await store.Import.SetSizeAsync(copy, from.Size, cancellation);
-        await VolumePieces.ForEachPieceAsync(
+        await store.Export.ReadPiecesAsync(
             from,
             since,
             0,

@@ -1,3 +1,6 @@
+using Storage.Client;
+using Storage.Messaging;
+
 namespace Storage.Block;
 
 /// <summary>Writes volumes, and their changes, to streams.</summary>
@@ -16,12 +19,19 @@ internal sealed class VolumeExport(VolumeStore store)
         Stream to,
         Action<double>? progress = null,
         CancellationToken cancellation = default
+    ) => await ExportAsync(await store.OpenAsync(name, null, cancellation), to, progress, cancellation);
+
+    /// <summary>Writes all bytes of a volume or snapshot that is open already.</summary>
+    internal async ValueTask ExportAsync(
+        Volume volume,
+        Stream to,
+        Action<double>? progress,
+        CancellationToken cancellation
     )
     {
-        Volume volume = await store.OpenAsync(name, null, cancellation);
         bool skipsHoles = to.CanSeek && to.Position >= to.Length;
         long at = 0;
-        await VolumePieces.ForEachPieceAsync(
+        await ReadPiecesAsync(
             volume,
             null,
             0,
@@ -85,7 +95,7 @@ internal sealed class VolumeExport(VolumeStore store)
         }
 
         await writer.BeginAsync(from, name.Snapshot, volume.Size, note, start, cancellation);
-        await VolumePieces.ForEachPieceAsync(
+        await ReadPiecesAsync(
             volume,
             since,
             start,
@@ -109,6 +119,41 @@ internal sealed class VolumeExport(VolumeStore store)
             cancellation
         );
         await writer.EndAsync(cancellation);
+    }
+
+    /// <summary>As <see cref="VolumePieces.ForEachPieceAsync"/>, but names the cause if a read fails because the
+    /// volume or one of the two snapshots was removed.</summary>
+    internal async ValueTask ReadPiecesAsync(
+        Volume volume,
+        VolumeSnapshot? since,
+        long start,
+        Func<long, VolumePiece, ValueTask> take,
+        Action<double>? progress,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            await VolumePieces.ForEachPieceAsync(volume, since, start, take, progress, cancellation);
+        }
+        catch (ObjectOperationException failure) when (failure.Result != ResultCode.Blocklisted)
+        {
+            VolumeName name = volume.Info.Name with { Snapshot = null };
+            VolumeInfo? now = await store.ReadHeaderAsync(volume.Info.PoolId, name, volume.Info.Id, cancellation);
+            VolumeSnapshot? gone = new[] { volume.Info.Snapshot, since }.FirstOrDefault(needed =>
+                needed is not null && now?.Snapshots.Named().Contains(needed.Id) != true
+            );
+            if (gone is null && now is { IsRemoving: false })
+            {
+                throw;
+            }
+
+            throw new VolumeException(
+                VolumeProblem.NotFound,
+                (gone is null ? $"volume {name}" : $"snapshot {name with { Snapshot = gone.Name }}")
+                    + " was removed while it was being read"
+            );
+        }
     }
 
     private async ValueTask<DiffNote?> DescribeAsync(

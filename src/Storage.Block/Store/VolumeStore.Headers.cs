@@ -138,6 +138,25 @@ public sealed partial class VolumeStore
         await ReadHeaderAsync(volume.PoolId, volume.Name, volume.Id, cancellation)
         ?? throw new VolumeException(VolumeProblem.NotFound, $"volume {volume.Name} is gone");
 
+    // For steps that need no other guard than the command's lock. They begin with AssertExists.
+    internal async ValueTask ChangeLockedHeaderAsync(
+        Volume volume,
+        ObjectOperation operation,
+        CancellationToken cancellation
+    )
+    {
+        VolumeInfo info = volume.Info;
+        ResultCode result = await TryRunAsync(
+            info.PoolId,
+            info.HeaderObject,
+            operation,
+            cancellation,
+            evenIfFull: true,
+            volume.Maintenance
+        );
+        ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {info.Name}");
+    }
+
     // What gateways of an older release would misunderstand is made only when none can come back.
     internal async ValueTask ExpectLevelAsync(byte level, CancellationToken cancellation)
     {

@@ -23,7 +23,15 @@ public sealed partial class VolumeStore
     /// <returns>The volume at the snapshot.</returns>
     /// <exception cref="VolumeException">No such volume, or the name is taken, or it has
     /// <see cref="VolumeSnapshots.Most"/> already.</exception>
-    public async ValueTask<VolumeInfo> CreateSnapshotAsync(VolumeName name, CancellationToken cancellation = default)
+    public ValueTask<VolumeInfo> CreateSnapshotAsync(VolumeName name, CancellationToken cancellation = default) =>
+        CreateSnapshotAsync(name, null, cancellation);
+
+    // With an id, it refuses if the name has passed to another volume.
+    internal async ValueTask<VolumeInfo> CreateSnapshotAsync(
+        VolumeName name,
+        string? volumeId,
+        CancellationToken cancellation
+    )
     {
         string wanted = NeedSnapshot(name);
         VolumeName volume = name with { Snapshot = null };
@@ -34,6 +42,11 @@ public sealed partial class VolumeStore
             VolumeInfo info = await GetAsync(volume, cancellation);
             await Openers.WaitForCommandAsync(new VolumeLockSteps(_client, info), volume, cancellation);
             info = await GetWholeAsync(volume, cancellation);
+            if (info.Id != (volumeId ?? info.Id))
+            {
+                throw new VolumeException(VolumeProblem.Conflict, $"volume {volume} was replaced meanwhile: try again");
+            }
+
             Mirrors.RefuseMirrorsSnapshot(info, wanted);
             if (info.Snapshots.Find(wanted) is { } known)
             {
