@@ -329,9 +329,7 @@ internal static class VolumeCommands
                     VolumeName wanted = VolumeName.Parse(run.Get(name));
                     if (run.Get(now) && run.Has(keep))
                     {
-                        throw new OperatorException(
-                            "--now removes the volume for good, and --keep keeps it: give one."
-                        );
+                        Warn("--keep has no effect beside --now, which removes the volume for good.");
                     }
 
                     TimeSpan? time = run.Get(now) ? null : Durations.Parse(run.Get(keep)!);
