@@ -52,6 +52,12 @@ public sealed class DashboardPrivilegeTests
     public void ACloneStaysInThePoolAndNamespaceOfItsParent(string snapshot, string typed, string made) =>
         Assert.Equal([snapshot, made], Read($"verb=volume clone&snapshot={snapshot}&name={typed}").Arguments);
 
+    [Theory]
+    [InlineData("cluster r, volumes rw pool=volumes", "storage volume export db - --no-follow")]
+    [InlineData("admin", "storage volume export db -")]
+    public void OnlyAnAdministratorDownloadsAMovedVolumeByItsOldName(string rights, string command) =>
+        Assert.Equal(command, Transfers.Download(new Visitor("user.me", Capabilities.Parse(rights)), "db").ToString());
+
     private static Change Read(string form) =>
         Change.Of(
             new FormCollection(

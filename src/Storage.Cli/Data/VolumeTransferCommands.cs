@@ -15,6 +15,10 @@ internal static class VolumeTransferCommands
     {
         var name = new Argument<string>("VOLUME") { Description = "The volume, or VOLUME@SNAPSHOT." };
         Argument<string> file = File("Where to; '-' for the standard output.");
+        var noFollow = new Option<bool>("--no-follow")
+        {
+            Description = "Refuse the old name of a volume that was moved to another pool.",
+        };
         return new Verb(
             "export",
             "Writes all bytes of a volume to a file, a pipe or a disk: a raw image. A file is replaced only when "
@@ -25,6 +29,7 @@ internal static class VolumeTransferCommands
         {
             name,
             file,
+            noFollow,
         }.Does(
             (run, cancellation) =>
                 WriteAsync(
@@ -33,8 +38,11 @@ internal static class VolumeTransferCommands
                     run.Get(file),
                     async (volumes, volume, to, progress) =>
                     {
-                        to.ExpectRoom((await volumes.OpenAsync(volume, null, cancellation).ConfigureAwait(true)).Size);
-                        await volumes.Export.ExportAsync(volume, to, progress, cancellation).ConfigureAwait(true);
+                        Volume open = run.Get(noFollow)
+                            ? await volumes.Moved.OpenInPlaceAsync(volume, cancellation).ConfigureAwait(true)
+                            : await volumes.OpenAsync(volume, null, cancellation).ConfigureAwait(true);
+                        to.ExpectRoom(open.Size);
+                        await volumes.Export.ExportAsync(open, to, progress, cancellation).ConfigureAwait(true);
                     },
                     cancellation
                 )

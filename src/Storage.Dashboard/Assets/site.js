@@ -63,6 +63,7 @@ addEventListener("submit", (event) => {
   if (listed && !form.elements.name && !confirm(`Replace ${name}?`)) return;
   const address = new URL(form.dataset.upload, location), request = new XMLHttpRequest();
   address.searchParams.set("name", name);
+  if (form.elements.raw?.checked) address.searchParams.set("format", "raw");
   request.upload.onprogress = (sent) => (state.value = `${Math.floor((100 * sent.loaded) / sent.total)} %`);
   request.onloadend = () => {
     state.value = request.status === 200 ? "Uploaded" : `Failed: ${request.responseText || "the connection broke"}`;

@@ -28,14 +28,19 @@ internal sealed class Transfers(Visit visit, Jobs jobs)
     }
 
     public Task SendImageAsync() =>
-        RunAsync(Change.Of("volume export", [visit["name"], "-"]), null, BeginDownload(visit["name"] + ".img"));
+        RunAsync(Download(visit.User!, visit["name"]), null, BeginDownload(visit["name"] + ".img"));
 
     public Task TakeImageAsync() =>
-        RunAsync(
-            Change.Of("volume import", ["-", visit["name"]], $"--size={BeginUpload()}", UnpackedLimit),
-            Call.Request.Body,
-            null
-        );
+        RunAsync(Upload(visit["name"], BeginUpload(), visit["format"] == "raw"), Call.Request.Body, null);
+
+    /// <summary>The command for a download. A user's rights are checked for the pool in the name, so only an
+    /// administrator is led on to the pool that a volume was moved to.</summary>
+    internal static Change Download(Visitor user, string volume) =>
+        Change.Of("volume export", [volume, "-"], user.Rights.IsAdmin ? [] : ["--no-follow"]);
+
+    /// <summary>The command for an upload of so many bytes.</summary>
+    internal static Change Upload(string volume, long bytes, bool isRaw) =>
+        Change.Of("volume import", ["-", volume], $"--size={bytes}", isRaw ? "--format=raw" : UnpackedLimit);
 
     private async Task RunAsync(Change change, Stream? input, Stream? output)
     {
