@@ -25,6 +25,41 @@ public sealed class OperationLimitTests
     }
 
     [Fact]
+    public void AListingOfAsManyKeysAsANumberCanSayIsAnswered()
+    {
+        Assert.Equal(ResultCode.Ok, Run("a", 300, (steps, i) => SetOmap(steps, $"{i}", 1)));
+        Assert.Equal(
+            ResultCode.Ok,
+            Run("a", 1, (steps, _) => steps.Add(OperationCode.ListOmap, length: long.MaxValue))
+        );
+    }
+
+    [Fact]
+    public void AWriteReturnsALongValueThatItsLogDoesNotKeep()
+    {
+        Assert.Equal(ResultCode.Ok, Run("a", 1, (steps, _) => SetOmap(steps, "k", 1 << 20)));
+        ObjectOperation swap = SetOmap(new ObjectOperation().Add(OperationCode.GetOmap, key: "k"u8), "k", 1);
+        _cluster.Loop.Run(
+            async () =>
+            {
+                using OperationResult result = await _cluster.Client.ExecuteAsync(OsdCluster.Pool, "a", swap, default);
+                Assert.Equal(Bytes(1 << 20), result.InlineOf(0).ToArray());
+            },
+            TimeSpan.FromSeconds(60)
+        );
+    }
+
+    [Theory]
+    [InlineData(0, ResultCode.Ok)]
+    [InlineData(1, ResultCode.TooLarge)]
+    public void ListingsAndAttributesAreTakenUpToTheirLimits(int beyond, ResultCode outcome)
+    {
+        Assert.Equal(ResultCode.Ok, Run("a", 1, (steps, _) => SetOmap(steps, "k", 1)));
+        Assert.Equal(outcome, Run("a", 1024 + beyond, (steps, _) => steps.Add(OperationCode.ListOmap, length: 1)));
+        Assert.Equal(outcome, Run("b", 8192 + beyond, (steps, i) => SetAttribute(steps, $"{i}", 1)));
+    }
+
+    [Fact]
     public void AWriteThatFitsNoMessageToTheReplicasIsRefusedAndChangesNothing()
     {
         string name = new('n', ObjectId.LongestName);

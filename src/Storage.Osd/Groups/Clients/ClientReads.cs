@@ -79,12 +79,13 @@ internal sealed class ClientReads
         read.Answered = 0;
         read.Bytes = 0;
         read.Reply.Clear();
-        int listings = 0;
+        int listingCost = 0;
         var reader = new WireReader(operation.Steps);
         for (int i = 0; i < operation.StepCount && read.Result == ResultCode.Ok; i++)
         {
             OperationStep step = OperationStep.Decode(ref reader);
             int before = read.Reply.Length;
+            listingCost += OperationLimits.ListingCostOf(step.Code);
             read.Result = step.Code switch
             {
                 OperationCode.Read when before < OperationLimits.LongestAnswer - ShortestStepAnswer => ReadData(
@@ -92,7 +93,7 @@ internal sealed class ClientReads
                     in step
                 ),
                 OperationCode.Read => ResultCode.TooLarge,
-                _ when Lists(step.Code) && ++listings > OperationLimits.MostListings => ResultCode.TooLarge,
+                _ when listingCost > OperationLimits.MostListingCost => ResultCode.TooLarge,
                 OperationCode.ListObjects => MetadataReads.ListObjects(
                     _host.Store,
                     _state.Collection,
@@ -131,14 +132,6 @@ internal sealed class ClientReads
         _host.Counters.Reads++;
         FinishRead(read);
     }
-
-    private static bool Lists(OperationCode code) =>
-        code
-            is OperationCode.ListObjects
-                or OperationCode.ListStored
-                or OperationCode.ListOmap
-                or OperationCode.ListExtents
-                or OperationCode.ListChanges;
 
     private ResultCode ListStored(ClientRead read, in OperationStep step)
     {

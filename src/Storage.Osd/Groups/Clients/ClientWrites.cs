@@ -139,6 +139,11 @@ internal sealed class ClientWrites
         }
 
         byte[] reply = evaluation.HasInline ? _steps.ToArray() : [];
+        if (reply.Length > OperationLimits.LongestKeptAnswer)
+        {
+            (write.LongAnswer, reply) = (reply, OperationLimits.AnswerNotKept(operation.StepCount));
+        }
+
         write.Operation = operation;
         write.Entry = new PgLogEntry(
             version,

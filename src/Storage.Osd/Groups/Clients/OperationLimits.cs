@@ -1,14 +1,16 @@
 using System.Text;
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.ObjectStore;
+using Storage.Wire;
 
 namespace Storage.Osd;
 
 /// <summary>
 /// What one client operation may ask. Whatever a primary accepts it must be able to journal, to send to the replicas,
 /// to answer, and later to copy to another OSD, and each of these is one message or record of bounded size. An
-/// operation beyond a limit is answered with <see cref="Messaging.ResultCode.TooLarge"/> and changes nothing.
+/// operation beyond a limit is answered with <see cref="ResultCode.TooLarge"/> and changes nothing.
 /// </summary>
 internal static class OperationLimits
 {
@@ -20,17 +22,20 @@ internal static class OperationLimits
     public const int MostAttributeBytes = 3 << 20;
 
     /// <summary>Attributes of one object; a store searches them one by one.</summary>
-    public const int MostAttributes = 1024;
+    public const int MostAttributes = 8192;
 
-    /// <summary>Bytes of a read's answer, beside its data.</summary>
+    /// <summary>Bytes of an answer, beside its data.</summary>
     public const int LongestAnswer = FrameHeader.LongestBody - 1024;
 
-    /// <summary>Bytes of the answer of a write that also reads; the log keeps it for retries. A gateway's sign of life
-    /// reads up to 21 KiB.</summary>
+    /// <summary>Bytes of the answer of a write that also reads, up to which the log keeps it for retries. A gateway's
+    /// sign of life reads up to 21 KiB.</summary>
     public const int LongestKeptAnswer = 32 << 10;
 
-    /// <summary>Steps of one read that list something; each may look at thousands of entries.</summary>
-    public const int MostListings = 64;
+    /// <summary>Steps of a write that also reads: the log keeps 12 bytes for each, even without the values.</summary>
+    public const int MostStepsWithValues = 8192;
+
+    /// <summary>What the steps of one read may cost, by <see cref="ListingCostOf"/>.</summary>
+    public const int MostListingCost = 1024;
 
     /// <summary>Earlier steps and bits of maps that a write's steps may look at in all: some tenths of a second, in
     /// which the OSD serves nobody else.</summary>
@@ -41,6 +46,29 @@ internal static class OperationLimits
 
     // A store journals a shorter write whole, and of a longer one the two ends.
     private const int LongestJournaledWrite = (64 << 10) + (2 * StoreLimits.BlockSize);
+
+    /// <summary>A listing of keys looks at little more than it returns. The other listings may look at thousands of
+    /// entries and return none.</summary>
+    public static int ListingCostOf(OperationCode code) =>
+        code switch
+        {
+            OperationCode.ListOmap or OperationCode.ListExtents => 1,
+            OperationCode.ListObjects or OperationCode.ListStored or OperationCode.ListChanges => 16,
+            _ => 0,
+        };
+
+    /// <summary>What the log keeps in place of an answer beyond <see cref="LongestKeptAnswer"/>. A late retry learns
+    /// that the write was done, and from each step's result that its values are no longer known.</summary>
+    public static byte[] AnswerNotKept(int steps)
+    {
+        var answer = new WireWriter();
+        for (int i = 0; i < steps; i++)
+        {
+            OperationReply.EncodeStep(answer, ResultCode.TooLarge, 0, default);
+        }
+
+        return answer.ToArray();
+    }
 
     /// <summary>The most that a step takes in a message, without its data.</summary>
     public static int SizeOf(in TransactionStep step) =>

@@ -117,8 +117,11 @@ internal struct WriteEvaluation
         return _changedBytes <= OperationLimits.MostChanged
             && _journaledBytes <= StoreLimits.LargestInlineData
             && _lookedAt <= OperationLimits.MostLookedAt
-            && (!HasInline || _reply.Length <= OperationLimits.LongestKeptAnswer);
+            && (!HasInline || IsAnswerWithinLimits);
     }
+
+    private readonly bool IsAnswerWithinLimits =>
+        _reply.Length <= OperationLimits.LongestAnswer && Answered <= OperationLimits.MostStepsWithValues;
 
     // No single step is at fault, so none is answered.
     private ResultCode RefuseAsTooLarge()

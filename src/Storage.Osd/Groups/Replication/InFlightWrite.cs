@@ -9,6 +9,9 @@ internal sealed class InFlightWrite
 {
     public PgLogEntry Entry;
 
+    /// <summary>The steps' answers if they are too long for the entry; else null.</summary>
+    public byte[]? LongAnswer;
+
     /// <summary>Null once its client is gone or when nobody waits.</summary>
     public ClientOperation? Operation;
 
@@ -44,6 +47,7 @@ internal sealed class InFlightWrite
     {
         Entry = default;
         Operation = null;
+        LongAnswer = null;
         Transaction.Clear();
         Retries.Clear();
         EntryOnly.Clear();

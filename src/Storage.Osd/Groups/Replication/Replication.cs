@@ -436,14 +436,15 @@ internal sealed class Replication : IEntryWriter
             _events.OnTrimmed(write.Entry.Object);
         }
 
+        PgLogEntry answered = write.LongAnswer is { } whole ? write.Entry with { Reply = whole } : write.Entry;
         if (write.Operation is { } operation)
         {
-            AnswerWritten(operation, write.Entry);
+            AnswerWritten(operation, answered);
         }
 
         foreach (ClientOperation retry in write.Retries)
         {
-            AnswerWritten(retry, write.Entry);
+            AnswerWritten(retry, answered);
         }
 
         Recycle(write);
