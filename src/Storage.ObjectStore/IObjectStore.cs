@@ -220,6 +220,12 @@ public readonly record struct StoreUsage(long TotalBytes, long UsedBytes)
     /// nothing can even be removed.</summary>
     public long MetadataRoomBytes { get; init; }
 
+    /// <summary>What the metadata database takes.</summary>
+    public long MetadataUsedBytes { get; init; }
+
+    /// <summary>Size of the file system that the metadata database lies in; 0 where there is none.</summary>
+    public long MetadataTotalBytes { get; init; }
+
     /// <summary>The most that comes back by itself, soon: a write that was refused for want of it may be tried
     /// again.</summary>
     public long ReturningBytes { get; init; }

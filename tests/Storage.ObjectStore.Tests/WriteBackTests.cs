@@ -46,7 +46,7 @@ public sealed class WriteBackTests
     [Fact]
     public void LoadThatLeavesTheDiskNoTimeGoesToNewSpaceInLongRuns()
     {
-        using var kit = new StoreKit();
+        using var kit = new StoreKit { AccessTime = TimeSpan.FromMicroseconds(100) };
         DiskObjectStore store = kit.Open(record: true);
         var t = new Transaction();
         t.CreateCollection(C);

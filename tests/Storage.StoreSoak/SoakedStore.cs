@@ -91,6 +91,8 @@ internal sealed class SoakedStore(
             {
                 MemoryTargetBytes = memory,
                 WriteBackPlace = place,
+                Defragmentation =
+                    place == WriteBackPlace.Adaptive ? DefragmentationMode.WhereItPays : DefragmentationMode.Eager,
                 OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),
             }
         );

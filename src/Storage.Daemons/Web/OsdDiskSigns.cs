@@ -31,6 +31,12 @@ internal sealed class OsdDiskSigns(ReactorLoop loop, IBlockDevice device) : Bloc
         page.Gauge("storage_disk_freeing_bytes", "Free again after the next checkpoint").Add(usage.ReturningBytes);
         page.Gauge("storage_disk_journal_bytes", "What a start would replay").Add(store.JournalBytesInUse);
         page.Counter("storage_disk_checkpoints_total", "Times that the journal was emptied").Add(store.Checkpoints);
+        page.Gauge("storage_disk_scattered_writes_per_second", "What the disk can do, as write-back has measured it")
+            .Add((long)store.ScatteredWritesPerSecond);
+        page.Gauge("storage_disk_fragmented_bytes", "Scattered data that waits to be put in order")
+            .Add(store.FragmentedBytes);
+        page.Counter("storage_disk_defragmented_bytes_total", "Scattered data that was put in order")
+            .Add(store.DefragmentedBytes);
         page.Gauge("storage_disk_cache_bytes", "In memory")
             .Add(store.DataCacheBytes, ("kind", "data"))
             .Add(store.MetadataBytes, ("kind", "metadata"));

@@ -39,10 +39,11 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
         IBlockDevice device,
         IBlockDevice? journal,
         MetadataDatabase database,
+        string databasePath,
         Superblock super,
         DiskStoreOptions options
     ) =>
-        _parts = new StoreParts(loop, device, journal, database, super, options, failed: error =>
+        _parts = new StoreParts(loop, device, journal, database, databasePath, super, options, failed: error =>
             Failed?.Invoke(error)
         );
 
@@ -124,7 +125,7 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
             throw;
         }
 
-        var store = new DiskObjectStore(loop, device, journal, database, super, options);
+        var store = new DiskObjectStore(loop, device, journal, database, databasePath, super, options);
         try
         {
             await store._parts.MountAsync();
@@ -302,6 +303,16 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     /// <summary>Bytes of the journal from which a mount would start to read to its end.</summary>
     public long JournalBytesInUse => _parts.Journal.BytesInUse;
 
+    /// <summary>Writes to scattered places that the data device makes in a second, as write-back has measured it; 0
+    /// until it has.</summary>
+    public double ScatteredWritesPerSecond => _parts.Speed.WritesPerSecond;
+
+    /// <summary>Bytes of scattered objects that wait to be put in order.</summary>
+    public long FragmentedBytes => _parts.Defragmenter.WaitingBytes;
+
+    /// <summary>Bytes that were put in order since the store was opened.</summary>
+    public long DefragmentedBytes => _parts.Defragmenter.MovedBytes;
+
     /// <summary>Checkpoints completed since the store was opened.</summary>
     public long Checkpoints => _parts.Checkpointer.Count;
 
@@ -334,6 +345,7 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     public async Task<StoreCheckReport> CheckAsync(bool readData, bool repair, Action<string> problem)
     {
         ArgumentNullException.ThrowIfNull(problem);
+        _parts.Defragmenter.Stop();
         await CheckpointAsync();
         var check = new StoreCheck(
             _parts.Database,

@@ -57,6 +57,9 @@ public sealed record DiskStoreOptions
     /// <summary>Where small overwrites of whole blocks go when they leave the journal.</summary>
     public WriteBackPlace WriteBackPlace { get; init; } = WriteBackPlace.Adaptive;
 
+    /// <summary>When objects that small writes have scattered are put in order again.</summary>
+    public DefragmentationMode Defragmentation { get; init; } = DefragmentationMode.WhereItPays;
+
     /// <summary>
     /// Tell the disk what was freed. For devices that use it (thin volumes, flash); a file that gives space back has to
     /// get it again from its file system, at every first write, inside of commits.
@@ -78,6 +81,20 @@ public sealed record DiskStoreOptions
 
     /// <summary>Where buffers come from.</summary>
     public BufferPool Pool { get; init; } = BufferPool.Shared;
+}
+
+/// <summary>When objects that small writes have scattered are put in order again.</summary>
+public enum DefragmentationMode
+{
+    /// <summary>Once an object is no longer being written, if that saves many seeks, and with a small share of the
+    /// disk's time.</summary>
+    WhereItPays,
+
+    /// <summary>Never.</summary>
+    Off,
+
+    /// <summary>At once and whatever the load, if that saves a single seek; for tests.</summary>
+    Eager,
 }
 
 /// <summary>Where small overwrites of whole blocks go when they leave the journal.</summary>

@@ -27,6 +27,7 @@ internal sealed class StoreParts : IDisposable
         IBlockDevice device,
         IBlockDevice? journalDevice,
         MetadataDatabase database,
+        string databasePath,
         Superblock super,
         DiskStoreOptions options,
         Action<Exception> failed
@@ -35,6 +36,7 @@ internal sealed class StoreParts : IDisposable
         (Device, Database, Super, Pool) = (device, database, super, options.Pool);
         _failed = failed;
         _journalDevice = journalDevice;
+        device = new MeteredBlockDevice(loop, device, Speed); // background work takes Device, and is not counted
         var periods = new ReadPeriods();
         Health = new StoreHealth(OnFailed);
         _databaseThread = new DatabaseThread(options.InlineCheckpoints);
@@ -45,7 +47,7 @@ internal sealed class StoreParts : IDisposable
         Space = new SpaceMap(super.DataUnits, options.FirstUnit);
         Freed = new FreedUnits(loop, device, super, Space, Cache, periods, Health, options.Discard);
         References = new UnitReferences(Space, Freed);
-        Room = new MetadataRoom(loop, database, _databaseThread, Health);
+        Room = new MetadataRoom(loop, databasePath, _databaseThread, Health);
 
         // The ways to the disk: the journal, large writes, and write-back of small ones.
         Journal = new Journal(
@@ -72,7 +74,7 @@ internal sealed class StoreParts : IDisposable
         var unpacker = new BlobUnpacker(_packer);
         _writeBack = new WriteBack(
             loop,
-            device,
+            Device,
             super,
             Pool,
             Space,
@@ -82,9 +84,11 @@ internal sealed class StoreParts : IDisposable
             Health,
             Journal,
             Memory,
+            Speed,
             options.WriteBackPlace,
             install: (in WriteBackItem item, ReadOnlySpan<byte> content) => _installer!.Install(in item, content),
             overlays: () => (Overlays!.Version, Overlays.Count),
+            scattered: chunk => Defragmenter!.OnScattered(chunk),
             ended: () => Checkpointer!.OnWrittenBack()
         );
 
@@ -143,6 +147,30 @@ internal sealed class StoreParts : IDisposable
             Numbers,
             Health,
             options.CheckpointInterval
+        );
+
+        Defragmenter = new Defragmenter(
+            loop,
+            new ChunkMover(
+                Device,
+                super,
+                Pool,
+                Objects,
+                Space,
+                Ledger,
+                References,
+                inFlight,
+                _dirty,
+                _writeBack,
+                Checkpointer,
+                Health
+            ),
+            Speed,
+            _writeBack,
+            Checkpointer,
+            hasRoom: () => Figures!.HasRoomForCopies,
+            Health,
+            options.Defragmentation
         );
 
         // Transactions.
@@ -224,6 +252,10 @@ internal sealed class StoreParts : IDisposable
 
     public Checkpointer Checkpointer { get; }
 
+    public DiskSpeed Speed { get; } = new();
+
+    public Defragmenter Defragmenter { get; }
+
     /// <summary>Begins where the store was, with a checkpoint.</summary>
     /// <exception cref="MalformedDataException">Damaged, or the parts of two stores.</exception>
     /// <exception cref="IOException">The disk or the database refuses.</exception>
@@ -252,6 +284,8 @@ internal sealed class StoreParts : IDisposable
     /// <inheritdoc cref="DiskObjectStore.CloseAsync"/>
     public async Task CloseAsync()
     {
+        Defragmenter.Stop();
+
         // A disk without room for write-back keeps small writes in the journal, where the next mount finds them.
         for (
             int round = 0;
@@ -278,6 +312,7 @@ internal sealed class StoreParts : IDisposable
 
         Health.Close();
         Checkpointer.Stop();
+        Defragmenter.Stop();
         Room.Stop();
         _writeBack.Stop();
         Memory.Stop();

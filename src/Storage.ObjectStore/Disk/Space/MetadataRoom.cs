@@ -1,36 +1,42 @@
-using Storage.ObjectStore.Metadata;
 using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
 
-/// <summary>What is left where metadata lies. Measured with every checkpoint, and from time to time where little is
-/// left: nothing new is taken then, so no checkpoint may come that would notice when others made room.</summary>
-internal sealed class MetadataRoom(
-    IEventLoop loop,
-    MetadataDatabase database,
-    DatabaseThread thread,
-    StoreHealth health
-)
-{
-    private const long Plenty = 1L << 30;
-    private static readonly TimeSpan s_look = TimeSpan.FromSeconds(10);
-    private ILoopTimer? _timer;
-    private long _bytes = long.MaxValue;
+/// <summary>The metadata database and its file system, in bytes.</summary>
+/// <param name="TotalBytes">Size of the file system.</param>
+/// <param name="UsedBytes">The database's files.</param>
+/// <param name="RoomBytes">What the file system has left for the database. As much as the database takes does not
+/// count: a compaction writes nearly all of it anew before the old files go.</param>
+internal sealed record MetadataFigures(long TotalBytes, long UsedBytes, long RoomBytes);
 
-    /// <summary>Bytes as of the last measurement. Any thread.</summary>
-    public long Bytes => Volatile.Read(ref _bytes);
+/// <summary>What is left where metadata lies. Measured with every checkpoint, and every few seconds: others may fill
+/// the file system, or make room, while no checkpoint comes.</summary>
+internal sealed class MetadataRoom(IEventLoop loop, string databasePath, DatabaseThread thread, StoreHealth health)
+{
+    private static readonly TimeSpan s_look = TimeSpan.FromSeconds(3);
+    private ILoopTimer? _timer;
+    private volatile MetadataFigures _figures = new(0, 0, long.MaxValue);
+
+    /// <summary>As of the last measurement. Any thread.</summary>
+    public MetadataFigures Figures => _figures;
 
     /// <summary>Replaces the file system's answer; null to ask it. For tests.</summary>
     public Func<long>? Source { get; set; }
 
     /// <summary>Asks the file system. Any thread; blocking.</summary>
     /// <exception cref="IOException">It does not answer.</exception>
-    public void Measure() => Volatile.Write(ref _bytes, Source?.Invoke() ?? database.RoomBytes);
+    public void Measure()
+    {
+        var drive = new DriveInfo(databasePath);
+        long used = new DirectoryInfo(databasePath).EnumerateFiles().Sum(LengthOf);
+        long room = Source?.Invoke() ?? Math.Max(0, drive.AvailableFreeSpace - used);
+        _figures = new MetadataFigures(drive.TotalSize, used, room);
+    }
 
-    /// <summary>Goes on looking if there is little. Loop only.</summary>
+    /// <summary>Goes on measuring. Loop only.</summary>
     public void Watch()
     {
-        if (_timer is null && health.IsRunning && Bytes < Plenty)
+        if (_timer is null && health.IsRunning)
         {
             _timer = loop.Schedule(s_look, static state => ((MetadataRoom)state!).Look(), this);
         }
@@ -38,6 +44,18 @@ internal sealed class MetadataRoom(
 
     /// <summary>The store is closed.</summary>
     public void Stop() => _timer?.Cancel();
+
+    private static long LengthOf(FileInfo file)
+    {
+        try
+        {
+            return file.Length;
+        }
+        catch (FileNotFoundException)
+        {
+            return 0; // a compaction was done with it meanwhile
+        }
+    }
 
     private void Look()
     {

@@ -14,6 +14,7 @@ internal sealed class SpaceFigures(
 )
 {
     private const int BlockSize = StoreLimits.BlockSize;
+    private const double CopiesUpTo = 0.92; // of the limit; below where an OSD calls itself full
     private long _withheldUnits;
 
     /// <inheritdoc cref="IObjectStore.Usage"/>
@@ -22,10 +23,13 @@ internal sealed class SpaceFigures(
         get
         {
             long used = Math.Min(UnitsTaken - freed.Count, super.DataUnits);
+            MetadataFigures metadata = room.Figures;
             return new StoreUsage(super.DataUnits * BlockSize, used * BlockSize)
             {
                 LimitBytes = (long)(super.DataUnits * fullRatio) * BlockSize,
-                MetadataRoomBytes = room.Bytes,
+                MetadataRoomBytes = metadata.RoomBytes,
+                MetadataUsedBytes = metadata.UsedBytes,
+                MetadataTotalBytes = metadata.TotalBytes,
                 ReturningBytes = (freed.Count + overlays.Count - overlays.PlacesKept) * BlockSize,
             };
         }
@@ -33,6 +37,9 @@ internal sealed class SpaceFigures(
 
     /// <summary>Units that cannot be given out, with those that blocks in memory will need.</summary>
     public long UnitsTaken => space.Allocated + overlays.Count - overlays.PlacesKept + _withheldUnits;
+
+    /// <summary>True if background work may hold data twice until the next checkpoint.</summary>
+    public bool HasRoomForCopies => UnitsTaken < super.DataUnits * fullRatio * CopiesUpTo;
 
     /// <inheritdoc cref="DiskObjectStore.WithholdSpace"/>
     public void Withhold(long bytes)

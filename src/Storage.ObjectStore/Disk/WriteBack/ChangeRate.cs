@@ -14,13 +14,14 @@ internal struct ChangeRate
     public void Add() => _changes++;
 
     /// <summary>Changes a second in the last whole period.</summary>
-    /// <param name="now">The loop's time; asked for often, or a period lasts from one time to the next.</param>
+    /// <param name="now">The loop's time; asked for after each commit.</param>
     public double PerSecond(TimeSpan now)
     {
         TimeSpan passed = now - _since;
         if (passed >= s_period)
         {
-            _last = _changes / passed.TotalSeconds;
+            // Each commit asks, so after two periods without a question the last one had no change.
+            _last = passed < 2 * s_period ? _changes / passed.TotalSeconds : 0;
             _changes = 0;
             _since = now;
         }

@@ -10,7 +10,8 @@ namespace Storage.ObjectStore.Disk;
 /// <summary>
 /// Committed small writes leave memory for the disk, many blocks at a time. A block whose whole new content is in the
 /// journal goes back to the unit it came from: until the next checkpoint counts, whoever mounts replays that content
-/// and never looks at the unit, torn or not. Every other block goes to newly allocated space. Loop only.
+/// and never looks at the unit, torn or not. Such blocks go in the order of their places, so that the arm of a hard
+/// disk sweeps once. Every other block goes to newly allocated space. Loop only.
 /// </summary>
 internal sealed class WriteBack
 {
@@ -20,6 +21,7 @@ internal sealed class WriteBack
     // A blob that has to be decompressed for a block takes about as long as so many others.
     private const int BlobWork = 8;
     private const int Depth = 2;
+    private const int SortedAtOnce = 512; // blocks; a fraction of a millisecond
     private const int BlockSize = StoreLimits.BlockSize;
     private readonly IEventLoop _loop;
     private readonly IBlockDevice _device;
@@ -33,7 +35,10 @@ internal sealed class WriteBack
     private readonly WriteBackPace _pace;
     private readonly WriteBackInstaller _install;
     private readonly Func<(long Version, long Blocks)> _overlays;
+    private readonly DiskSpeed _speed;
+    private readonly Action<Chunk> _scattered;
     private readonly Action _ended;
+    private readonly PriorityQueue<(Chunk Chunk, int Block), long> _returning = new(); // by the unit they return to
     private readonly List<(Chunk Chunk, int Block)> _candidates = new(MostBlocks);
     private readonly HashSet<int> _damagedBlocks = [];
     private readonly Stack<WriteBackOperation> _operationPool = new(Depth);
@@ -46,6 +51,7 @@ internal sealed class WriteBack
     private int _operations;
     private bool _isActive;
     private bool _isRunning;
+    private bool _isHeld;
 
     /// <summary>Nothing to write yet.</summary>
     /// <param name="loop">The store's loop.</param>
@@ -59,9 +65,11 @@ internal sealed class WriteBack
     /// <param name="health">Learns of writes that fail.</param>
     /// <param name="journal">Tells what comes in meanwhile.</param>
     /// <param name="memory">Tells how much may come in.</param>
+    /// <param name="speed">Learns what the disk can do.</param>
     /// <param name="place">Where blocks go.</param>
     /// <param name="install">Takes each block that was written.</param>
     /// <param name="overlays">Tells the newest block in memory, and how many there are.</param>
+    /// <param name="scattered">Told of each chunk of which blocks went to new space.</param>
     /// <param name="ended">Called when all that could be written was.</param>
     public WriteBack(
         IEventLoop loop,
@@ -75,16 +83,19 @@ internal sealed class WriteBack
         StoreHealth health,
         Journal journal,
         MemoryBudget memory,
+        DiskSpeed speed,
         WriteBackPlace place,
         WriteBackInstaller install,
         Func<(long Version, long Blocks)> overlays,
+        Action<Chunk> scattered,
         Action ended
     )
     {
         (_loop, _device, _super, _pool, _space) = (loop, device, super, pool, space);
         (_reads, _inFlight, _unpacker, _health) = (reads, inFlight, unpacker, health);
         (_install, _overlays, _ended) = (install, overlays, ended);
-        _pace = new WriteBackPace(loop, journal, memory, health, place, Continue);
+        (_speed, _scattered) = (speed, scattered);
+        _pace = new WriteBackPace(loop, journal, memory, health, speed, super.JournalId is not null, place, Continue);
     }
 
     /// <summary>True if the last write-back wrote anything.</summary>
@@ -92,6 +103,11 @@ internal sealed class WriteBack
 
     /// <summary>True if any block is in memory, and not yet in its place.</summary>
     public bool HasBlocks => _overlays().Blocks > 0;
+
+    /// <inheritdoc cref="WriteBackPace.IsLoadLight"/>
+    public bool IsLoadLight => _pace.IsLoadLight;
+
+    private bool HasMore => _nextChunk < _collecting.Count || _returning.Count > 0;
 
     /// <summary>Chunks that may hold blocks in memory.</summary>
     public IEnumerable<Chunk> Chunks => _waiting.Concat(_collecting.Skip(_nextChunk));
@@ -141,6 +157,21 @@ internal sealed class WriteBack
     /// <summary>The journal has grown, so more may be due.</summary>
     public void Follow() => _pace.Follow();
 
+    /// <summary>A write-back that begins from now on waits, and its checkpoint with it. None may be under
+    /// way.</summary>
+    public void Hold()
+    {
+        Invariant.Holds(!_isActive);
+        _isHeld = true;
+    }
+
+    /// <summary>Ends a <see cref="Hold"/>.</summary>
+    public void Resume()
+    {
+        _isHeld = false;
+        ContinueLater();
+    }
+
     /// <summary>The store is closed.</summary>
     public void Stop() => _pace.End();
 
@@ -164,24 +195,33 @@ internal sealed class WriteBack
     public void Continue()
     {
         // An operation that finds nothing left to write ends inside Go and calls back here: the outer call goes on.
-        if (_isRunning || !_isActive || !_health.IsRunning || !_reads.IsOver(_period))
+        if (_isRunning || _isHeld || !_isActive || !_health.IsRunning || !_reads.IsOver(_period))
         {
             return;
         }
 
         _isRunning = true;
-        while (_operations < (_pace.IsPaced ? 1 : Depth) && _nextChunk < _collecting.Count)
+        while (_operations < (_pace.IsPaced ? 1 : Depth) && HasMore)
         {
-            bool mayReturn = _pace.MayReturn;
+            bool sorts = _pace.MayReturn;
+            bool mayReturn = sorts || _pace.IsProbeDue;
             if (_pace.IsAhead(mayReturn))
             {
                 break;
             }
 
-            CollectCandidates(mayReturn && _pace.IsPaced ? MostBlocks / WriteBackPace.ReturnedAtOnce : 1);
+            CollectCandidates(
+                mayReturn && _pace.TakesSmallSteps ? MostBlocks / WriteBackPace.ReturnedAtOnce : 1,
+                sorts
+            );
             if (_candidates.Count == 0)
             {
-                continue;
+                if (HasMore)
+                {
+                    _loop.Post(static state => ((WriteBack)state!).Continue(), this); // others have their turn first
+                }
+
+                break;
             }
 
             WriteBackOperation write = _operationPool.TryPop(out WriteBackOperation? pooled)
@@ -196,7 +236,7 @@ internal sealed class WriteBack
         }
 
         _isRunning = false;
-        if (_health.Failure is null && _operations == 0 && _nextChunk == _collecting.Count)
+        if (_health.Failure is null && _operations == 0 && !HasMore)
         {
             _collecting.Clear();
             _isActive = false;
@@ -208,11 +248,13 @@ internal sealed class WriteBack
     /// <summary>Chooses the blocks of the next write.</summary>
     /// <param name="returnWork">What a block that returns to its place counts, where one that goes to new space counts
     /// 1.</param>
-    private void CollectCandidates(int returnWork)
+    /// <param name="sorts">Blocks that can return are set aside until all are known, and then come in order.</param>
+    private void CollectCandidates(int returnWork, bool sorts)
     {
         _candidates.Clear();
         int work = 0;
-        while (_nextChunk < _collecting.Count && work < MostBlocks)
+        int sorted = 0;
+        while (_nextChunk < _collecting.Count && work < MostBlocks && sorted < SortedAtOnce)
         {
             Chunk chunk = _collecting[_nextChunk];
             if (chunk.Owner is null || chunk.OverlayMask == 0)
@@ -234,7 +276,13 @@ internal sealed class WriteBack
 
                 _nextBlock += BitOperations.TrailingZeroCount(rest);
                 OverlayBlock overlay = chunk.Overlay![_nextBlock]!;
-                if (overlay.Version <= _version && IsSettled(overlay))
+                bool isDue = overlay.Version <= _version && IsSettled(overlay);
+                if (isDue && sorts && overlay.Home != 0 && overlay.IsInMemory)
+                {
+                    _returning.Enqueue((chunk, _nextBlock), overlay.Home);
+                    sorted++;
+                }
+                else if (isDue)
                 {
                     _candidates.Add((chunk, _nextBlock));
                     work +=
@@ -251,6 +299,21 @@ internal sealed class WriteBack
                 _nextBlock = 0;
                 _nextChunk++;
                 _waiting.Add(chunk); // looked at again next time; it may be empty by then
+            }
+        }
+
+        while (
+            _nextChunk == _collecting.Count
+            && work < MostBlocks
+            && sorted++ < SortedAtOnce
+            && _returning.TryDequeue(out (Chunk Chunk, int Block) next, out _)
+        )
+        {
+            // A block that was written over or dropped since it was set aside waits for the next time.
+            if (next.Chunk.Owner is not null && next.Chunk.Overlay![next.Block]?.Version <= _version)
+            {
+                _candidates.Add(next);
+                work += returnWork;
             }
         }
     }
@@ -296,6 +359,8 @@ internal sealed class WriteBack
         private long _got;
         private bool _readFailed;
         private bool _writing;
+        private int _writes;
+        private TimeSpan _writtenAt;
 
         /// <summary>Takes the reference on a buffer over, and is used again from its start on.</summary>
         public void Begin(PageBuffer buffer)
@@ -362,6 +427,12 @@ internal sealed class WriteBack
                 return;
             }
 
+            if (_items is [{ InPlace: true }, ..])
+            {
+                owner._pace.OnScattered(_writes, _writtenAt);
+            }
+
+            owner._speed.CountUnflushed(_items.Count);
             Install();
             _buffer.Release();
             _items.Clear();
@@ -381,6 +452,7 @@ internal sealed class WriteBack
                 items[i].Damaged = damaged is not null && damaged.Contains(i);
             }
 
+            (_writes, _writtenAt) = (0, owner._loop.Now);
             int at = 0;
             while (at < items.Length)
             {
@@ -410,6 +482,7 @@ internal sealed class WriteBack
 
                 _wanted += count * BlockSize;
                 _pending++;
+                _writes++;
                 owner._space.CountUnplaced(items[at].InPlace ? 0 : count);
                 owner.HasWritten = true;
                 owner._device.Write(
@@ -430,6 +503,10 @@ internal sealed class WriteBack
             for (int i = 0; i < items.Length; i++)
             {
                 owner._install(in items[i], _buffer.Span.Slice(i * BlockSize, BlockSize));
+                if (!items[i].InPlace && (i + 1 == items.Length || items[i + 1].Chunk != items[i].Chunk))
+                {
+                    owner._scattered(items[i].Chunk);
+                }
             }
         }
     }

@@ -7,12 +7,14 @@ namespace Storage.ObjectStore.Disk;
 /// themselves for most of a second, and every commit meanwhile would wait behind them. So a checkpoint that nobody
 /// waits for writes back as many blocks as come in, a little faster, and all that is left where nothing comes in.
 /// Nearly every disk write counts: a block that returns to its place is one of its own, where 64 that go to new space
-/// are one. Loop only.
+/// are one. So blocks return only as far as the measured speed of the disk allows. Loop only.
 /// </summary>
 /// <param name="loop">The store's loop.</param>
 /// <param name="journal">Tells what comes in.</param>
 /// <param name="memory">Tells how much may come in until the next checkpoint.</param>
 /// <param name="health">Ends the looks once the store is closed.</param>
+/// <param name="speed">What the disk can do.</param>
+/// <param name="hasSeparateJournal">Commits of small writes do not use this disk.</param>
 /// <param name="place">Where blocks go.</param>
 /// <param name="more">Called when more may be written than before.</param>
 internal sealed class WriteBackPace(
@@ -20,6 +22,8 @@ internal sealed class WriteBackPace(
     Journal journal,
     MemoryBudget memory,
     StoreHealth health,
+    DiskSpeed speed,
+    bool hasSeparateJournal,
     WriteBackPlace place,
     Action more
 )
@@ -27,9 +31,12 @@ internal sealed class WriteBackPace(
     /// <summary>Blocks that return to their place in one paced step.</summary>
     public const int ReturnedAtOnce = 4;
 
-    /// <summary>Changed blocks a second up to which they return to their place. A load beyond it has use for every
-    /// write that the disk can make.</summary>
-    private const int MostReturned = 3000;
+    // Of the disk's time, what blocks that return may take. A load beyond it has use for every write that the disk can
+    // make.
+    private const double ShareBesideJournal = 1.0 / 8;
+    private const double ShareWithoutJournal = 1.0 / 3;
+    private const double LongestAwaitedSeconds = 1; // of blocks that return while somebody waits
+    private const int ProbeSteps = 2; // in each write-back
     private const double PacedShare = 0.7; // of the next checkpoint's journal, within which all blocks are on their way
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(2);
     private ChangeRate _changeRate;
@@ -38,6 +45,10 @@ internal sealed class WriteBackPace(
     private long _idleBlocks; // allowed because nothing came in
     private int _idleLooks; // one after the other
     private long _journaledAtLook;
+    private int _probesLeft;
+    private long _clientOperations; // when the last scattered writes ended
+    private TimeSpan _scatteredUntil;
+    private TimeSpan _restUntil;
     private ILoopTimer? _timer;
 
     /// <summary>True while a write-back is under way that nobody waits for.</summary>
@@ -49,8 +60,21 @@ internal sealed class WriteBackPace(
         {
             WriteBackPlace.InPlace => true,
             WriteBackPlace.NewSpace => false,
-            _ => _changeRate.PerSecond(loop.Now) <= MostReturned,
+            _ => !speed.IsMeasured
+                || (IsLoadLight && (IsPaced || _total - _started <= speed.WritesPerSecond * LongestAwaitedSeconds)),
         };
+
+    /// <summary>True if the disk could write each block that changes back to its place, and have time left.</summary>
+    public bool IsLoadLight =>
+        _changeRate.PerSecond(loop.Now)
+        <= speed.WritesPerSecond * (hasSeparateJournal ? ShareWithoutJournal : ShareBesideJournal);
+
+    /// <summary>True if a few blocks return in spite of the load. Only blocks that return measure the disk: without
+    /// them, a measurement from a bad moment would stand for ever.</summary>
+    public bool IsProbeDue => place == WriteBackPlace.Adaptive && IsPaced && _probesLeft > 0;
+
+    /// <summary>True if no more than <see cref="ReturnedAtOnce"/> blocks should return in one step.</summary>
+    public bool TakesSmallSteps => IsPaced || (place == WriteBackPlace.Adaptive && !speed.IsMeasured);
 
     /// <summary>Blocks that should be on their way by now; a whole write more than there are in the end, so that the
     /// last one starts.</summary>
@@ -71,6 +95,7 @@ internal sealed class WriteBackPace(
     {
         IsPaced = paced;
         _total = blocks;
+        _probesLeft = ProbeSteps;
         _started = _idleBlocks = _journaledAtLook = _idleLooks = 0;
         if (paced)
         {
@@ -81,9 +106,30 @@ internal sealed class WriteBackPace(
     /// <summary>So many blocks are on their way.</summary>
     public void CountStarted(int blocks) => _started += blocks;
 
+    /// <summary>The writes of one step have ended, of which at least one brought a block back to its place.</summary>
+    /// <param name="writes">How many.</param>
+    /// <param name="beganAt">When the disk got them.</param>
+    public void OnScattered(int writes, TimeSpan beganAt)
+    {
+        // Steps that overlap share the disk's time.
+        TimeSpan elapsed = loop.Now - (beganAt > _scatteredUntil ? beganAt : _scatteredUntil);
+        _scatteredUntil = loop.Now;
+        _probesLeft--;
+        speed.OnScattered(writes, elapsed);
+
+        // The clients of a hard disk get its arm for at least half of the time.
+        bool isShared = speed.IsSlow && speed.ClientOperations != _clientOperations;
+        _restUntil = isShared ? loop.Now + elapsed : TimeSpan.Zero;
+        _clientOperations = speed.ClientOperations;
+    }
+
     /// <summary>True if the next write of a paced write-back would be too early.</summary>
     public bool IsAhead(bool mayReturn) =>
-        IsPaced && _started + (mayReturn ? ReturnedAtOnce : WriteBack.MostBlocks) > DueBlocks;
+        IsPaced
+        && (
+            _started + (mayReturn ? ReturnedAtOnce : WriteBack.MostBlocks) > DueBlocks
+            || (mayReturn && loop.Now < _restUntil)
+        );
 
     /// <summary>The journal has grown, so more may be due.</summary>
     public void Follow()

@@ -1,0 +1,128 @@
+using Storage.Reactor;
+
+namespace Storage.ObjectStore.Disk;
+
+/// <summary>
+/// Decides which scattered chunks are put in order again, and when. Only write-back scatters blocks, so it names the
+/// candidates and nothing is ever searched. Loop only.
+/// </summary>
+/// <param name="loop">The store's loop.</param>
+/// <param name="mover">Moves one chunk at a time.</param>
+/// <param name="speed">Tells whether seeks are dear, and whether clients use the disk.</param>
+/// <param name="writeBack">Tells whether small writes leave the disk time.</param>
+/// <param name="checkpointer">Moves happen between its checkpoints.</param>
+/// <param name="hasRoom">Tells whether the disk has room for copies until the next checkpoint.</param>
+/// <param name="health">Ends it all.</param>
+/// <param name="mode">See <see cref="DiskStoreOptions.Defragmentation"/>.</param>
+internal sealed class Defragmenter(
+    IEventLoop loop,
+    ChunkMover mover,
+    DiskSpeed speed,
+    WriteBack writeBack,
+    Checkpointer checkpointer,
+    Func<bool> hasRoom,
+    StoreHealth health,
+    DefragmentationMode mode
+)
+{
+    // Runs that a move has to save, of 64 at most. Flash reads scattered blocks nearly as fast, and wears.
+    private const int LeastGainOnHardDisk = 6;
+    private const int LeastGainOnFlash = 32;
+
+    // The pause after a move, in lengths of the move: a twentieth of the disk's time beside clients, else half.
+    private const int PauseBesideClients = 19;
+    private const int PauseAlone = 1;
+    private static readonly TimeSpan s_shortestPause = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan s_poll = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_pauseWithoutRoom = TimeSpan.FromMinutes(1);
+
+    // An object that is still being written would be scattered again.
+    private static readonly TimeSpan s_quiet = TimeSpan.FromSeconds(30);
+    private readonly FragmentedChunks _chunks = new();
+    private ILoopTimer? _timer;
+    private ChunkName? _moving;
+    private TimeSpan _beganAt;
+    private long _clientOperations; // when the last move ended
+    private bool _isStopped = mode == DefragmentationMode.Off;
+
+    /// <summary>Bytes of objects that wait to be put in order, in whole chunks.</summary>
+    public long WaitingBytes => _chunks.Count * Chunk.Blocks * StoreLimits.BlockSize;
+
+    /// <inheritdoc cref="ChunkMover.MovedBytes"/>
+    public long MovedBytes => mover.MovedBytes;
+
+    private bool IsEager => mode == DefragmentationMode.Eager;
+
+    private int LeastGain =>
+        IsEager ? 1
+        : speed.IsSlow ? LeastGainOnHardDisk
+        : LeastGainOnFlash;
+
+    /// <summary>Write-back has put blocks of a chunk into new space.</summary>
+    public void OnScattered(Chunk chunk)
+    {
+        int leastRuns = LeastGain + 1;
+        if (!_isStopped && chunk.Owner is { } owner && ChunkMover.CountRuns(chunk, leastRuns) == leastRuns)
+        {
+            _chunks.Add(new ChunkName(owner.Collection.Id, owner.Id, chunk.Index), loop.Now);
+            StepAfter(s_poll);
+        }
+    }
+
+    /// <summary>No further move begins while the store is open.</summary>
+    public void Stop()
+    {
+        _isStopped = true;
+        _timer?.Cancel();
+    }
+
+    private void StepAfter(TimeSpan pause)
+    {
+        if (_timer is null && _moving is null && !_isStopped && _chunks.Count > 0)
+        {
+            _timer = loop.Schedule(
+                IsEager ? TimeSpan.FromMilliseconds(1) : pause,
+                static state => ((Defragmenter)state!).Step(),
+                this
+            );
+        }
+    }
+
+    private void Step()
+    {
+        _timer = null;
+        if (!health.IsRunning)
+        {
+            return;
+        }
+
+        if (
+            !checkpointer.IsIdle
+            || !(IsEager || writeBack.IsLoadLight)
+            || !hasRoom()
+            || !_chunks.TryTake(IsEager ? loop.Now : loop.Now - s_quiet, out ChunkName chunk)
+        )
+        {
+            StepAfter(s_poll);
+            return;
+        }
+
+        _beganAt = loop.Now;
+        _moving = mover.TryBegin(chunk, LeastGain, OnEnded) ? chunk : null;
+        StepAfter(s_shortestPause);
+    }
+
+    private void OnEnded(MoveOutcome outcome)
+    {
+        if (outcome is MoveOutcome.Interrupted or MoveOutcome.NoRoom)
+        {
+            _chunks.Add(_moving!.Value, writtenAt: TimeSpan.Zero);
+        }
+
+        _moving = null;
+        TimeSpan pause =
+            (loop.Now - _beganAt) * (speed.ClientOperations == _clientOperations ? PauseAlone : PauseBesideClients);
+        _clientOperations = speed.ClientOperations;
+        StepAfter(outcome == MoveOutcome.NoRoom ? s_pauseWithoutRoom : s_shortestPause + pause);
+    }
+}
