@@ -125,37 +125,3 @@ public class PgLogs
         return _log.Next;
     }
 }
-
-/// <summary>Space on a disk of 1 TiB, half of it in use.</summary>
-[MemoryDiagnoser]
-public class Space
-{
-    private SpaceMap _map = null!;
-
-    /// <summary>Uses every other run of 64 units.</summary>
-    [GlobalSetup]
-    public void Setup()
-    {
-        _map = new SpaceMap(1 << 28);
-        for (uint unit = 1; unit < _map.Units - 64; unit += 128)
-        {
-            for (uint i = 0; i < 64; i++)
-            {
-                _map.AddReference(unit + i);
-            }
-        }
-    }
-
-    /// <summary>Takes a run of 16 units and gives it back.</summary>
-    [Benchmark]
-    public long AllocateAndFree()
-    {
-        uint got = _map.Allocate(16, out long start);
-        for (uint i = 0; i < got; i++)
-        {
-            _map.Free(start + i);
-        }
-
-        return start;
-    }
-}

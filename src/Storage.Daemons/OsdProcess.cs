@@ -30,13 +30,15 @@ internal sealed class OsdProcess(
     private DiskObjectStore? _store;
     private OsdDaemon? _daemon;
     private OsdDiskSigns? _signs;
+    private int _recounted = -1; // percent
 
     /// <summary>Opens the store in a folder; on the loop.</summary>
     public static Task<DiskObjectStore> OpenStoreAsync(
         ReactorLoop loop,
         string folder,
         FaultPoints? faults = null,
-        Action<IBlockDevice>? opened = null
+        Action<IBlockDevice>? opened = null,
+        DiskStoreOptions? options = null
     )
     {
         FolderSpace.Require(folder);
@@ -52,12 +54,25 @@ internal sealed class OsdProcess(
             loop,
             device,
             Path.Combine(folder, DiskObjectStore.DatabaseName),
-            new DiskStoreOptions
+            (options ?? new DiskStoreOptions()) with
             {
                 Discard = BlockDevices.IsRawDevice(path),
                 OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),
             }
         );
+    }
+
+    private void LogRecount(double share)
+    {
+        if ((int)(share * 100) > _recounted)
+        {
+            _recounted = (int)(share * 100);
+            context.Log.LogInformation(
+                "{Daemon} counts the space in use, once after an earlier release: {Percent} %",
+                context.Name,
+                _recounted
+            );
+        }
     }
 
     public async Task StartAsync(CancellationToken cancellation)
@@ -82,8 +97,12 @@ internal sealed class OsdProcess(
         await _thread
             .InvokeAsync(async () =>
             {
-                _store = await OpenStoreAsync(_thread.Loop, folder, points, device =>
-                    _signs = new OsdDiskSigns(_thread.Loop, device)
+                _store = await OpenStoreAsync(
+                    _thread.Loop,
+                    folder,
+                    points,
+                    device => _signs = new OsdDiskSigns(_thread.Loop, device),
+                    new DiskStoreOptions { RecountProgress = LogRecount }
                 );
                 context.Web = WebPort.Open(context, options.ListenAddress, bind);
                 OsdIdentity identity = OsdDaemon.ReadIdentity(_store)

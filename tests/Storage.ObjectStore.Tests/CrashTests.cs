@@ -138,6 +138,7 @@ public sealed class CrashTests
                 boundary >= least,
                 $"seed={seed} crash point {point} of {writes.Count}: no transaction boundary from {least} on:\n{found}"
             );
+            kit.AssertSound(mounted, $"seed={seed} crash point {point}");
             kit.Close(mounted);
         }
 

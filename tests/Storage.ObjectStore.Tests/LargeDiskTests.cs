@@ -127,6 +127,7 @@ public sealed class LargeDiskTests
                     kit.Options with
                     {
                         FirstUnit = firstUnit,
+                        RecountBytes = 512 << 20,
                     }
                 ),
             TimeSpan.FromMinutes(1)

@@ -40,6 +40,8 @@ internal sealed class StoreKit : IDisposable
             InlineCompression = !threads,
             DatabaseCompaction = false,
             DatabaseCacheBytes = 1 << 20,
+            SpaceCacheBytes = 0, // so that pages come and go even on this disk
+            RecountBytes = 1000,
         };
         Directory = Path.Combine(Path.GetTempPath(), "store-" + Guid.NewGuid().ToString("N"));
         System.IO.Directory.CreateDirectory(Directory);
@@ -78,10 +80,10 @@ internal sealed class StoreKit : IDisposable
     /// <summary>See <see cref="RecordingBlockDevice.AccessTime"/>; for the data device.</summary>
     public TimeSpan AccessTime { get; init; }
 
-    public DiskObjectStore Open(bool record = false)
+    public DiskObjectStore Open(bool record = false, Func<DiskStoreOptions, DiskStoreOptions>? change = null)
     {
         Device = new RecordingBlockDevice(Loop, Image, record) { AccessTime = AccessTime };
-        DiskStoreOptions options = Options with
+        DiskStoreOptions options = (change?.Invoke(Options) ?? Options) with
         {
             OpenJournal = () => new RecordingBlockDevice(Loop, JournalImage, record) { Log = Device.Log },
         };
@@ -94,6 +96,13 @@ internal sealed class StoreKit : IDisposable
     }
 
     public void Close(DiskObjectStore store) => Loop.Run(store.CloseAsync, TimeSpan.FromMinutes(1));
+
+    /// <summary>Checks the metadata and the stored space map.</summary>
+    public void AssertSound(DiskObjectStore store, string when) =>
+        Loop.Run(
+            () => store.CheckAsync(readData: false, repair: false, problem => Assert.Fail($"{when}: {problem}")),
+            TimeSpan.FromMinutes(1)
+        );
 
     public void Settle() => Loop.RunFor(TimeSpan.FromSeconds(5));
 

@@ -77,33 +77,6 @@ public sealed class WriteBackTests
         kit.AssertNoLeaks();
     }
 
-    [Fact]
-    public void RoomyAllocationTakesWholeStretchesFirstAndEveryUnitInTheEnd()
-    {
-        var map = new SpaceMap(64 * 50);
-        for (uint unit = 1; unit < 64 * 40; unit += 5)
-        {
-            map.AddReference(unit); // holes of four units everywhere but at the end
-        }
-
-        long before = map.Allocated;
-        for (int i = 0; i < 10; i++)
-        {
-            Assert.Equal(64u, map.AllocateRoomy(64, out long start));
-            Assert.InRange(start, 64 * 40, 64 * 50);
-        }
-
-        long taken = 0;
-        while (map.AllocateRoomy(64, out long start) is > 0 and uint length)
-        {
-            Assert.InRange(start, 1, (64 * 50) - length + 1);
-            taken += length;
-        }
-
-        Assert.Equal(map.Units - before - 640, taken);
-        Assert.Equal(map.Units, map.Allocated);
-    }
-
     private static void Write(StoreKit kit, DiskObjectStore store, Transaction t, int block, byte value)
     {
         byte[] bytes = new byte[BlockBytes];

@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
+using Storage.Cli.Data;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.ObjectStore;
@@ -37,12 +38,13 @@ internal static class StoreCommands
         var repair = new Option<bool>("--repair")
         {
             Description =
-                "Remove records that belong to no object. Damaged data is left to scrub, which has other copies.",
+                "Count the space in use anew, and remove records that belong to no object. Damaged data is left to "
+                + "scrub, which has other copies.",
         };
         var quick = new Option<bool>("--metadata-only") { Description = "Do not read the data." };
         return new Verb(
             "fsck",
-            "Checks a store: metadata against space in use, every block against its checksum.",
+            "Checks a store: its counts of space against the block maps, every block against its checksum.",
             "storage store fsck --data osd.3",
             "storage store fsck --repair --data osd.3"
         )
@@ -52,10 +54,17 @@ internal static class StoreCommands
         }.Does(
             async (run, _) =>
             {
-                StoreCheckReport report = await WithStoreAsync(run, store =>
-                        store.CheckAsync(!run.Get(quick), run.Get(repair), Console.Out.WriteLine)
-                    )
-                    .ConfigureAwait(false);
+                StoreCheckReport report;
+                using (var progress = new Progress("counting"))
+                {
+                    report = await WithStoreAsync(
+                            run,
+                            store => store.CheckAsync(!run.Get(quick), run.Get(repair), Console.Out.WriteLine),
+                            new DiskStoreOptions { Recount = run.Get(repair), RecountProgress = progress.Report }
+                        )
+                        .ConfigureAwait(false);
+                }
+
                 Console.Out.WriteLine(
                     string.Create(
                         CultureInfo.InvariantCulture,
@@ -322,7 +331,11 @@ internal static class StoreCommands
         return Encoding.ASCII.GetString(bytes);
     }
 
-    private static async Task<T> WithStoreAsync<T>(Invocation run, Func<DiskObjectStore, Task<T>> work)
+    private static async Task<T> WithStoreAsync<T>(
+        Invocation run,
+        Func<DiskObjectStore, Task<T>> work,
+        DiskStoreOptions? options = null
+    )
     {
         string folder = DaemonOptions.Folder(run);
         if (!File.Exists(Path.Combine(folder, DiskObjectStore.BlockFileName)))
@@ -334,7 +347,7 @@ internal static class StoreCommands
         return await thread
             .InvokeAsync(async () =>
             {
-                DiskObjectStore store = await OsdProcess.OpenStoreAsync(thread.Loop, folder);
+                DiskObjectStore store = await OsdProcess.OpenStoreAsync(thread.Loop, folder, options: options);
                 try
                 {
                     return await work(store);

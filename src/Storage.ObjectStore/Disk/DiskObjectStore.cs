@@ -349,10 +349,10 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
         await CheckpointAsync();
         var check = new StoreCheck(
             _parts.Database,
-            _parts.Super,
-            _parts.Space,
             _parts.Objects.Collections,
-            new CheckBasis(_parts.Numbers.Last, _parts.Overlays.Count, _parts.Overlays.PlacesKept, _parts.Freed.Count),
+            _parts.Numbers.Last,
+            _parts.SpaceParts,
+            _parts.Options,
             problem
         );
         return await check.RunAsync(readData ? new DataCheck(_parts.Device, _parts.Super, _parts.Pool) : null, repair);
@@ -377,6 +377,9 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
         get => _parts.Room.Source;
         set => _parts.Room.Source = value;
     }
+
+    /// <summary>The space map, for tests.</summary>
+    internal SpaceParts Space => _parts.SpaceParts;
 
     /// <summary>Units in use that no collection's book has: zero, whatever was done. For tests.</summary>
     internal long UnitsInNoBook =>

@@ -54,6 +54,20 @@ public sealed record DiskStoreOptions
     /// <summary>Memory of the metadata database's block cache, before the first look at the target.</summary>
     public long DatabaseCacheBytes { get; init; } = 64 << 20;
 
+    /// <summary>Count the space in use from all block maps while opening, and replace the stored counts by that. It
+    /// takes as long as reading the whole database.</summary>
+    public bool Recount { get; init; }
+
+    /// <summary>Told now and then the share, 0 to 1, of a count of the space that is done: in a check, with
+    /// <see cref="Recount"/>, and when a store is opened that an earlier release had last. May be null.</summary>
+    public Action<double>? RecountProgress { get; init; }
+
+    /// <summary>Memory for such a count; a larger disk is counted in parts.</summary>
+    internal long RecountBytes { get; init; } = 512 << 20;
+
+    /// <summary>Memory for pages of the space map where there is no target.</summary>
+    internal long SpaceCacheBytes { get; init; } = 32 << 20;
+
     /// <summary>Where small overwrites of whole blocks go when they leave the journal.</summary>
     public WriteBackPlace WriteBackPlace { get; init; } = WriteBackPlace.Adaptive;
 

@@ -34,7 +34,7 @@ internal sealed class StoreParts : IDisposable
     )
     {
         (Device, Database, Super, Pool) = (device, database, super, options.Pool);
-        _failed = failed;
+        (Options, _failed) = (options, failed);
         _journalDevice = journalDevice;
         device = new MeteredBlockDevice(loop, device, Speed); // background work takes Device, and is not counted
         var periods = new ReadPeriods();
@@ -44,8 +44,8 @@ internal sealed class StoreParts : IDisposable
         _dirty = new DirtyState(changed: () => Checkpointer!.Schedule());
 
         // Space.
-        Space = new SpaceMap(super.DataUnits, options.FirstUnit);
-        Freed = new FreedUnits(loop, device, super, Space, Cache, periods, Health, options.Discard);
+        SpaceParts = new SpaceParts(loop, database, super.DataUnits, options, () => Memory.TargetBytes, Health);
+        Freed = new FreedUnits(loop, device, super, SpaceParts, Cache, periods, Health, options.Discard);
         References = new UnitReferences(Space, Freed);
         Room = new MetadataRoom(loop, databasePath, _databaseThread, Health);
 
@@ -94,7 +94,7 @@ internal sealed class StoreParts : IDisposable
 
         // What is where.
         Overlays = new Overlays(References, _writeBack);
-        Ledger = new SpaceLedger(Space, Freed, Overlays, References);
+        Ledger = new SpaceLedger(Space, Freed, Overlays, References, SpaceParts.Changes);
         Objects = new OnodeCache(database, Memory, new ChunkLoader(Overlays, _dirty, Pool, _mounted));
         var compressed = new CompressedBlocks(Objects, References, Space, Overlays, Ledger, _dirty);
         _maps = new BlockMaps(Objects, References, Space, Overlays, compressed, _dirty, _writeBack);
@@ -126,6 +126,7 @@ internal sealed class StoreParts : IDisposable
             loop,
             Pool,
             _dirty,
+            SpaceParts.Changes,
             Health,
             taken: () => Checkpointer!.OnSnapshotTaken(),
             settled: () => Checkpointer!.OnSettled()
@@ -143,6 +144,8 @@ internal sealed class StoreParts : IDisposable
             Objects,
             _dirty,
             _snapshot,
+            Space,
+            References,
             Freed,
             Numbers,
             Health,
@@ -175,7 +178,7 @@ internal sealed class StoreParts : IDisposable
 
         // Transactions.
         var omapWriter = new OmapWriter(database, Numbers, _dirty);
-        var whole = new ObjectSteps(Objects, _snapshot, _maps, Numbers, _dirty);
+        var whole = new ObjectSteps(Objects, _snapshot, _maps, Ledger, Numbers, _dirty);
         var data = new DataSteps(Objects, _maps, Space, _dirty);
         _steps = new StepRunner(
             Objects,
@@ -192,7 +195,7 @@ internal sealed class StoreParts : IDisposable
         Figures = new SpaceFigures(super, Space, Freed, Overlays, Objects, Room, options.FullRatio);
         Committer = new Committer(
             new TransactionCheck(Objects),
-            new SpaceLimit(super, Space, Freed, Figures, Checkpointer, options.FullRatio),
+            new SpaceLimit(super, SpaceParts, Freed, Figures, Checkpointer, options.FullRatio),
             new WritePlanner(Space, Compressions, packing, writer, Pool, options.DirectWriteBytes),
             Journal,
             _steps,
@@ -218,7 +221,11 @@ internal sealed class StoreParts : IDisposable
 
     public MemoryBudget Memory { get; }
 
-    public SpaceMap Space { get; }
+    public DiskStoreOptions Options { get; }
+
+    public SpaceParts SpaceParts { get; }
+
+    public SpaceMap Space => SpaceParts.Map;
 
     public FreedUnits Freed { get; }
 
@@ -268,7 +275,7 @@ internal sealed class StoreParts : IDisposable
             Database,
             Pool,
             _mounted,
-            new MetadataLoader(Database, Objects, Logs, Space, References, Ledger),
+            new MetadataLoader(Database, Objects, Logs, SpaceParts, References, Options),
             new JournalReplay(Journal, _steps, Space),
             Journal,
             Numbers
@@ -327,6 +334,7 @@ internal sealed class StoreParts : IDisposable
         Journal.Abandon();
         _mounted.End();
         _databaseThread.Stop();
+        SpaceParts.Stop();
         CollectionLogs.Abandon(Objects.Collections.Values);
         _snapshot.Dispose();
         Database.Dispose();
@@ -343,6 +351,7 @@ internal sealed class StoreParts : IDisposable
     {
         _failed(error);
         Checkpointer.OnFailed();
+        Freed.OnFailed();
     }
 
     private void OnDataReady()

@@ -180,6 +180,16 @@ internal sealed unsafe class MetadataIterator(nint handle) : IDisposable
         CheckError();
     }
 
+    /// <summary>Goes to a key; false if there is no such key.</summary>
+    public bool TrySeek(ReadOnlySpan<byte> key) => TrySeekPrefix(key) && Key.Length == key.Length;
+
+    /// <summary>Goes to the first key that begins with some bytes; false if there is none.</summary>
+    public bool TrySeekPrefix(ReadOnlySpan<byte> prefix)
+    {
+        Seek(prefix);
+        return IsValid && Key.StartsWith(prefix);
+    }
+
     public void SeekForPrevious(ReadOnlySpan<byte> key)
     {
         fixed (byte* k = key)

@@ -16,12 +16,18 @@ namespace Storage.ObjectStore.Metadata;
 /// D object number(8) chunk(4)                   block map of 64 blocks
 /// M omap number(8) key                          omap entry
 /// L log number(8) index(8)                      records of a collection's log, from that index on
+/// U kind(1) index(4)                            space map: a SpaceRecord
+/// U B collection's key                          space map: what a collection takes
+/// U S                                           space map: its sums
 /// </code>
 /// </summary>
 internal static class MetadataKeys
 {
     public static ReadOnlySpan<byte> State => "S"u8;
 
+    public static ReadOnlySpan<byte> SpaceState => "US"u8;
+
+    public const byte SpacePrefix = (byte)'U';
     public const byte ChunkPrefix = (byte)'D';
     public const byte OmapPrefix = (byte)'M';
     public const byte LogPrefix = (byte)'L';
@@ -44,6 +50,11 @@ internal static class MetadataKeys
     private static void Write(WireWriter key, CollectionId id, byte prefix)
     {
         key.Clear();
+        Append(key, id, prefix);
+    }
+
+    private static void Append(WireWriter key, CollectionId id, byte prefix)
+    {
         key.WriteByte(id.Shard == 0 ? prefix : (byte)(prefix | ShardBit));
         BinaryPrimitives.WriteUInt64BigEndian(key.Reserve(8), (ulong)id.Group.Pool ^ (1UL << 63));
         BinaryPrimitives.WriteUInt32BigEndian(key.Reserve(4), id.Group.Seed);
@@ -127,6 +138,31 @@ internal static class MetadataKeys
         BinaryPrimitives.WriteUInt64BigEndian(key.Reserve(8), number);
         BinaryPrimitives.WriteInt32BigEndian(key.Reserve(4), chunk);
     }
+
+    public static (ulong Number, int Chunk) ReadChunk(ReadOnlySpan<byte> key) =>
+        (BinaryPrimitives.ReadUInt64BigEndian(key[1..]), BinaryPrimitives.ReadInt32BigEndian(key[9..]));
+
+    public static void WriteSpace(WireWriter key, SpaceRecord kind, int index)
+    {
+        key.Clear();
+        key.WriteByte(SpacePrefix);
+        key.WriteByte((byte)kind);
+        BinaryPrimitives.WriteInt32BigEndian(key.Reserve(4), index);
+    }
+
+    public static void WriteSpaceBook(WireWriter key, CollectionId collection)
+    {
+        key.Clear();
+        key.WriteByte(SpacePrefix);
+        key.WriteByte((byte)SpaceRecord.Book);
+        Append(key, collection, CollectionPrefix);
+    }
+
+    public static bool IsSpace(ReadOnlySpan<byte> key, SpaceRecord kind) => key.StartsWith([SpacePrefix, (byte)kind]);
+
+    public static int ReadSpaceIndex(ReadOnlySpan<byte> key) => BinaryPrimitives.ReadInt32BigEndian(key[2..]);
+
+    public static CollectionId ReadSpaceBook(ReadOnlySpan<byte> key) => ReadCollection(key[2..]);
 
     public static void WriteOmap(WireWriter key, ulong omap, ReadOnlySpan<byte> name)
     {

@@ -1,5 +1,4 @@
 using System.Numerics;
-using Storage.Cluster;
 using Storage.Coding;
 using Storage.ObjectStore.Compression;
 using Storage.ObjectStore.Device;
@@ -8,42 +7,53 @@ using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
 
-/// <summary>An object as the database has it.</summary>
-internal readonly record struct StoredObject(CollectionId Collection, ObjectId Id, int Chunks);
-
 /// <summary>A block that lies plain in a unit, of the object with a number.</summary>
 internal readonly record struct StoredBlock(long Unit, uint Checksum, ulong Number, long Block);
 
 /// <summary>Blocks that lie compressed, of a chunk of the object with a number.</summary>
 internal readonly record struct StoredBlob(ChunkBlob Slot, ulong Number, int Chunk);
 
-/// <summary>The part of a check that reads every block and compares its checksum.</summary>
+/// <summary>The part of a check that reads every block and compares its checksum. It takes blocks in batches, and
+/// reads each batch in the order of the disk. What snapshots share is read once, unless it is damaged.</summary>
 internal sealed class DataCheck(IBlockDevice device, Superblock super, BufferPool pool)
 {
     private const int BlockSize = StoreLimits.BlockSize;
+    private const int BatchBlocks = 1 << 20;
+    private readonly List<StoredBlock> _blocks = [];
+    private readonly List<StoredBlob> _blobs = [];
+    private readonly ulong[]?[] _sound = new ulong[]?[SpaceMap.PagesOf(super.DataUnits)]; // a bit for each unit
 
-    /// <summary>Reads what the block maps refer to, in the order in which it lies on the disk.</summary>
-    /// <param name="blocks">Plain blocks; gets sorted.</param>
-    /// <param name="blobs">Compressed ones; gets sorted.</param>
-    /// <param name="objects">Whose they are, by number.</param>
+    /// <summary>True if the batch should be read before more is added.</summary>
+    public bool IsFull => _blocks.Count + (_blobs.Count * Blob.MostBlocks) >= BatchBlocks;
+
+    public void Add(in StoredBlock block) => _blocks.Add(block);
+
+    public void Add(in StoredBlob blob) => _blobs.Add(blob);
+
+    /// <summary>Reads the batch, and begins a new one.</summary>
+    /// <param name="objects">Whose the blocks are, by number.</param>
     /// <param name="report">Gets the sums.</param>
     /// <param name="problem">Told of each finding.</param>
     /// <returns>A task that completes on the loop.</returns>
-    public async Task RunAsync(
-        List<StoredBlock> blocks,
-        List<StoredBlob> blobs,
-        Dictionary<ulong, StoredObject> objects,
-        StoreCheckReport report,
-        Action<string> problem
-    )
+    public async Task RunAsync(ObjectTable objects, StoreCheckReport report, Action<string> problem)
     {
-        await CheckBlocksAsync(blocks, objects, report, problem);
-        await CheckBlobsAsync(blobs, objects, report, problem);
+        report.BlocksVerified += _blocks.RemoveAll(block => IsSound(block.Unit));
+        await CheckBlocksAsync(_blocks, objects, report, problem);
+        await CheckBlobsAsync(_blobs, objects, report, problem);
+        _blocks.Clear();
+        _blobs.Clear();
     }
+
+    private bool IsSound(long unit) =>
+        _sound[SpacePage.PageOf(unit)] is { } page && (page[SpacePage.StretchOf(unit)] >> (int)(unit % 64) & 1) != 0;
+
+    private void SetSound(long unit) =>
+        (_sound[SpacePage.PageOf(unit)] ??= new ulong[SpacePage.Stretches])[SpacePage.StretchOf(unit)] |=
+            1UL << (int)(unit % 64);
 
     private async Task CheckBlocksAsync(
         List<StoredBlock> blocks,
-        Dictionary<ulong, StoredObject> objects,
+        ObjectTable objects,
         StoreCheckReport report,
         Action<string> problem
     )
@@ -75,13 +85,14 @@ internal sealed class DataCheck(IBlockDevice device, Superblock super, BufferPoo
                     )
                     {
                         report.BlocksVerified++;
+                        SetSound(blocks[i].Unit);
                         continue;
                     }
 
                     report.BlocksDamaged++;
-                    (CollectionId collection, ObjectId id, _) = objects[blocks[i].Number];
+                    string name = objects.NameOf(objects.Find(blocks[i].Number)!.Value);
                     problem(
-                        $"{collection}/{id}: bytes {blocks[i].Block * BlockSize} to "
+                        $"{name}: bytes {blocks[i].Block * BlockSize} to "
                             + $"{(blocks[i].Block + 1) * BlockSize} "
                             + $"{(got < 0 ? $"cannot be read ({new IoError(-got)})" : "fail their checksum")}"
                     );
@@ -98,7 +109,7 @@ internal sealed class DataCheck(IBlockDevice device, Superblock super, BufferPoo
 
     private async Task CheckBlobsAsync(
         List<StoredBlob> blobs,
-        Dictionary<ulong, StoredObject> objects,
+        ObjectTable objects,
         StoreCheckReport report,
         Action<string> problem
     )
@@ -115,7 +126,11 @@ internal sealed class DataCheck(IBlockDevice device, Superblock super, BufferPoo
             foreach ((ChunkBlob slot, ulong number, int chunk) in blobs)
             {
                 Blob blob = slot.Blob;
-                if (blob.Unit != last) // what clones share is read once
+                if (IsSound(blob.Unit))
+                {
+                    good = true;
+                }
+                else if (blob.Unit != last)
                 {
                     last = blob.Unit;
                     int length = blob.Units * BlockSize;
@@ -134,6 +149,10 @@ internal sealed class DataCheck(IBlockDevice device, Superblock super, BufferPoo
                         got < 0 ? $"cannot be read ({new IoError(-got)})"
                         : matches ? "cannot be decompressed"
                         : "fail their checksum";
+                    if (good)
+                    {
+                        SetSound(blob.Unit);
+                    }
                 }
 
                 int blocks = BitOperations.PopCount(slot.Mask);
@@ -143,8 +162,8 @@ internal sealed class DataCheck(IBlockDevice device, Superblock super, BufferPoo
                 {
                     long from = ((long)chunk * Chunk.Blocks) + BitOperations.TrailingZeroCount(slot.Mask);
                     long to = ((long)chunk * Chunk.Blocks) + Chunk.Blocks - BitOperations.LeadingZeroCount(slot.Mask);
-                    (CollectionId collection, ObjectId id, _) = objects[number];
-                    problem($"{collection}/{id}: bytes {from * BlockSize} to {to * BlockSize}, compressed, {why}");
+                    string name = objects.NameOf(objects.Find(number)!.Value);
+                    problem($"{name}: bytes {from * BlockSize} to {to * BlockSize}, compressed, {why}");
                 }
             }
         }

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using System.Numerics;
-using System.Runtime.InteropServices;
 using Storage.Cluster;
 using Storage.ObjectStore.Metadata;
 using Storage.ObjectStore.Offline;
@@ -8,83 +7,97 @@ using Storage.Wire;
 
 namespace Storage.ObjectStore.Disk;
 
-/// <summary>What the store knows when a check begins, right after a checkpoint.</summary>
-/// <param name="LastNumber">The last number given to an object, an omap or a log.</param>
-/// <param name="OverlayBlocks">Blocks still in memory and journal.</param>
-/// <param name="PlacesKept">Those of them whose old unit is kept.</param>
-/// <param name="UnitsFreed">Units in use that nothing refers to any more.</param>
-internal readonly record struct CheckBasis(ulong LastNumber, long OverlayBlocks, long PlacesKept, long UnitsFreed);
-
-/// <summary>fsck, one run: what the database says against itself, the space in use and the data.</summary>
+/// <summary>fsck, one run: what the database says against itself, against its space map, and against the data. It
+/// keeps some 40 bytes of each object in memory, and a bit for each unit whose data it has read.</summary>
+/// <param name="database">As a checkpoint has just left it.</param>
+/// <param name="collections">With their logs.</param>
+/// <param name="lastNumber">The last number given to an object, an omap or a log.</param>
+/// <param name="space">The space map.</param>
+/// <param name="options">The store's.</param>
+/// <param name="problem">Told of each finding.</param>
 internal sealed class StoreCheck(
     MetadataDatabase database,
-    Superblock super,
-    SpaceMap space,
     IReadOnlyDictionary<CollectionId, DiskCollection> collections,
-    CheckBasis basis,
+    ulong lastNumber,
+    SpaceParts space,
+    DiskStoreOptions options,
     Action<string> problem
 )
 {
     private readonly StoreCheckReport _report = new();
     private readonly List<byte[]> _orphans = []; // keys of records that belong to no object
-    private readonly Dictionary<ulong, StoredObject> _objects = [];
+    private readonly ObjectTable _objects = new(database);
     private readonly HashSet<ulong> _omaps = [];
-    private readonly Dictionary<long, int> _references = [];
-    private readonly List<StoredBlock> _blocks = [];
-    private readonly List<StoredBlob> _blobs = [];
 
-    /// <summary>Checks the metadata, then the data if asked to, and removes orphans if asked to.</summary>
+    /// <summary>Checks the metadata, and the data if asked to, and removes orphans if asked to.</summary>
     /// <param name="data">Reads and compares the data; null to leave it unread.</param>
     /// <param name="repair">Remove records that belong to no object.</param>
     /// <returns>The sums; completes on the loop.</returns>
     public async Task<StoreCheckReport> RunAsync(DataCheck? data, bool repair)
     {
-        CheckObjects();
-        CheckChunks();
-        CheckOmaps();
-        CheckLogs();
-        if (
-            _references.Count + basis.OverlayBlocks - basis.PlacesKept > space.Allocated
-            || (basis.OverlayBlocks == 0 && _references.Count != space.Allocated - basis.UnitsFreed)
-        )
+        using (MetadataIterator at = database.Iterate())
         {
-            _report.Errors++;
-            problem($"{_references.Count} units are referred to, {space.Allocated} are in use");
-        }
-
-        if (data is not null)
-        {
-            await data.RunAsync(_blocks, _blobs, _objects, _report, problem);
+            CheckObjects(at);
+            new SpaceCheck(at, _objects, options, Error).Run();
+            CheckOmaps();
+            CheckLogs();
+            await CheckChunksAsync(at, data);
         }
 
         if (repair && _orphans.Count > 0)
         {
-            using var batch = new MetadataBatch();
-            foreach (byte[] key in _orphans)
-            {
-                batch.Delete(key);
-            }
-
-            database.WriteAndFlush(batch);
-            _report.OrphansRemoved = _orphans.Count;
+            RemoveOrphans();
         }
 
         return _report;
     }
 
-    private void CheckObjects()
+    private void Error(string what)
+    {
+        _report.Errors++;
+        problem(what);
+    }
+
+    private void RemoveOrphans()
+    {
+        using var batch = new MetadataBatch();
+        foreach (byte[] key in _orphans)
+        {
+            batch.Delete(key);
+        }
+
+        // The units of a block map that goes come free when the next mount counts the space.
+        if (_orphans.Exists(static key => key[0] == MetadataKeys.ChunkPrefix))
+        {
+            batch.Delete(MetadataKeys.SpaceState);
+            space.Changes.IsTrusted = false;
+        }
+
+        database.WriteAndFlush(batch);
+        _report.OrphansRemoved = _orphans.Count;
+    }
+
+    private void CheckObjects(MetadataIterator at)
     {
         foreach (DiskCollection collection in collections.Values)
         {
             _report.Collections += collection.Exists ? 1 : 0;
         }
 
-        using MetadataIterator at = database.Iterate();
         foreach (byte prefix in MetadataKeys.ObjectPrefixes)
         {
             for (at.Seek([prefix]); at.IsValid && at.Key[0] == prefix; at.Next())
             {
                 CheckObject(MetadataKeys.ReadCollection(at.Key), MetadataKeys.ReadObject(at.Key), at.Value);
+            }
+        }
+
+        _objects.Sort();
+        for (int i = 1; i < _objects.All.Count; i++)
+        {
+            if (_objects.All[i].Number == _objects.All[i - 1].Number)
+            {
+                Error($"{_objects.NameOf(_objects.All[i])}: number {_objects.All[i].Number} is not its own");
             }
         }
     }
@@ -94,8 +107,7 @@ internal sealed class StoreCheck(
         _report.Objects++;
         if (!collections.TryGetValue(collection, out DiskCollection? found) || !found.Exists)
         {
-            _report.Errors++;
-            problem($"{collection}/{id}: there is no such collection");
+            Error($"{collection}/{id}: there is no such collection");
             return;
         }
 
@@ -106,38 +118,31 @@ internal sealed class StoreCheck(
         }
         catch (MalformedDataException error)
         {
-            _report.Errors++;
-            problem($"{collection}/{id}: {error.Message}");
+            Error($"{collection}/{id}: {error.Message}");
             return;
         }
 
-        if (
-            onode.Number == 0
-            || onode.Number > basis.LastNumber
-            || !_objects.TryAdd(onode.Number, new StoredObject(collection, id, onode.PersistedChunks))
-        )
+        if (onode.Number == 0 || onode.Number > lastNumber)
         {
-            _report.Errors++;
-            problem($"{collection}/{id}: number {onode.Number} is not its own");
+            Error($"{collection}/{id}: number {onode.Number} is not its own");
+        }
+        else
+        {
+            _objects.Add(onode);
         }
 
         if (onode.OmapNumber != 0 && !_omaps.Add(onode.OmapNumber))
         {
-            _report.Errors++;
-            problem($"{collection}/{id}: omap {onode.OmapNumber} is not its own");
+            Error($"{collection}/{id}: omap {onode.OmapNumber} is not its own");
         }
     }
 
-    private void CheckChunks()
+    private async Task CheckChunksAsync(MetadataIterator at, DataCheck? data)
     {
-        uint[] checksums = new uint[Chunk.Blocks];
-        var found = new List<ChunkBlob>();
-        using MetadataIterator at = database.Iterate();
         for (at.Seek([MetadataKeys.ChunkPrefix]); at.IsValid && at.Key[0] == MetadataKeys.ChunkPrefix; at.Next())
         {
-            ulong number = BinaryPrimitives.ReadUInt64BigEndian(at.Key[1..]);
-            int index = BinaryPrimitives.ReadInt32BigEndian(at.Key[9..]);
-            if (!_objects.TryGetValue(number, out StoredObject owner) || index >= owner.Chunks)
+            (ulong number, int index) = MetadataKeys.ReadChunk(at.Key);
+            if (_objects.Find(number) is not { } owner || index >= owner.Chunks)
             {
                 _report.Orphans++;
                 _orphans.Add(at.Key.ToArray());
@@ -145,60 +150,63 @@ internal sealed class StoreCheck(
                 continue;
             }
 
-            UnitMap units = default;
-            found.Clear();
-            ChunkFormat.Read(at.Value, ref units, checksums, null, found); // what cannot be read was refused at mount
-            foreach (ref readonly ChunkBlob slot in CollectionsMarshal.AsSpan(found))
+            CheckChunk(owner, index, at.Value, data);
+            if (data is { IsFull: true })
             {
-                CheckBlobUnits(
-                    in slot,
-                    $"{owner.Collection}/{owner.Id}: compressed blocks from {(index * Chunk.Blocks) + slot.First} on"
-                );
-                _blobs.Add(new StoredBlob(slot, number, index));
+                await data.RunAsync(_objects, _report, problem);
             }
+        }
 
-            for (int block = 0; block < Chunk.Blocks; block++)
+        if (data is not null)
+        {
+            await data.RunAsync(_objects, _report, problem);
+        }
+    }
+
+    private void CheckChunk(StoredObject owner, int index, ReadOnlySpan<byte> value, DataCheck? data)
+    {
+        UnitMap units = default;
+        Span<uint> checksums = stackalloc uint[Chunk.Blocks];
+        var blobs = new List<ChunkBlob>();
+        try
+        {
+            ChunkFormat.Read(value, ref units, checksums, null, blobs);
+        }
+        catch (MalformedDataException error)
+        {
+            Error($"{_objects.NameOf(owner)}: block map {index}: {error.Message}");
+            return;
+        }
+
+        foreach (ChunkBlob slot in blobs)
+        {
+            _report.Blocks += BitOperations.PopCount(slot.Mask);
+            _report.CompressedBlocks += BitOperations.PopCount(slot.Mask);
+            if (IsOnDisk(owner, ((long)index * Chunk.Blocks) + slot.First, slot.Blob.Unit + slot.Blob.Units - 1))
             {
-                long unit = units[block];
-                if (unit == 0)
-                {
-                    continue;
-                }
+                data?.Add(new StoredBlob(slot, owner.Number, index));
+            }
+        }
 
-                _report.Blocks++;
-                if (unit > super.DataUnits || !space.IsUsed(unit))
-                {
-                    _report.Errors++;
-                    problem(
-                        $"{owner.Collection}/{owner.Id}: block {index * Chunk.Blocks + block} lies in unit {unit}, "
-                            + $"which is {(unit > super.DataUnits ? "beyond the disk" : "free")}"
-                    );
-                    continue;
-                }
-
-                CollectionsMarshal.GetValueRefOrAddDefault(_references, unit, out _)++;
-                _blocks.Add(new StoredBlock(unit, checksums[block], number, (long)index * Chunk.Blocks + block));
+        _report.Blocks += units.Count;
+        for (int block = 0; block < Chunk.Blocks; block++)
+        {
+            long number = ((long)index * Chunk.Blocks) + block;
+            if (units.Has(block) && IsOnDisk(owner, number, units[block]))
+            {
+                data?.Add(new StoredBlock(units[block], checksums[block], owner.Number, number));
             }
         }
     }
 
-    private void CheckBlobUnits(in ChunkBlob slot, string where)
+    private bool IsOnDisk(StoredObject owner, long block, long unit)
     {
-        _report.Blocks += BitOperations.PopCount(slot.Mask);
-        _report.CompressedBlocks += BitOperations.PopCount(slot.Mask);
-        for (long unit = slot.Blob.Unit; unit < slot.Blob.Unit + slot.Blob.Units; unit++)
+        if (unit > space.Map.Units)
         {
-            if (unit > super.DataUnits || !space.IsUsed(unit))
-            {
-                _report.Errors++;
-                problem(
-                    $"{where} lie in unit {unit}, which is {(unit > super.DataUnits ? "beyond the disk" : "free")}"
-                );
-                return;
-            }
-
-            CollectionsMarshal.GetValueRefOrAddDefault(_references, unit, out _)++;
+            Error($"{_objects.NameOf(owner)}: block {block} lies in unit {unit}, which is beyond the disk");
         }
+
+        return unit <= space.Map.Units;
     }
 
     private void CheckOmaps()
@@ -229,8 +237,7 @@ internal sealed class StoreCheck(
                 _report.LogRecords += collection.Log.Next - collection.Log.First;
                 if (!logs.TryAdd(collection.Log.Number, collection))
                 {
-                    _report.Errors++;
-                    problem($"{collection.Id}: log {collection.Log.Number} is not its own");
+                    Error($"{collection.Id}: log {collection.Log.Number} is not its own");
                 }
             }
         }

@@ -1,3 +1,4 @@
+using Storage.Invariants;
 using Storage.ObjectStore.Metadata;
 using Storage.Reactor;
 using Storage.Wire;
@@ -12,6 +13,7 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="loop">The store's loop.</param>
 /// <param name="pool">Memory for what is written down.</param>
 /// <param name="dirty">What changed.</param>
+/// <param name="space">What changed of the space map.</param>
 /// <param name="health">Ends it all.</param>
 /// <param name="taken">Called when all is written down.</param>
 /// <param name="settled">Called when what was kept until the database had it is forgotten.</param>
@@ -19,6 +21,7 @@ internal sealed class CheckpointSnapshot(
     IEventLoop loop,
     BufferPool pool,
     DirtyState dirty,
+    SpaceChanges space,
     StoreHealth health,
     Action taken,
     Action settled
@@ -55,10 +58,23 @@ internal sealed class CheckpointSnapshot(
     public MetadataChanges Changes => _changes!;
 
     /// <summary>Fixes the moment, and begins.</summary>
-    public void Take(in StoreState state)
+    /// <param name="state">Where the journal is.</param>
+    /// <param name="map">The space map, in which no unit is on its way into a block map.</param>
+    /// <param name="freed">Units on their way out of it.</param>
+    /// <param name="compressed">What is compressed, by pool.</param>
+    public void Take(
+        in StoreState state,
+        SpaceMap map,
+        FreedUnits freed,
+        IReadOnlyDictionary<long, CompressionFigures> compressed
+    )
     {
+        Invariant.Holds(map.Unplaced == 0);
         _state = state;
         _changes = new MetadataChanges(pool);
+        state.Write(_value);
+        var sums = new SpaceState(_value.ToArray(), map.Units, map.Allocated, 0, 0, compressed.ToDictionary());
+        freed.CopyTo(space.Take(_changes, sums));
         dirty.Take(ref _flushing, ref _burying, _collections, _trimmedSegments);
         foreach (DiskCollection collection in _collections)
         {
@@ -109,6 +125,7 @@ internal sealed class CheckpointSnapshot(
     /// <summary>The checkpoint is durable: reads find its omap entries in the database.</summary>
     public void End()
     {
+        space.OnDurable();
         foreach ((_, OmapOverlay overlay) in _layers)
         {
             overlay.EndFlush();
@@ -193,13 +210,14 @@ internal sealed class CheckpointSnapshot(
             work -= WriteLayer(work);
         }
 
-        if (work <= 0)
+        if (space.Continue(work) <= 0)
         {
             loop.Post(static state => ((CheckpointSnapshot)state!).Continue(), this);
             return;
         }
 
         _burying.Clear();
+        space.End();
         _state.Write(_value);
         _changes!.Put(MetadataKeys.State, _value.WrittenSpan);
         _isTaking = false;
@@ -273,9 +291,20 @@ internal sealed class CheckpointSnapshot(
             _layers.Add((onode.OmapNumber, omap));
         }
 
+        // Each checkpoint lists all blocks that are in the journal, also those that write-back could not take.
+        if (onode.OverlayBlocks > 0)
+        {
+            dirty.Carry(onode);
+        }
+
         int work = 2;
         for (int i = 0; i < onode.Chunks.Length; i++)
         {
+            if (onode.Chunks[i] is { OverlayMask: not 0 } overlaid)
+            {
+                space.AddOverlaid(onode, overlaid);
+            }
+
             if (onode.Chunks[i] is not { Dirty: true } chunk)
             {
                 continue;

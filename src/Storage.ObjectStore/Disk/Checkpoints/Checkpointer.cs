@@ -21,6 +21,8 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="objects">Tells whether there are shards, which older builds do not know.</param>
 /// <param name="dirty">Tells whether another one is needed.</param>
 /// <param name="snapshot">The second stage.</param>
+/// <param name="space">Its sums are written down.</param>
+/// <param name="references">Their sums are written down.</param>
 /// <param name="freed">Units that become free by it.</param>
 /// <param name="numbers">Written down with it.</param>
 /// <param name="health">Ends it all.</param>
@@ -38,6 +40,8 @@ internal sealed class Checkpointer(
     OnodeCache objects,
     DirtyState dirty,
     CheckpointSnapshot snapshot,
+    SpaceMap space,
+    UnitReferences references,
     FreedUnits freed,
     StoreNumbers numbers,
     StoreHealth health,
@@ -248,7 +252,15 @@ internal sealed class Checkpointer(
         packing.Fix();
         freed.BeginCheckpoint();
         _stage = Stage.Snapshot;
-        snapshot.Take(journal.Describe(numbers.Last) with { HasShards = objects.HasShards });
+        snapshot.Take(
+            journal.Describe(numbers.Last) with
+            {
+                HasShards = objects.HasShards,
+            },
+            space,
+            freed,
+            references.Compressed
+        );
     }
 
     private void HandToDatabase(MetadataChanges changes) =>

@@ -16,12 +16,13 @@ internal sealed class DirtyState(Action changed)
     private readonly List<(ulong Log, long First)> _trimmedSegments = []; // the database has them, nobody needs them
     private List<Onode> _objects = [];
     private List<Burial> _burials = [];
+    private bool _hasObjects; // that have changed, and are not only carried
 
     /// <summary>The checkpoint that is to write down what changes now; grows with each snapshot.</summary>
     public long Generation { get; private set; } = 1;
 
     /// <summary>True if there is anything to write down.</summary>
-    public bool Any => _objects.Count > 0 || _collections.Count > 0;
+    public bool Any => _hasObjects || _collections.Count > 0;
 
     /// <summary>True if a block map has changed.</summary>
     public bool HasChunks { get; private set; }
@@ -29,12 +30,22 @@ internal sealed class DirtyState(Action changed)
     /// <summary>Notes a change of an object that the snapshot under way does not wait for any more.</summary>
     public void Mark(Onode onode)
     {
+        if (onode.DirtyGeneration != Generation || !_hasObjects)
+        {
+            Carry(onode);
+            _hasObjects = true;
+            changed();
+        }
+    }
+
+    /// <summary>Has the next snapshot look at an object, but does not ask for a checkpoint.</summary>
+    public void Carry(Onode onode)
+    {
         if (onode.DirtyGeneration != Generation)
         {
             Invariant.Holds(onode.DirtyGeneration == 0); // else it was not frozen
             onode.DirtyGeneration = Generation;
             _objects.Add(onode);
-            changed();
         }
     }
 
@@ -91,7 +102,7 @@ internal sealed class DirtyState(Action changed)
         _collections.Clear();
         trimmedSegments.AddRange(_trimmedSegments);
         _trimmedSegments.Clear();
-        HasChunks = false;
+        HasChunks = _hasObjects = false;
         Generation++;
     }
 }

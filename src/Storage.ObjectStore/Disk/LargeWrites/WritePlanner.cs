@@ -217,11 +217,7 @@ internal sealed class WritePlanner(
     {
         foreach (ref readonly DirectRun run in Plan.Runs)
         {
-            for (uint i = 0; i < run.Count; i++)
-            {
-                space.Free(run.Start + i);
-            }
-
+            space.Free(run.Start, run.Count);
             space.CountPlaced(run.Count);
         }
 

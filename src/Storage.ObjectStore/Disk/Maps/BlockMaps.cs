@@ -221,6 +221,35 @@ internal sealed class BlockMaps(
         }
     }
 
+    /// <summary>Gives an object that has nothing there the blocks of another one's chunk that lie in units.</summary>
+    public void CloneUnits(Chunk source, Onode target)
+    {
+        if (source.Units.Count == 0)
+        {
+            return;
+        }
+
+        Chunk chunk = objects.GetChunk(target, source.Index, create: true)!;
+        source.Checksums.CopyTo(chunk.Checksums);
+        for (int block = 0; block < Chunk.Blocks; block++)
+        {
+            chunk.Units[block] = source.Units[block];
+        }
+
+        for (int block = 0; block < Chunk.Blocks; )
+        {
+            int count = source.Units.RunLength(block);
+            if (count > 0)
+            {
+                Invariant.Holds(space.AddReferences(source.Units[block], count) == 0);
+            }
+
+            block += Math.Max(1, count);
+        }
+
+        dirty.Mark(chunk);
+    }
+
     /// <summary>Makes blocks of an object those of a new blob, whose first reference is taken over.</summary>
     public void InstallBlob(Onode onode, long firstBlock, Blob blob)
     {

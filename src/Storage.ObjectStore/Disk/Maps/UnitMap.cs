@@ -33,6 +33,19 @@ internal struct UnitMap
     /// <summary>True if a block has a unit.</summary>
     public readonly bool Has(int block) => _low[block] != 0;
 
+    /// <summary>How many blocks from one on lie in units one behind the other; 0 if it has no unit.</summary>
+    public readonly int RunLength(int first)
+    {
+        long start = this[first];
+        int length = 0;
+        while (first + length < Chunk.Blocks && Has(first + length) && this[first + length] == start + length)
+        {
+            length++;
+        }
+
+        return length;
+    }
+
     /// <summary>Makes blocks have none.</summary>
     public void Clear(int first, int count)
     {

@@ -15,11 +15,21 @@ internal sealed class UnitReferences(SpaceMap space, FreedUnits freed)
     /// <summary>What is compressed, by pool.</summary>
     public IReadOnlyDictionary<long, CompressionFigures> Compressed => _figures;
 
+    /// <summary>At a mount: goes on from the last checkpoint's figures.</summary>
+    public void Resume(IReadOnlyDictionary<long, CompressionFigures> compressed)
+    {
+        foreach ((long pool, CompressionFigures figures) in compressed)
+        {
+            _figures.Add(pool, figures);
+            SavedUnits += (figures.OriginalBytes - figures.StoredBytes) / StoreLimits.BlockSize;
+        }
+    }
+
     public void Retain(in Piece piece)
     {
         if (piece.Kind == PieceKind.Disk)
         {
-            space.AddReference(piece.Unit);
+            space.AddReferences(piece.Unit, 1);
         }
         else if (piece.Kind == PieceKind.Journal)
         {
@@ -57,13 +67,7 @@ internal sealed class UnitReferences(SpaceMap space, FreedUnits freed)
 
     public void RetainBlob(Blob blob)
     {
-        bool isNew = false;
-        for (int i = 0; i < blob.Units; i++)
-        {
-            isNew = space.AddReference(blob.Unit + i);
-        }
-
-        if (isNew)
+        if (space.AddReferences(blob.Unit, blob.Units) > 0)
         {
             Account(blob, 1);
         }
@@ -90,14 +94,20 @@ internal sealed class UnitReferences(SpaceMap space, FreedUnits freed)
     public void Account(Blob blob, int sign)
     {
         SavedUnits += sign * (blob.Blocks - blob.Units);
-        ref CompressionFigures figures = ref CollectionsMarshal.GetValueRefOrAddDefault(_figures, blob.Pool, out _);
+        Account(_figures, blob, sign);
+    }
+
+    /// <summary>Adds a blob to the figures of its pool, or takes it out of them.</summary>
+    public static void Account(Dictionary<long, CompressionFigures> pools, Blob blob, int sign)
+    {
+        ref CompressionFigures figures = ref CollectionsMarshal.GetValueRefOrAddDefault(pools, blob.Pool, out _);
         figures = new CompressionFigures(
             figures.OriginalBytes + ((long)sign * blob.Blocks * StoreLimits.BlockSize),
             figures.StoredBytes + ((long)sign * blob.Units * StoreLimits.BlockSize)
         );
         if (figures.StoredBytes == 0)
         {
-            _figures.Remove(blob.Pool);
+            pools.Remove(blob.Pool);
         }
     }
 }

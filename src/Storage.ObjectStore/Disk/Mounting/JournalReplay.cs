@@ -98,14 +98,9 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
             _plan.AddRun(in run);
             total += run.Blocks;
             raw += run.Blob is null ? length : 0;
-            for (uint u = 0; u < length; u++)
-            {
-                // Space freed after the last checkpoint is not given out before the next: whoever replays finds it
-                // free.
-                Invariant.Holds(!space.IsUsed(start + u));
-                space.AddReference(start + u);
-            }
 
+            // Space freed after the last checkpoint is not given out before the next: whoever replays finds it free.
+            Invariant.Holds(space.AddReferences(start, length) == length);
             space.CountUnplaced(length);
         }
 

@@ -18,6 +18,15 @@ internal sealed class SpaceBook
     /// <summary>Units more that the same data would take if it were not compressed.</summary>
     public long Saved { get; private set; }
 
+    /// <summary>The sums by the low bits of the hash.</summary>
+    public IReadOnlyDictionary<ushort, (long Units, long Saved)> ByHash => _byHash;
+
+    /// <summary>The checkpoint that is to take its last change to the database; 0 if it never changed.</summary>
+    public long ChangedIn { get; set; }
+
+    /// <summary>The last checkpoint that has written it down.</summary>
+    public long WrittenIn { get; set; }
+
     public void Add(uint hash, long units, long saved)
     {
         Units += units;

@@ -2,10 +2,15 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>
 /// Who takes which space. Each change to the units in use happens for the sake of one object: what it was before and
-/// after goes to the book of that object's collection. Nothing of this is written down; a mount counts it anew from the
-/// block maps that it reads anyway. Loop only.
+/// after goes to the book of that object's collection, which the next checkpoint stores. Loop only.
 /// </summary>
-internal sealed class SpaceLedger(SpaceMap space, FreedUnits freed, Overlays overlays, UnitReferences references)
+internal sealed class SpaceLedger(
+    SpaceMap space,
+    FreedUnits freed,
+    Overlays overlays,
+    UnitReferences references,
+    SpaceChanges changes
+)
 {
     /// <summary>Units that objects refer to, or will when their blocks leave memory.</summary>
     public long UnitsInUse => space.Allocated - freed.Count + overlays.Count - overlays.PlacesKept - space.Unplaced;
@@ -26,7 +31,14 @@ internal sealed class SpaceLedger(SpaceMap space, FreedUnits freed, Overlays ove
         (long units, long saved) = Since(before);
         if (units != 0 || saved != 0)
         {
-            collection.Space.Add(hash, units, saved);
+            BookOf(collection).Add(hash, units, saved);
         }
+    }
+
+    /// <summary>A collection's book, for a caller who is about to change it.</summary>
+    public SpaceBook BookOf(DiskCollection collection)
+    {
+        changes.Mark(collection);
+        return collection.Space;
     }
 }

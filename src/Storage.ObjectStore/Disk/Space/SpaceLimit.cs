@@ -3,7 +3,7 @@ namespace Storage.ObjectStore.Disk;
 /// <summary>Refuses data that the disk has no room for, and has room come back in time. Loop only.</summary>
 internal sealed class SpaceLimit(
     Superblock super,
-    SpaceMap space,
+    SpaceParts space,
     FreedUnits freed,
     SpaceFigures figures,
     Checkpointer checkpointer,
@@ -41,13 +41,17 @@ internal sealed class SpaceLimit(
     }
 
     /// <summary>Freed units can be used again after the next checkpoint, which comes earlier if there are many: on a
-    /// disk that fills up nobody should be refused for want of space that is only waiting to be given back.</summary>
+    /// disk that fills up nobody should be refused for want of space that is only waiting to be given back. It
+    /// also comes earlier if the changes of the space map take much memory.</summary>
     public void Reclaim()
     {
         const double Busy = 0.75;
+        const int MostRuns = 1 << 17;
         if (
             freed.Waiting >= super.DataUnits / 16
-            || (freed.Waiting >= 256 && space.Allocated > super.DataUnits * fullRatio * Busy)
+            || freed.WaitingRuns >= MostRuns
+            || space.NeedsCheckpoint
+            || (freed.Waiting >= 256 && space.Map.Allocated > super.DataUnits * fullRatio * Busy)
         )
         {
             checkpointer.Request();

@@ -1,3 +1,4 @@
+using System.Numerics;
 using Storage.Cluster;
 
 namespace Storage.ObjectStore.Disk;
@@ -40,13 +41,11 @@ internal sealed class CloneSteps(
             }
 
             compressed.Clone(chunk, target);
-            for (int block = 0; block < Chunk.Blocks; block++)
+            maps.CloneUnits(chunk, target);
+            for (ulong left = chunk.OverlayMask; left != 0; left &= left - 1)
             {
-                if (BlockMaps.HasBlock(chunk, block) && !chunk.IsInBlob(block))
-                {
-                    long number = (long)i * Chunk.Blocks + block;
-                    maps.InstallSnapshot(target, number, maps.Snapshot(source, number));
-                }
+                long number = ((long)i * Chunk.Blocks) + BitOperations.TrailingZeroCount(left);
+                maps.InstallSnapshot(target, number, maps.Snapshot(source, number));
             }
         }
 

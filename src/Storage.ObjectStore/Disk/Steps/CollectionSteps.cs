@@ -56,7 +56,7 @@ internal sealed class CollectionSteps(
         uint bits = (uint)step.Length;
         DiskCollection destination = objects.FindCollection(step.DestinationCollection)!;
         DiskCollection source = objects.FindCollection(step.Collection)!;
-        source.Space.Split(bits, bitCount, destination.Space);
+        ledger.BookOf(source).Split(bits, bitCount, ledger.BookOf(destination));
         var names = new List<ObjectId>();
         var from = new ObjectId("", bitCount == 32 ? bits : bits & ((1u << bitCount) - 1), 0);
         bool more = true;

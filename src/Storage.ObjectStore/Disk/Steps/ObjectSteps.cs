@@ -8,6 +8,7 @@ internal sealed class ObjectSteps(
     OnodeCache objects,
     CheckpointSnapshot snapshot,
     BlockMaps maps,
+    SpaceLedger ledger,
     StoreNumbers numbers,
     DirtyState dirty
 )
@@ -101,7 +102,7 @@ internal sealed class ObjectSteps(
             }
         }
 
-        from.Space.Add(hash, -units, -saved);
-        moved.Collection.Space.Add(moved.Id.Hash, units, saved);
+        ledger.BookOf(from).Add(hash, -units, -saved);
+        ledger.BookOf(moved.Collection).Add(moved.Id.Hash, units, saved);
     }
 }

@@ -1,0 +1,116 @@
+using Storage.ObjectStore.Metadata;
+using Storage.Wire;
+
+namespace Storage.ObjectStore.Disk;
+
+/// <summary>The pages of the space map that are in memory; the others are read from the database when they are asked
+/// for. A page that has changed stays until a checkpoint has made it durable. Loop only.</summary>
+/// <param name="database">Has all that is not here.</param>
+/// <param name="summary">Says which pages have a record there.</param>
+/// <param name="changes">Says which pages may go.</param>
+/// <param name="budget">Tells the bytes that pages may take.</param>
+internal sealed class SpacePages(
+    MetadataDatabase database,
+    SpaceSummary summary,
+    SpaceChanges changes,
+    Func<long> budget
+)
+{
+    private const int LooksForEviction = 8;
+    private readonly Dictionary<int, SpacePage> _pages = [];
+    private readonly Queue<SpacePage> _order = new(); // in which they come by for eviction
+    private readonly HashSet<int> _fetching = [];
+    private readonly HashSet<int> _overtaken = []; // of those: read meanwhile, so what the fetch brings may be old
+    private readonly WireWriter _key = new();
+    private SpacePage? _last;
+
+    /// <summary>What the pages take in memory, as estimated.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>Pages that the loop had to wait for, since the store was opened.</summary>
+    public long BlockingReads { get; private set; }
+
+    /// <summary>True if <see cref="Get"/> would not have to wait for the database.</summary>
+    public bool IsAtHand(int index) => !SpaceSummary.NeedsRecord(summary.Pages[index]) || _pages.ContainsKey(index);
+
+    /// <summary>A page; valid until another one is asked for. Blocks unless it <see cref="IsAtHand"/>.</summary>
+    /// <exception cref="MalformedDataException">Its record is damaged.</exception>
+    public SpacePage Get(int index)
+    {
+        if (_last?.Index == index)
+        {
+            return _last;
+        }
+
+        if (_pages.TryGetValue(index, out SpacePage? page))
+        {
+            page.WasUsed = true;
+            return _last = page;
+        }
+
+        if (_fetching.Contains(index))
+        {
+            _overtaken.Add(index);
+        }
+
+        byte[]? value = null;
+        if (SpaceSummary.NeedsRecord(summary.Pages[index]))
+        {
+            BlockingReads++;
+            MetadataKeys.WriteSpace(_key, SpaceRecord.Page, index);
+            value = database.Get(_key.WrittenSpan);
+        }
+
+        return _last = Add(index, value);
+    }
+
+    /// <summary>A page takes so many bytes more than before.</summary>
+    public void CountGrowth(int bytes) => Bytes += bytes;
+
+    /// <summary>Notes that another thread is about to read a page.</summary>
+    /// <returns>False if one does so already.</returns>
+    public bool BeginFetch(int index) => _fetching.Add(index);
+
+    /// <summary>Takes what another thread has read of a page, unless the loop has read it meanwhile.</summary>
+    /// <exception cref="MalformedDataException">Its record is damaged.</exception>
+    public void EndFetch(int index, byte[]? value)
+    {
+        _fetching.Remove(index);
+        if (!_overtaken.Remove(index))
+        {
+            Add(index, value).WasUsed = true;
+        }
+    }
+
+    private SpacePage Add(int index, byte[]? value)
+    {
+        SpacePage page = Evict() ?? new SpacePage();
+        SpacePageFormat.Read(page, index, summary.Pages[index], value);
+        _pages.Add(index, page);
+        _order.Enqueue(page);
+        Bytes += page.Bytes;
+        return page;
+    }
+
+    // Looks at a few only; those that cannot go yet, or were used since they last came by, come by again.
+    private SpacePage? Evict()
+    {
+        SpacePage? spare = null;
+        for (int i = 0; i < LooksForEviction && _order.Count > 0 && Bytes > budget(); i++)
+        {
+            SpacePage victim = _order.Dequeue();
+            if (victim.WasUsed || !changes.IsDurable(victim) || victim == _last)
+            {
+                victim.WasUsed = false;
+                _order.Enqueue(victim);
+                continue;
+            }
+
+            _pages.Remove(victim.Index);
+            Bytes -= victim.Bytes;
+            spare = victim;
+        }
+
+        return spare;
+    }
+}

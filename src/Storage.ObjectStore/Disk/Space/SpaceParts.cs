@@ -1,0 +1,67 @@
+using Storage.ObjectStore.Metadata;
+using Storage.Reactor;
+
+namespace Storage.ObjectStore.Disk;
+
+/// <summary>The parts of the space map, known to each other. Loop only.</summary>
+internal sealed class SpaceParts
+{
+    private readonly SpaceSummary _summary;
+    private readonly SpaceRecordWriter _records;
+    private readonly DatabaseThread _thread;
+    private readonly Func<long> _budget;
+
+    /// <summary>Makes the parts; <see cref="Resume"/> has to follow.</summary>
+    /// <param name="loop">The store's loop.</param>
+    /// <param name="database">Has the pages.</param>
+    /// <param name="units">Of the disk.</param>
+    /// <param name="options">The store's.</param>
+    /// <param name="memoryTarget">Tells that of the process in bytes, or 0. Pages get a sixteenth.</param>
+    /// <param name="health">Learns of reads that fail.</param>
+    public SpaceParts(
+        IEventLoop loop,
+        MetadataDatabase database,
+        long units,
+        DiskStoreOptions options,
+        Func<long> memoryTarget,
+        StoreHealth health
+    )
+    {
+        _summary = new SpaceSummary(SpaceMap.PagesOf(units));
+        _records = new SpaceRecordWriter(SpaceMap.PagesOf(units));
+        _thread = new DatabaseThread(options.InlineCheckpoints, "space map");
+        _budget = () => memoryTarget() is > 0 and long target ? target / 16 : options.SpaceCacheBytes;
+        Changes = new SpaceChanges(_records);
+        Pages = new SpacePages(database, _summary, Changes, _budget);
+        Fetcher = new SpacePageFetcher(loop, database, _thread, Pages, health);
+        Map = new SpaceMap(units, options.FirstUnit, _summary, Pages, Fetcher, Changes);
+    }
+
+    public SpaceMap Map { get; }
+
+    public SpacePages Pages { get; }
+
+    public SpacePageFetcher Fetcher { get; }
+
+    public SpaceChanges Changes { get; }
+
+    /// <summary>True if the pages that wait for a checkpoint take all the memory that pages may have.</summary>
+    public bool NeedsCheckpoint => Changes.PinnedBytes > 1 << 20 && Changes.PinnedBytes > _budget();
+
+    /// <summary>At a mount: goes on from the last checkpoint.</summary>
+    /// <param name="state">Its sums.</param>
+    /// <param name="summary">The byte of each page that the disk had then.</param>
+    public void Resume(SpaceState state, ReadOnlySpan<byte> summary)
+    {
+        for (int page = 0; page < summary.Length; page++)
+        {
+            _summary.Set(page, summary[page]);
+        }
+
+        _records.Resume(state, summary);
+        Map.Resume(state.Units, state.Allocated);
+    }
+
+    /// <summary>The store is closed. Blocks until no page is being read any more.</summary>
+    public void Stop() => _thread.Stop();
+}
