@@ -8,6 +8,10 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class JournalReader(IBlockDevice device, Superblock super, BufferPool pool, StoreState state)
 {
     private const int BlockSize = StoreLimits.BlockSize;
+    private const int WindowBytes = 1 << 20; // a read for each batch would cost a hard disk a turn each
+    private PageBuffer _window = null!;
+    private long _windowAt; // in the ring
+    private int _windowLength;
     private long _head = state.TailPosition;
     private ulong _nextSequence = state.TailSequence;
 
@@ -17,6 +21,20 @@ internal sealed class JournalReader(IBlockDevice device, Superblock super, Buffe
     /// <exception cref="MalformedDataException">The disk lost acknowledged writes.</exception>
     /// <exception cref="IOException">The disk refuses.</exception>
     public async Task ReadAsync(List<JournalBatch> batches)
+    {
+        _window = pool.Rent(WindowBytes);
+        try
+        {
+            await ReadBatchesAsync(batches);
+            await RefuseGapAsync();
+        }
+        finally
+        {
+            _window.Release();
+        }
+    }
+
+    private async Task ReadBatchesAsync(List<JournalBatch> batches)
     {
         while (true)
         {
@@ -29,7 +47,6 @@ internal sealed class JournalReader(IBlockDevice device, Superblock super, Buffe
             if (batch is null || batch.Position + batch.PaddedLength > state.TailPosition + super.RingLength)
             {
                 batch?.Release();
-                await RefuseGapAsync();
                 return;
             }
 
@@ -45,91 +62,72 @@ internal sealed class JournalReader(IBlockDevice device, Superblock super, Buffe
     // sound copy.
     private async Task RefuseGapAsync()
     {
-        const int Step = 1 << 20;
-        PageBuffer window = pool.Rent(Step);
-        try
+        long end = Math.Min(_head + BufferPool.LargestBuffer + WindowBytes, state.TailPosition + super.RingLength);
+        for (long position = _head / BlockSize * BlockSize; position < end; position += BlockSize)
         {
-            long end = Math.Min(_head + BufferPool.LargestBuffer + Step, state.TailPosition + super.RingLength);
-            for (long position = _head / BlockSize * BlockSize; position < end; )
+            BufferSegment rest = await ReadFromAsync(position % super.RingLength);
+            if (JournalFormat.TryReadLater(rest.Span, super.Store, state.Epoch, _nextSequence, out ulong sequence))
             {
-                long at = position % super.RingLength;
-                int length = (int)Math.Min(Math.Min(Step, end - position), super.RingLength - at);
-                var io = new AwaitableCompletion();
-                device.Read(super.RingOffset + at, window.Slice(0, length), io);
-                DeviceResult.Check(await io.Task, length, "journal read");
-                for (int i = 0; i < length; i += BlockSize)
-                {
-                    if (
-                        JournalFormat.TryReadLater(
-                            window.Span[i..length],
-                            super.Store,
-                            state.Epoch,
-                            _nextSequence,
-                            out ulong sequence
-                        )
-                    )
-                    {
-                        throw new MalformedDataException(
-                            $"journal batch {_nextSequence} at offset "
-                                + $"{super.RingOffset + (_head % super.RingLength)} of the "
-                                + $"{(super.JournalId is null ? "block file" : "journal device")} is damaged, "
-                                + $"but batch {sequence} after it is there: "
-                                + "the disk lost acknowledged writes. The store is left as it is; make the OSD anew "
-                                + "on a good disk and let it be filled from the other copies."
-                        );
-                    }
-                }
-
-                position += length;
+                throw new MalformedDataException(
+                    $"journal batch {_nextSequence} at offset {super.RingOffset + (_head % super.RingLength)} of the "
+                        + $"{(super.JournalId is null ? "block file" : "journal device")} is damaged, "
+                        + $"but batch {sequence} after it is there: "
+                        + "the disk lost acknowledged writes. The store is left as it is; make the OSD anew "
+                        + "on a good disk and let it be filled from the other copies."
+                );
             }
-        }
-        finally
-        {
-            window.Release();
         }
     }
 
-    private async Task<JournalBatch?> ReadBatchAsync(long position)
+    private async ValueTask<JournalBatch?> ReadBatchAsync(long position)
     {
         long at = position % super.RingLength;
-        PageBuffer header = pool.Rent(BlockSize);
-        ulong epoch;
-        int length;
-        try
+        BufferSegment header = await ReadFromAsync(at);
+        if (
+            !JournalFormat.TryReadHeader(header.Span, super.Store, _nextSequence, out ulong epoch, out int length)
+            || (_nextSequence >= state.EpochStart ? epoch != state.Epoch : epoch >= state.Epoch)
+            || at + length > super.RingLength
+        )
         {
-            var io = new AwaitableCompletion();
-            device.Read(super.RingOffset + at, header.Slice(0, BlockSize), io);
-            DeviceResult.Check(await io.Task, BlockSize, "journal read");
-            if (
-                !JournalFormat.TryReadHeader(header.Span, super.Store, _nextSequence, out epoch, out length)
-                || (_nextSequence >= state.EpochStart ? epoch != state.Epoch : epoch >= state.Epoch)
-            )
-            {
-                return null;
-            }
-        }
-        finally
-        {
-            header.Release();
+            return null;
         }
 
         var batch = new JournalBatch(pool.Rent(length)) { Length = length, Position = position };
-        if (at + batch.PaddedLength > super.RingLength)
+        bool isWhole = false;
+        try
         {
-            batch.Release();
-            return null;
+            for (int done = 0; done < length; )
+            {
+                BufferSegment rest = await ReadFromAsync(at + done);
+                int count = Math.Min(rest.Length, length - done);
+                rest.Span[..count].CopyTo(batch.Span[done..]);
+                done += count;
+            }
+
+            isWhole = JournalFormat.TryComplete(batch.Span[..length], batch);
+            return isWhole ? batch : null;
+        }
+        finally
+        {
+            if (!isWhole)
+            {
+                batch.Release();
+            }
+        }
+    }
+
+    /// <summary>Bytes of the ring from a block's beginning on: at least that block. Valid until the next
+    /// call.</summary>
+    private async ValueTask<BufferSegment> ReadFromAsync(long at)
+    {
+        if (at < _windowAt || at >= _windowAt + _windowLength)
+        {
+            (_windowAt, _windowLength) = (at, (int)Math.Min(WindowBytes, super.RingLength - at));
+            var io = new AwaitableCompletion();
+            device.Read(super.RingOffset + at, _window.Slice(0, _windowLength), io);
+            DeviceResult.Check(await io.Task, _windowLength, "journal read");
         }
 
-        var body = new AwaitableCompletion();
-        device.Read(super.RingOffset + at, batch.Slice(batch.PaddedLength), body);
-        int result = await body.Task;
-        if (result != batch.PaddedLength || !JournalFormat.TryComplete(batch.Span[..length], batch))
-        {
-            batch.Release();
-            DeviceResult.Check(Math.Min(result, 0), 0, "journal read");
-            return null;
-        }
-
-        return batch;
+        return _window.Slice((int)(at - _windowAt), _windowLength - (int)(at - _windowAt));
     }
 }
