@@ -64,6 +64,7 @@ internal sealed class OsdProcess(
 
     private void LogRecount(double share)
     {
+        context.StillStarting();
         if ((int)(share * 100) > _recounted)
         {
             _recounted = (int)(share * 100);

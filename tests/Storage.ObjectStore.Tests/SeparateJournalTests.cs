@@ -66,6 +66,7 @@ public sealed class SeparateJournalTests
     [InlineData(true, false, false, 1, "the journal device is stale")]
     [InlineData(true, false, true, 1, "the journal device is stale")]
     [InlineData(false, true, false, 1, "the data device is stale")]
+    [InlineData(false, false, true, 1, "the database is stale")]
     [InlineData(false, false, true, 2, "the database is stale")]
     public void OlderCopyOfOnePartIsRefusedByName(bool journal, bool data, bool database, int starts, string expected)
     {

@@ -136,6 +136,34 @@ public sealed class StoredSpaceTests
         kit.Close(store);
     }
 
+    [Fact]
+    public void ATransactionThatMeetsADamagedPageStopsTheStoreAndIsNotAcknowledged()
+    {
+        using var kit = new StoreKit();
+        kit.Close(Fill(kit, new Random(9)));
+        Edit(kit, MetadataKeys.SpacePrefix, (batch, key, _) =>
+        {
+            if (MetadataKeys.IsSpace(key, SpaceRecord.Page))
+            {
+                batch.Delete(key);
+            }
+        });
+        DiskObjectStore store = kit.Open();
+        var log = new CommitLog();
+        var clone = new Transaction();
+        clone.Clone(s_group, Id(0, 0), Id(0, 1));
+        store.Submit(clone, log, 1);
+        kit.Settle();
+        Assert.Contains("fsck --repair", store.Failure?.Message, StringComparison.Ordinal);
+        Assert.Empty(log.Committed);
+        store.Abandon();
+
+        store = kit.Open(change: options => options with { Recount = true });
+        Assert.False(store.TryStat(s_group, Id(0, 1), out _));
+        Assert.Empty(Check(kit, store));
+        kit.Close(store);
+    }
+
     private static List<string> Check(StoreKit kit, DiskObjectStore store)
     {
         var problems = new List<string>();

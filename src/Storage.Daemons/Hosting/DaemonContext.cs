@@ -22,6 +22,9 @@ internal sealed record DaemonContext(string Name, ILoggerFactory Logging, Daemon
     /// do.</summary>
     public bool IsPart { get; init; }
 
+    /// <summary>Called now and then by a long start that makes progress, so that systemd keeps waiting.</summary>
+    public Action StillStarting { get; set; } = static () => { };
+
     private int _ending;
 
     /// <summary>The daemon's own logger.</summary>

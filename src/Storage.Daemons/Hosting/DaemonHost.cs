@@ -43,6 +43,7 @@ internal static class DaemonHost
             logging.Dispose(); // writes out what is queued
         });
         var systemd = new SystemdNotifier();
+        context.StillStarting = () => Notify(systemd, new ServiceState("EXTEND_TIMEOUT_USEC=900000000"));
         string role = name.Split('.')[0];
         IDaemon daemon;
         IDisposable? traces;

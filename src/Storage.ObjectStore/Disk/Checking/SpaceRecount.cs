@@ -22,8 +22,10 @@ internal sealed class SpaceRecount(
     Action<double>? progress
 )
 {
+    /// <summary>Records of the database that are read between two reports of the progress.</summary>
+    public const int RecordsPerReport = 1 << 16;
+
     private const int UsualPageBytes = 700; // with one snapshot
-    private const int ChunksPerReport = 1 << 16;
     private readonly int _pageCount = SpaceMap.PagesOf(units);
     private readonly uint[] _checksums = new uint[Chunk.Blocks];
     private readonly List<ChunkBlob> _blobs = [];
@@ -94,7 +96,7 @@ internal sealed class SpaceRecount(
                 return false;
             }
 
-            if (++chunks % ChunksPerReport == 0 && objects.All.Count > 0)
+            if (++chunks % RecordsPerReport == 0 && objects.All.Count > 0)
             {
                 double read = Math.Min(1, (double)number / objects.All[^1].Number);
                 progress?.Invoke((part.First + (read * part.Pages.Length)) / _pageCount);

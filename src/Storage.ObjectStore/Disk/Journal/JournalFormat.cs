@@ -56,18 +56,20 @@ internal static class JournalFormat
             && new Guid(header.Slice(40, 16)) == store;
     }
 
-    /// <summary>Whether bytes begin a batch of this store and epoch with a later sequence than the one that is
-    /// missing.</summary>
+    /// <summary>Whether bytes begin a batch of this store that was written after the one that is missing: with a
+    /// later sequence in the same epoch, or in a later epoch.</summary>
     public static bool TryReadLater(
         ReadOnlySpan<byte> bytes,
         Guid store,
         ulong epoch,
         ulong missing,
-        out ulong sequence
+        out ulong sequence,
+        out ulong found
     )
     {
         sequence = BinaryPrimitives.ReadUInt64LittleEndian(bytes[16..]);
-        return sequence > missing && TryReadHeader(bytes, store, sequence, out ulong found, out _) && found == epoch;
+        return TryReadHeader(bytes, store, sequence, out found, out _)
+            && (found > epoch || (found == epoch && sequence > missing));
     }
 
     /// <summary>Checks the whole batch and fills in its numbers; false if it is torn.</summary>

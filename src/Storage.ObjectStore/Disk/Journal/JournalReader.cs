@@ -66,8 +66,27 @@ internal sealed class JournalReader(IBlockDevice device, Superblock super, Buffe
         for (long position = _head / BlockSize * BlockSize; position < end; position += BlockSize)
         {
             BufferSegment rest = await ReadFromAsync(position % super.RingLength);
-            if (JournalFormat.TryReadLater(rest.Span, super.Store, state.Epoch, _nextSequence, out ulong sequence))
+            if (
+                JournalFormat.TryReadLater(
+                    rest.Span,
+                    super.Store,
+                    state.Epoch,
+                    _nextSequence,
+                    out ulong sequence,
+                    out ulong epoch
+                )
+            )
             {
+                // A start writes no batch before the database has its epoch.
+                if (epoch > state.Epoch)
+                {
+                    throw new MalformedDataException(
+                        $"the database is stale: it was last used at start {state.Epoch} of this store, but the "
+                            + $"journal has writes of start {epoch}. The store is left as it is. Put the current "
+                            + "database back, or make the OSD anew and let it be filled from the other copies."
+                    );
+                }
+
                 throw new MalformedDataException(
                     $"journal batch {_nextSequence} at offset {super.RingOffset + (_head % super.RingLength)} of the "
                         + $"{(super.JournalId is null ? "block file" : "journal device")} is damaged, "

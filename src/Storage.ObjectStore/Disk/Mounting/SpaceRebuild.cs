@@ -61,6 +61,7 @@ internal sealed class SpaceRebuild(
     private ObjectTable ReadObjects(MetadataIterator at)
     {
         var objects = new ObjectTable(database);
+        long read = 0;
         foreach (byte prefix in MetadataKeys.ObjectPrefixes)
         {
             for (at.Seek([prefix]); at.IsValid && at.Key[0] == prefix; at.Next())
@@ -73,6 +74,11 @@ internal sealed class SpaceRebuild(
                     {
                         objects.Add(onode);
                     }
+                }
+
+                if (++read % SpaceRecount.RecordsPerReport == 0)
+                {
+                    options.RecountProgress?.Invoke(0);
                 }
             }
         }

@@ -9,11 +9,13 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="summary">Says which pages have a record there.</param>
 /// <param name="changes">Says which pages may go.</param>
 /// <param name="budget">Tells the bytes that pages may take.</param>
+/// <param name="health">Learns of a damaged page.</param>
 internal sealed class SpacePages(
     MetadataDatabase database,
     SpaceSummary summary,
     SpaceChanges changes,
-    Func<long> budget
+    Func<long> budget,
+    StoreHealth health
 )
 {
     private const int LooksForEviction = 8;
@@ -85,7 +87,16 @@ internal sealed class SpacePages(
     private SpacePage Add(int index, byte[]? value)
     {
         SpacePage page = Evict() ?? new SpacePage();
-        SpacePageFormat.Read(page, index, summary.Pages[index], value);
+        try
+        {
+            SpacePageFormat.Read(page, index, summary.Pages[index], value);
+        }
+        catch (MalformedDataException error)
+        {
+            health.Fail(error); // callers further up would take it for a peer's bad message, and go on
+            throw;
+        }
+
         _pages.Add(index, page);
         _order.Enqueue(page);
         Bytes += page.Bytes;

@@ -32,7 +32,7 @@ internal sealed class SpaceParts
         _thread = new DatabaseThread(options.InlineCheckpoints, "space map");
         _budget = () => memoryTarget() is > 0 and long target ? target / 16 : options.SpaceCacheBytes;
         Changes = new SpaceChanges(_records);
-        Pages = new SpacePages(database, _summary, Changes, _budget);
+        Pages = new SpacePages(database, _summary, Changes, _budget, health);
         Fetcher = new SpacePageFetcher(loop, database, _thread, Pages, health);
         Map = new SpaceMap(units, options.FirstUnit, _summary, Pages, Fetcher, Changes);
     }

@@ -1,5 +1,6 @@
 using Storage.Invariants;
 using Storage.ObjectStore.Transactions;
+using Storage.Wire;
 
 namespace Storage.ObjectStore.Disk;
 
@@ -33,7 +34,17 @@ internal sealed class Committer(
         JournalRecord record = journal.Add(planner.Steps, dataLength, completion, token);
         planner.CopyInlineData(transaction, record.Batch.Span[record.DataAt..]);
         var cursor = new ApplyCursor(record.Batch, record.DataAt, planner.Plan);
-        steps.Run(transaction.Steps, ref cursor);
+        try
+        {
+            steps.Run(transaction.Steps, ref cursor);
+        }
+        catch (Exception error) when (error is MalformedDataException or IOException)
+        {
+            // The transaction is half applied, and must neither be journaled nor reach a checkpoint.
+            health.Fail(error);
+            return;
+        }
+
         planner.StartWrites(transaction, in record);
         journal.SchedulePump();
         limit.Reclaim();
