@@ -55,6 +55,7 @@ public sealed partial class S3Gateway
     private readonly LifecycleRunner _lifecycle;
     private readonly IBucketChore[] _reports;
     private readonly BucketRounds _rounds;
+    private readonly PendingCounts _counts;
     private readonly RequestMeter _meter;
     private readonly Replicator _replicator;
     private readonly MemoryRelease _release;
@@ -118,6 +119,7 @@ public sealed partial class S3Gateway
         _lifecycle = new LifecycleRunner(indexPool, changes, uploads, mover, classes, time, logger);
         _reports = [new InventoryWriter(indexPool, _store, _callers, PutAsync, time), new SizeMeter(indexPool, time)];
         _rounds = new BucketRounds(indexPool, options, time, logger);
+        _counts = new PendingCounts(indexPool, time, logger);
         _meter = new RequestMeter(indexPool, time, logger);
         var handlers = new OperationHandlers
         {
@@ -167,6 +169,7 @@ public sealed partial class S3Gateway
         Task.WhenAll(
             _garbage.RunAsync(_options.GarbageInterval, cancellation),
             _rounds.RunAsync([_lifecycle, .. _reports], cancellation),
+            _counts.RunAsync(cancellation),
             _meter.RunAsync(cancellation),
             _replicator.RunAsync(cancellation),
             _events.RunAsync(cancellation),

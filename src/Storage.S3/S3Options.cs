@@ -41,6 +41,10 @@ public sealed record S3Options
     /// Default 50 000.</summary>
     public int MostShardEntries { get; init; } = 50_000;
 
+    /// <summary>Over how many shards a range of keys is spread before it is split. A page of a listing reads so many
+    /// shards.</summary>
+    internal int MostRangeShards { get; init; } = 64;
+
     /// <summary>Bytes per data object of the cluster, 64 KiB to 8 MiB. Default 4 MiB.</summary>
     public int ChunkBytes { get; init; } = 4 << 20;
 

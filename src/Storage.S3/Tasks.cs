@@ -9,4 +9,43 @@ internal static class Tasks
     /// simulator's.</summary>
     internal static ConfiguredTaskAwaitable Ended(this Task task) =>
         task.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+
+    /// <summary>Runs an action for each item, some at a time, in the caller's context. After a failure no further item
+    /// is begun.</summary>
+    /// <returns>The results in the order of the items.</returns>
+    internal static async Task<TResult[]> MapAsync<T, TResult>(
+        IReadOnlyList<T> items,
+        int atOnce,
+        Func<T, Task<TResult>> action
+    )
+    {
+        var results = new TResult[items.Count];
+        int last = -1;
+        await Task.WhenAll(Enumerable.Range(0, Math.Min(atOnce, items.Count)).Select(_ => WorkAsync()));
+        return results;
+
+        async Task WorkAsync()
+        {
+            try
+            {
+                for (int i; (i = Interlocked.Increment(ref last)) < items.Count; )
+                {
+                    results[i] = await action(items[i]);
+                }
+            }
+            catch
+            {
+                Volatile.Write(ref last, items.Count);
+                throw;
+            }
+        }
+    }
+
+    /// <summary>The same as <see cref="MapAsync"/> for an action without a result.</summary>
+    internal static Task ForEachAsync<T>(IReadOnlyList<T> items, int atOnce, Func<T, Task> action) =>
+        MapAsync(items, atOnce, async item =>
+        {
+            await action(item);
+            return true;
+        });
 }

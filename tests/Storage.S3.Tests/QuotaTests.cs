@@ -173,6 +173,26 @@ public sealed class QuotaTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task AWriteUnderWayAtOneGatewayKeepsAnotherFromUsingItsRoom()
+    {
+        await _admin.SetUserQuotaAsync("tester", new S3Quota(1000, null), default);
+        var arrived = new TaskCompletionSource();
+        var goOn = new TaskCompletionSource();
+        var slow = new WatchedClient(_world.Cluster);
+        slow.Before = (name, _) =>
+            name.StartsWith("data.", StringComparison.Ordinal) && arrived.TrySetResult() ? goOn.Task : Task.CompletedTask;
+        using AmazonS3Client one = _world.Gateway(slow);
+        using AmazonS3Client other = _world.Gateway();
+        Task first = one.WriteAsync(Bucket, "a", 600);
+        await arrived.Task;
+        Assert.Equal("ServiceUnavailable", await RefusalAsync(other.WriteAsync(Bucket, "b", 600)));
+
+        goOn.SetResult();
+        await first;
+        Assert.Equal(Exceeded, await RefusalAsync(other.WriteAsync(Bucket, "b", 600)));
+    }
+
+    [Fact]
     public async Task AUserAtTheLimitOfBucketsMayCreateItsOwnAgain()
     {
         await _admin.SetUserQuotaAsync("tester", new S3Quota(null, null, 1), default);

@@ -202,7 +202,7 @@ public sealed class VersionRaceTests
         internal BucketIndex Index => _changes.Index;
 
         internal Resharder Resharder { get; } =
-            new(new Pool(client, options.IndexPool), options with { MostShardEntries = 1 }, time);
+            new(new Pool(client, options.IndexPool), options with { MostShardEntries = 1, MostRangeShards = 2 }, time);
 
         internal BucketStore Buckets { get; } = new(new Pool(client, options.IndexPool), options, time);
 

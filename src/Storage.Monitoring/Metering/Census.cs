@@ -6,8 +6,7 @@ using Storage.S3.Users;
 
 namespace Storage.Monitoring;
 
-/// <summary>What all volumes and buckets take at one time. Taking it lists every pool of volumes and reads every
-/// bucket's index.</summary>
+/// <summary>What all volumes and buckets take at one time. Taking it reads their counters.</summary>
 internal sealed record Census(
     DateTimeOffset Time,
     IReadOnlyList<VolumeUsage> Volumes,
@@ -29,19 +28,7 @@ internal sealed record Census(
             );
         }
 
-        var buckets = new List<(OwnedBucket, S3Usage)>();
-        foreach (OwnedBucket bucket in await s3.ListAsync(cancellation))
-        {
-            try
-            {
-                buckets.Add((bucket, await s3.CountAsync(bucket.Name, cancellation)));
-            }
-            catch (FileNotFoundException)
-            {
-                // Removed since it was listed.
-            }
-        }
-
+        List<(OwnedBucket Bucket, S3Usage Holds)> buckets = await s3.CountAllAsync(cancellation);
         return new Census(store.Time.GetUtcNow(), volumes, buckets);
     }
 

@@ -51,14 +51,17 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
     internal async ValueTask<bool> ExistsAsync(CancellationToken cancellation) =>
         id != 0 || (await client.WaitForMapAsync(Epoch.None, cancellation)).FindPool(name) is not null;
 
+    /// <summary>Whether the cluster has reached a level of <see cref="FormatLevel"/>.</summary>
+    internal async ValueTask<bool> HasLevelAsync(byte level, CancellationToken cancellation) =>
+        (client.Map ?? await client.WaitForMapAsync(Epoch.None, cancellation)).Level >= level;
+
     /// <summary>Refuses to write a record that daemons of an older release would misread.</summary>
     /// <param name="level">The level of <see cref="FormatLevel"/> that allows it.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="S3Exception">The cluster is not at that level yet.</exception>
     internal async ValueTask ExpectLevelAsync(byte level, CancellationToken cancellation)
     {
-        ClusterMap map = client.Map ?? await client.WaitForMapAsync(Epoch.None, cancellation);
-        if (map.Level < level)
+        if (!await HasLevelAsync(level, cancellation))
         {
             throw new S3Exception(
                 S3Error.NotImplemented,

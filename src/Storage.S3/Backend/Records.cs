@@ -250,12 +250,21 @@ internal sealed record BucketRecord : IVersioned
 
     public long CreatedUnixMilliseconds { get; init; }
 
-    /// <summary>Shards of its index.</summary>
+    /// <summary>Shards of its index, unless that has <see cref="Ranges"/>.</summary>
     public int Shards { get; set; }
 
-    /// <summary>Which index it is: a new one has other shards. Counts up from 0.</summary>
+    /// <summary>Which index it is, unless that has <see cref="Ranges"/>: a new one has other shards. Counts up from
+    /// 0.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public int Generation { get; set; }
+
+    /// <summary>The ranges of its index; null until it is resharded at format level 5. From then on
+    /// <see cref="Shards"/> and <see cref="Generation"/> stay as they were, so that a task which reads them during
+    /// <see cref="Renew"/> names a shard that was replaced, and never a wrong one that is in use.</summary>
+    public IndexRange[]? Ranges { get; set; }
+
+    /// <summary>Which shard holds which key.</summary>
+    internal IndexLayout Layout => new(Id, Ranges ?? [new IndexRange([], Generation, Shards)]);
 
     /// <summary>The highest generation that was ever begun.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
@@ -305,6 +314,7 @@ internal sealed record BucketRecord : IVersioned
     /// <summary>Takes the settings that hold now, and the index.</summary>
     internal void Renew(BucketRecord newest)
     {
+        Ranges = newest.Ranges;
         Stored = newest.Stored;
         Shards = newest.Shards;
         Generation = newest.Generation;
@@ -314,9 +324,9 @@ internal sealed record BucketRecord : IVersioned
     }
 }
 
-/// <summary>A bucket's index that is being made (<see cref="Resharder"/>).</summary>
-/// <param name="Generation">Its generation.</param>
-/// <param name="Shards">Its shards.</param>
+/// <summary>A bucket's index, or a part of it, that is being made (<see cref="Resharder"/>).</summary>
+/// <param name="Generation">The generation of its first range; further ones count on.</param>
+/// <param name="Shards">The shards of that range.</param>
 /// <param name="BegunUnixMilliseconds">When that began.</param>
 internal sealed record NextIndex(int Generation, int Shards, long BegunUnixMilliseconds);
 
@@ -466,4 +476,5 @@ internal sealed record KeyRecord : IVersioned
 [JsonSerializable(typeof(ImportSource))]
 [JsonSerializable(typeof(ChangeRecord))]
 [JsonSerializable(typeof(RemoteStore))]
+[JsonSerializable(typeof(QuotaClaims))]
 internal sealed partial class RecordContext : JsonSerializerContext;

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Text;
 using Storage.Client;
 using Storage.Cluster;
-using Storage.Coding;
 using Storage.Messaging;
 using Storage.S3.Backend;
 using Storage.S3.Objects;
@@ -15,7 +14,7 @@ using Storage.Wire;
 namespace Storage.S3.Buckets;
 
 /// <summary>
-/// A bucket's index: omap objects <c>index.ID.SHARD</c>, a key's shard chosen by CRC-32C. Entries of a shard:
+/// A bucket's index: omap objects <c>index.ID.SHARD</c>, which <see cref="IndexLayout"/> names. Entries of a shard:
 /// <code>
 /// o:KEY            the object
 /// v:KEY\0PLACE     an older version or a delete marker, the newest first (<see cref="VersionId"/>)
@@ -27,6 +26,7 @@ namespace Storage.S3.Buckets;
 /// d:ID             data being removed
 /// l:ORDER:VERSION  a version that replication rules are to copy to other buckets
 /// c:KEY            a random number: the key has changed since the index is being copied
+/// t:, a:           the counters of the shard (ShardCounters)
 /// </code>
 /// Where the newest version is a delete marker, there is no <c>o:</c> entry. A change of a key is one operation on one
 /// shard, guarded by the entries it replaces. So readers see what was before or what comes after, and no data is lost
@@ -44,11 +44,11 @@ internal sealed class BucketIndex(Pool pool)
     /// out.</summary>
     internal ConcurrentDictionary<string, string> ChangedShards { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>Hears of each change of what a bucket stores; null where no quota is asked.</summary>
+    /// <summary>Sets room aside for writes; null where no quota is asked.</summary>
     internal QuotaKeeper? Quotas { get; init; }
 
     internal static string ShardOf(BucketRecord bucket, string key) =>
-        BucketShards.ShardName(bucket, (int)(Crc32C.Compute(Encoding.UTF8.GetBytes(key)) % (uint)bucket.Shards));
+        bucket.Layout.ShardOf(Encoding.UTF8.GetBytes(key));
 
     /// <summary>Refuses keys that cannot be stored: a NUL ends the key in an upload's entry.</summary>
     internal static void CheckKey(string key)
@@ -449,19 +449,20 @@ internal sealed class BucketIndex(Pool pool)
         do
         {
             BucketSettings settings = bucket.Settings;
+            string shard = ShardOf(bucket, key);
             ObjectOperation operation = BucketShards
-                .WhileOpen(settings)
+                .WhileOpen(settings, shard)
                 .Add(OperationCode.SetOmap, key: name, value: value);
-            LogChange(operation, settings, key);
-            result = await ChangeAsync(bucket, settings, ShardOf(bucket, key), operation, false, cancellation);
+            LogChange(operation, settings, shard, key);
+            result = await ChangeAsync(bucket, settings, shard, operation, evenIfFull: false, cancellation);
         } while (result is null);
         result.Value.ThrowUnlessOk("index of bucket " + bucket.Name);
     }
 
     /// <summary>Adds a note to an operation that changes entries of a key, if the index is being copied.</summary>
-    internal static void LogChange(ObjectOperation operation, BucketSettings settings, string key)
+    internal static void LogChange(ObjectOperation operation, BucketSettings settings, string shard, string key)
     {
-        if (settings.LogsChanges)
+        if (settings.IsCopied(shard))
         {
             operation.Add(
                 OperationCode.SetOmap,
@@ -470,16 +471,6 @@ internal sealed class BucketIndex(Pool pool)
             );
         }
     }
-
-    /// <summary>Carries out an operation that was begun with <see cref="BucketShards.WhileOpen"/>.</summary>
-    /// <returns>Null if the bucket has other settings or another index by now; nothing was done then.</returns>
-    internal ValueTask<PoolResult?> ChangeAsync(
-        BucketRecord bucket,
-        BucketSettings settings,
-        string key,
-        ObjectOperation operation,
-        CancellationToken cancellation
-    ) => ChangeAsync(bucket, settings, ShardOf(bucket, key), operation, evenIfFull: true, cancellation);
 
     /// <summary>Whether an entry is in the shard of a key.</summary>
     internal async ValueTask<bool> HasAsync(
@@ -526,7 +517,7 @@ internal sealed class BucketIndex(Pool pool)
                 bucket,
                 change.Settings,
                 shard,
-                Encode(change),
+                Encode(change, shard),
                 evenIfFull: change.Frees,
                 cancellation
             );
@@ -553,7 +544,6 @@ internal sealed class BucketIndex(Pool pool)
             return false;
         }
 
-        Quotas?.Add(bucket, change.Growth);
         if (logged is not null)
         {
             Logged?.Invoke(logged);
@@ -604,9 +594,10 @@ internal sealed class BucketIndex(Pool pool)
             );
     }
 
-    private static ObjectOperation Encode(KeyChange change)
+    private static ObjectOperation Encode(KeyChange change, string shard)
     {
-        ObjectOperation operation = BucketShards.WhileOpen(change.Settings);
+        List<(byte[] Name, QuotaAmount Amount)> differences = ShardCounters.Guard(change);
+        ObjectOperation operation = BucketShards.WhileOpen(change.Settings, shard);
         foreach ((byte[] name, byte[] value) in change.Expected)
         {
             operation.Add(OperationCode.CompareOmap, key: name, value: value);
@@ -629,7 +620,8 @@ internal sealed class BucketIndex(Pool pool)
             }
         }
 
-        LogChange(operation, change.Settings, change.Key);
+        ShardCounters.AddSteps(operation, differences, change.Settings.CountId);
+        LogChange(operation, change.Settings, shard, change.Key);
         return operation;
     }
 
@@ -730,9 +722,10 @@ internal sealed class BucketIndex(Pool pool)
     private static byte[]? ValueOf(OmapPage page, byte[] name) =>
         page.Entries is [var (key, value), ..] && key.AsSpan().SequenceEqual(name) ? value : null;
 
-    // Runs an operation whose first step expects an open shard. A removal that closed it stops for it, or has ended.
-    // Null if the bucket has other settings than those that the operation was built for; nothing was done then.
-    private async ValueTask<PoolResult?> ChangeAsync(
+    /// <summary>Carries out an operation that was begun with <see cref="BucketShards.WhileOpen"/>. A removal that has
+    /// closed the shard stops for it, or has ended.</summary>
+    /// <returns>Null if the bucket has other settings or another index by now; nothing was done then.</returns>
+    internal async ValueTask<PoolResult?> ChangeAsync(
         BucketRecord bucket,
         BucketSettings settings,
         string shard,
@@ -755,14 +748,8 @@ internal sealed class BucketIndex(Pool pool)
                 return result;
             }
 
-            int generation = bucket.Generation;
-            await _shards.AgreeAsync(
-                bucket,
-                () => bucket.Generation == generation ? shard : BucketShards.ShardName(bucket, 0),
-                reopen: true,
-                cancellation
-            );
-            if (bucket.Settings.Revision != settings.Revision)
+            await _shards.OpenAsync(bucket, shard, cancellation);
+            if (bucket.Settings.Revision != settings.Revision || !bucket.Layout.Has(shard))
             {
                 return null;
             }

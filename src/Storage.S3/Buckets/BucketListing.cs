@@ -35,7 +35,8 @@ internal sealed record UploadPage(
     (string Key, string Id) Last
 );
 
-/// <summary>Lists a bucket in key order (UTF-8 bytes) by merging its shards.</summary>
+/// <summary>Lists a bucket in key order (UTF-8 bytes) by merging the shards of one range after the
+/// other.</summary>
 internal sealed class BucketListing(Pool pool, BucketRecord bucket)
 {
     private static readonly Comparer<ReadOnlyMemory<byte>> s_byName = Comparer<ReadOnlyMemory<byte>>.Create(
@@ -222,52 +223,96 @@ internal sealed class BucketListing(Pool pool, BucketRecord bucket)
 
         byte[] prefixBytes = Bytes(prefix);
         byte[] from = start.AsSpan().SequenceCompareTo(prefixBytes) > 0 ? start : prefixBytes;
-        var shards = new BucketShards(pool);
-        int pageSize = PageSize(limit, bucket.Shards);
-        ShardCursor[] moved =
-        [
-            .. Enumerable
-                .Range(0, bucket.Shards)
-                .Select(shard => new ShardCursor(shards, bucket, shard, kinds, prefixBytes, pageSize)),
-        ];
-        var queue = new PriorityQueue<ShardCursor, ReadOnlyMemory<byte>>(bucket.Shards, s_byName);
-        await Task.WhenAll(moved.Select(cursor => cursor.ReadAsync(from, cancellation)));
-        Enqueue(queue, moved);
-        for (int taken = 1; queue.TryPeek(out ShardCursor? cursor, out _); taken++)
+        int left = limit;
+        while (true)
         {
-            if (taken > limit)
+            IndexLayout layout = bucket.Layout;
+            int at = layout.IndexOf(from);
+            byte[]? end = at + 1 < layout.Ranges.Length ? layout.Ranges[at + 1].From : null;
+            if (await TryOpenAsync(layout.Ranges[at], kinds, prefixBytes, from, left, cancellation) is not { } queue)
             {
-                return true;
+                continue;
             }
 
-            if (take(cursor.Entry) is { } next)
+            while (queue.TryPeek(out ShardCursor? cursor, out _))
             {
-                Enqueue(queue, await SkipAsync(queue, next, cancellation));
-            }
-            else if (cursor.TryAdvance())
-            {
-                if (cursor.HasEntry)
+                if (left-- == 0)
                 {
-                    queue.DequeueEnqueue(cursor, cursor.Entry.Name);
+                    return true;
+                }
+
+                if (take(cursor.Entry) is { } next)
+                {
+                    if (end is not null && next.AsSpan().SequenceCompareTo(end) >= 0)
+                    {
+                        end = next; // the ranges in between hold nothing but this common prefix
+                        break;
+                    }
+
+                    Enqueue(queue, await SkipAsync(queue, next, cancellation));
+                }
+                else if (cursor.TryAdvance())
+                {
+                    if (cursor.HasEntry)
+                    {
+                        queue.DequeueEnqueue(cursor, cursor.Entry.Name);
+                    }
+                    else
+                    {
+                        queue.Dequeue();
+                    }
+                }
+                else if (left == 0)
+                {
+                    return true;
                 }
                 else
                 {
                     queue.Dequeue();
+                    await cursor.ReadOnAsync(cancellation);
+                    Enqueue(queue, [cursor]);
                 }
             }
-            else if (taken == limit)
+
+            if (end is null || !end.AsSpan().StartsWith(prefixBytes))
             {
-                return true;
+                return false;
             }
-            else
-            {
-                queue.Dequeue();
-                await cursor.ReadOnAsync(cancellation);
-                Enqueue(queue, [cursor]);
-            }
+
+            from = end;
+        }
+    }
+
+    // Reads the first entries of each shard of a range. Null if other ranges have taken its place.
+    private async ValueTask<PriorityQueue<ShardCursor, ReadOnlyMemory<byte>>?> TryOpenAsync(
+        IndexRange range,
+        string[] kinds,
+        byte[] prefix,
+        byte[] from,
+        int limit,
+        CancellationToken cancellation
+    )
+    {
+        var shards = new BucketShards(pool);
+        int pageSize = PageSize(Math.Max(1, limit), range.Shards);
+        ShardCursor[] cursors =
+        [
+            .. Enumerable
+                .Range(0, range.Shards)
+                .Select(shard => new ShardCursor(shards, bucket, range.Generation, shard, kinds, prefix, pageSize)),
+        ];
+        try
+        {
+            await Task.WhenAll(cursors.Select(cursor => cursor.ReadAsync(from, cancellation)));
+        }
+        catch (StaleBucketException) when (!bucket.Layout.Has(range.Generation))
+        {
+            return null;
         }
 
-        return false;
+        var queue = new PriorityQueue<ShardCursor, ReadOnlyMemory<byte>>(range.Shards, s_byName);
+        Enqueue(queue, cursors);
+        return queue;
     }
 
     private static async ValueTask<List<ShardCursor>> SkipAsync(

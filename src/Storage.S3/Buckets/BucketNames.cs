@@ -34,7 +34,12 @@ internal sealed class BucketNames(Pool pool)
 {
     internal const string Prefix = "bucket.";
     internal const string Removing = "removing ";
-    private const int LargestRecord = 1 << 20;
+
+    /// <summary>The most bytes that the ranges of an index take in its bucket's record.</summary>
+    internal const int LargestLayout = 2 << 20;
+
+    private const int LargestSettings = 1 << 20;
+    private const int LargestRecord = LargestSettings + LargestLayout;
     private const string Stopped = "stopped ";
     private const string IdAttribute = "id";
     private const string CreatingAttribute = "creating";
@@ -76,6 +81,7 @@ internal sealed class BucketNames(Pool pool)
         CancellationToken cancellation
     )
     {
+        await new WorkLists(pool).AddAsync([WorkLists.EntryOf(WorkLists.Buckets, name)], cancellation);
         ObjectOperation operation =
             before.Creating.Length == 0
                 ? new ObjectOperation().Add(OperationCode.AssertMissing)
@@ -93,10 +99,6 @@ internal sealed class BucketNames(Pool pool)
     /// <returns>False if the reservation was taken over.</returns>
     internal async ValueTask<bool> PublishAsync(BucketRecord bucket, string creating, CancellationToken cancellation)
     {
-        await new WorkLists(pool).AddAsync(
-            [WorkLists.EntryOf(WorkLists.Buckets, bucket.Name), .. WorkLists.EntriesOf(bucket)],
-            cancellation
-        );
         using var operation = new PooledOperation();
         operation
             .Value.AddAttribute(OperationCode.CompareAttribute, CreatingAttribute, Bytes(creating))
@@ -130,7 +132,7 @@ internal sealed class BucketNames(Pool pool)
     {
         if (before.Bucket is { Next: not null } bucket)
         {
-            bucket = bucket with { Next = null, Settings = bucket.Settings.As(Nonce(), logsChanges: false) };
+            bucket = bucket with { Next = null, Settings = bucket.Settings.WithCopy(Nonce(), null) };
             await ReplaceAsync(before, bucket, cancellation);
         }
     }
@@ -188,24 +190,26 @@ internal sealed class BucketNames(Pool pool)
         );
     }
 
-    // Gateways of the first release would take a bucket with settings for a plain one.
+    // Gateways of the first release would take a bucket with settings for a plain one, and those of release 1.3 would
+    // write past its counters.
     private static byte[] Encode(BucketRecord bucket)
     {
-        byte[] record = Json.Write(
-            bucket with
-            {
-                Version =
-                    bucket.LastGeneration > 0 ? 3
-                    : bucket.Stored is null ? 1
-                    : 2,
-            },
-            RecordContext.Default.BucketRecord
-        );
-        return record.Length <= LargestRecord
+        bucket = bucket with
+        {
+            Version =
+                bucket.Settings.KeepsCounters ? 4
+                : bucket.LastGeneration > 0 ? 3
+                : bucket.Stored is null ? 1
+                : 2,
+        };
+        byte[] record = Json.Write(bucket, RecordContext.Default.BucketRecord);
+        return
+            record.Length <= LargestSettings
+            || Json.Write(bucket with { Ranges = null }, RecordContext.Default.BucketRecord).Length <= LargestSettings
             ? record
             : throw new S3Exception(
                 S3Error.EntityTooLarge,
-                $"All settings of a bucket together are larger than {LargestRecord} bytes."
+                $"All settings of a bucket together are larger than {LargestSettings} bytes."
             );
     }
 

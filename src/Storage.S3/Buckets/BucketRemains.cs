@@ -13,10 +13,15 @@ namespace Storage.S3.Buckets;
 /// </summary>
 internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider time)
 {
+    private const string UnusedAttribute = "unused";
+
     private readonly BucketNames _names = new(pool);
     private readonly BucketShards _shards = new(pool);
     private readonly Dictionary<string, BucketRecord> _living = new(StringComparer.Ordinal);
     private readonly List<(string Shard, byte[] State)> _nameless = [];
+
+    /// <summary>The buckets that <see cref="CheckNameAsync"/> has found.</summary>
+    internal IEnumerable<BucketRecord> Living => _living.Values;
 
     /// <summary>Gives a name back if the creation of its bucket stopped half-way, long ago.</summary>
     internal async ValueTask CheckNameAsync(string name, CancellationToken cancellation)
@@ -25,6 +30,11 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
         if (state.Bucket is { } bucket)
         {
             _living[bucket.Id] = bucket;
+            if (!bucket.Settings.KeepsCounters && await pool.HasLevelAsync(FormatLevel.BucketCounters, cancellation))
+            {
+                // A command of release 1.3 can still make a bucket, and enters it in no list.
+                await new WorkLists(pool).AddAsync(WorkLists.AllEntriesOf(bucket), cancellation);
+            }
         }
         else if (
             state.Creating.Split(' ') is [_, { } since]
@@ -39,7 +49,7 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
     /// <summary>Whether a shard's bucket is gone. It does not come back then.</summary>
     internal async ValueTask<bool> IsGoneAsync(string shard, CancellationToken cancellation)
     {
-        string bucketId = BucketShards.BucketIdOf(shard);
+        string bucketId = IndexLayout.BucketIdOf(shard);
         if (_living.ContainsKey(bucketId))
         {
             return false;
@@ -67,28 +77,45 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
     /// <summary>The bucket whose present index a shard belongs to, as it was when the round began; null if that is
     /// another one, or is being copied.</summary>
     internal BucketRecord? IndexedBy(string shard) =>
-        _living.GetValueOrDefault(BucketShards.BucketIdOf(shard)) is { Next: null } bucket
-        && bucket.Generation == BucketShards.GenerationOf(shard)
+        _living.GetValueOrDefault(IndexLayout.BucketIdOf(shard)) is { } bucket
+        && bucket.Layout.Has(shard)
+        && !bucket.Settings.IsCopied(shard)
             ? bucket
             : null;
+
+    /// <summary>Whether a shard is in use and has nothing for a collector: no garbage, upload or note.</summary>
+    internal async ValueTask<bool> IsTidyAsync(string shard, CancellationToken cancellation)
+    {
+        if (IndexedBy(shard) is null)
+        {
+            return false;
+        }
+
+        var check = new ObjectOperation();
+        foreach (string kind in (string[])["g:", "d:", IndexNames.Uploads, IndexNames.Touched, IndexNames.CountNotes])
+        {
+            check.Add(OperationCode.AssertNoOmap, key: Encoding.UTF8.GetBytes(kind));
+        }
+
+        return (await pool.ExecuteAsync(shard, check, cancellation)).IsOk;
+    }
 
     /// <summary>Removes a shard if it is empty and its bucket is gone, or if it belongs to an index that was replaced
     /// or never came to be.</summary>
     internal async ValueTask CheckShardAsync(string shard, CancellationToken cancellation)
     {
-        string bucketId = BucketShards.BucketIdOf(shard);
+        string bucketId = IndexLayout.BucketIdOf(shard);
         if (_living.TryGetValue(bucketId, out BucketRecord? living))
         {
             // As it was a moment ago: the next round sees it otherwise.
-            int generation = BucketShards.GenerationOf(shard);
-            if (generation == living.Generation)
+            int generation = IndexLayout.GenerationOf(shard);
+            if (living.Layout.Has(generation))
             {
-                await ForgetChangesAsync(shard, living, cancellation);
+                await ForgetNotesAsync(shard, living, cancellation);
             }
             else if (
-                generation != living.Next?.Generation
-                && DateTimeOffset.FromUnixTimeMilliseconds(living.ReshardedUnixMilliseconds) + options.GarbageDelay
-                    < time.GetUtcNow()
+                generation < (living.Next?.Generation ?? living.LastGeneration + 1)
+                && await IsLongUnusedAsync(shard, living, cancellation)
             )
             {
                 // Requests that began before may have looked there until now.
@@ -100,7 +127,7 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
 
         // The first index of a bucket that was resharded still has all the entries that were copied out of it.
         if (
-            BucketShards.GenerationOf(shard) > 0
+            IndexLayout.GenerationOf(shard) > 0
             || (await _shards.StateOfAsync(shard, cancellation)).AsSpan().StartsWith("moving"u8)
         )
         {
@@ -112,7 +139,7 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
             return;
         }
 
-        ObjectOperation look = new ObjectOperation().Add(OperationCode.AssertNoOmap).Add(OperationCode.GetAttributes);
+        ObjectOperation look = AssertEmpty(new ObjectOperation()).Add(OperationCode.GetAttributes);
         Dictionary<string, byte[]> attributes;
         using (OperationResult result = await pool.RunAsync(shard, look, cancellation))
         {
@@ -122,7 +149,7 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
             }
 
             PoolResult.ThrowUnlessOk(result.Result, shard);
-            attributes = result.AttributesOf(1);
+            attributes = result.AttributesOf(look.Count - 1);
         }
 
         byte[] state = attributes.GetValueOrDefault(BucketShards.StateAttribute, []);
@@ -141,39 +168,81 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
         }
     }
 
-    // Notes for a copy of the index that was given up.
-    private async ValueTask ForgetChangesAsync(string shard, BucketRecord bucket, CancellationToken cancellation)
+    // Counters, and notes of a copy or a count, keep no shard of a bucket that has gone.
+    private static ObjectOperation AssertEmpty(ObjectOperation operation)
     {
-        if (
-            bucket.Settings.LogsChanges
-            || await pool.ListOmapAsync(shard, default, Encoding.UTF8.GetBytes(IndexNames.Touched), 1, cancellation)
-                is not { Entries.Count: > 0 }
-        )
+        foreach (string kind in (string[])[.. IndexNames.OfKeys, "g:", "d:", IndexNames.Changes])
+        {
+            operation.Add(OperationCode.AssertNoOmap, key: Encoding.UTF8.GetBytes(kind));
+        }
+
+        return operation;
+    }
+
+    // A large bucket may always have been resharded of late, so the shard also notes when it was first found unused.
+    private async ValueTask<bool> IsLongUnusedAsync(string shard, BucketRecord bucket, CancellationToken cancellation)
+    {
+        long now = time.GetUtcNow().ToUnixTimeMilliseconds();
+        long limit = now - (long)options.GarbageDelay.TotalMilliseconds;
+        if (bucket.ReshardedUnixMilliseconds < limit)
+        {
+            return true;
+        }
+
+        ObjectOperation read = new ObjectOperation().AddAttribute(OperationCode.GetAttribute, UnusedAttribute);
+        using (OperationResult result = await pool.RunAsync(shard, read, cancellation))
+        {
+            if (result.IsOk)
+            {
+                return long.Parse(result.InlineOf(0), CultureInfo.InvariantCulture) < limit;
+            }
+        }
+
+        byte[] since = Encoding.UTF8.GetBytes(now.ToString(CultureInfo.InvariantCulture));
+        ObjectOperation note = new ObjectOperation()
+            .Add(OperationCode.AssertExists)
+            .AddAttribute(OperationCode.SetAttribute, UnusedAttribute, since);
+        PoolResult noted = await pool.ExecuteAsync(shard, note, cancellation, evenIfFull: true);
+        if (noted.Code != ResultCode.NotFound)
+        {
+            noted.ThrowUnlessOk(shard);
+        }
+
+        return false;
+    }
+
+    // Notes for a copy of the index that was given up, and for a count whose process died at its end.
+    private async ValueTask ForgetNotesAsync(string shard, BucketRecord bucket, CancellationToken cancellation)
+    {
+        bool ofCopy = !bucket.Settings.IsCopied(shard) && await HasAsync(IndexNames.Touched);
+        bool ofCount = bucket.Settings.CountId is null && await HasAsync(IndexNames.CountNotes);
+        if (!ofCopy && !ofCount)
         {
             return;
         }
 
         // The shard may still wait for the other index.
-        int generation = bucket.Generation;
-        await _shards.AgreeAsync(
-            bucket,
-            () => bucket.Generation == generation ? shard : BucketShards.ShardName(bucket, 0),
-            reopen: true,
-            cancellation
-        );
-        if (bucket.Generation != generation || bucket.Settings.LogsChanges)
+        await _shards.OpenAsync(bucket, shard, cancellation);
+        if (ofCount)
         {
-            return;
+            await BucketRecount.RemoveNotesAsync(pool, bucket, shard, cancellation);
         }
 
-        ObjectOperation forget = BucketShards
-            .WhileOpen(bucket.Settings)
-            .Add(OperationCode.RemoveOmapRange, key: "c:"u8, value: "c;"u8);
-        PoolResult result = await pool.ExecuteAsync(shard, forget, cancellation, evenIfFull: true);
-        if (result.Code != ResultCode.GuardFailed)
+        if (ofCopy && bucket.Layout.Has(shard) && !bucket.Settings.IsCopied(shard))
         {
-            result.ThrowUnlessOk(shard); // else it has other settings by now: the next round sees them
+            ObjectOperation forget = BucketShards
+                .WhileOpen(bucket.Settings, shard)
+                .Add(OperationCode.RemoveOmapRange, key: "c:"u8, value: "c;"u8);
+            PoolResult result = await pool.ExecuteAsync(shard, forget, cancellation, evenIfFull: true);
+            if (result.Code != ResultCode.GuardFailed)
+            {
+                result.ThrowUnlessOk(shard); // else it has other settings by now: the next round sees them
+            }
         }
+
+        async ValueTask<bool> HasAsync(string kind) =>
+            await pool.ListOmapAsync(shard, default, Encoding.UTF8.GetBytes(kind), 1, cancellation)
+                is { Entries.Count: > 0 };
     }
 
     // Nobody reads or changes it any more, but for notes of data that is to be removed: it goes after the last of them.
@@ -200,7 +269,7 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
         }
 
         // Looked up after the shards were seen: a bucket that exists did so then, and is found.
-        foreach (string name in await pool.ListNamesAsync(BucketNames.Prefix, cancellation))
+        foreach (string name in await new WorkLists(pool).ListBucketsAsync(cancellation))
         {
             if ((await _names.ReadAsync(name, cancellation)).Bucket is { } bucket)
             {
@@ -210,7 +279,7 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
 
         foreach ((string shard, byte[] state) in _nameless)
         {
-            if (!_living.ContainsKey(BucketShards.BucketIdOf(shard)))
+            if (!_living.ContainsKey(IndexLayout.BucketIdOf(shard)))
             {
                 await RemoveAsync(shard, state, cancellation);
             }
@@ -219,9 +288,9 @@ internal sealed class BucketRemains(Pool pool, S3Options options, TimeProvider t
 
     private async ValueTask RemoveAsync(string shard, byte[] state, CancellationToken cancellation)
     {
-        ObjectOperation operation = new ObjectOperation()
-            .AddAttribute(OperationCode.CompareAttribute, BucketShards.StateAttribute, state)
-            .Add(OperationCode.AssertNoOmap)
+        ObjectOperation operation = AssertEmpty(
+                new ObjectOperation().AddAttribute(OperationCode.CompareAttribute, BucketShards.StateAttribute, state)
+            )
             .Add(OperationCode.Remove);
         PoolResult result = await pool.ExecuteAsync(shard, operation, cancellation, evenIfFull: true);
         if (result.Code is not (ResultCode.GuardFailed or ResultCode.NotFound))

@@ -129,7 +129,7 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
                 && chore.Concerns(bucket)
                 && (
                     period is not { } length
-                    || await turns.TryTakeAsync(BucketShards.ShardName(bucket, 0), length, cancellation)
+                    || await turns.TryTakeAsync(bucket.Layout.FirstShard, length, cancellation)
                 )
             )
             {

@@ -31,28 +31,17 @@ internal sealed class BucketShards(Pool pool)
 
     // Some seconds at the least: each look is two operations.
     private const int MostLooks = 5000;
+    private const int ShardsAtOnce = 256;
 
     private readonly BucketNames _names = new(pool);
 
     /// <summary>Begins an operation that is carried out only while a shard is open and the bucket's settings are those
     /// given.</summary>
-    internal static ObjectOperation WhileOpen(BucketSettings settings) =>
-        new ObjectOperation().AddAttribute(OperationCode.CompareAttribute, StateAttribute, settings.ShardState);
-
-    internal static string ShardName(BucketRecord bucket, int shard) =>
-        bucket.Generation == 0 ? $"index.{bucket.Id}.{shard}" : $"index.{bucket.Id}.{shard}.{bucket.Generation}";
-
-    /// <summary>The generation that a shard's name holds.</summary>
-    internal static int GenerationOf(string shard) =>
-        shard.Split('.') is [_, _, _, { } generation]
-            ? int.Parse(generation, System.Globalization.CultureInfo.InvariantCulture)
-            : 0;
+    internal static ObjectOperation WhileOpen(BucketSettings settings, string shard) =>
+        new ObjectOperation().AddAttribute(OperationCode.CompareAttribute, StateAttribute, settings.StateOf(shard));
 
     /// <summary>The state of a shard whose last changes are being copied.</summary>
     internal static byte[] Moving(NextIndex next) => Encoding.UTF8.GetBytes($"moving to {next.Generation}");
-
-    /// <summary>The id of the bucket that a shard's name holds.</summary>
-    internal static string BucketIdOf(string shard) => shard.Split('.')[1];
 
     /// <summary>Makes the shards of a bucket that does not exist yet.</summary>
     internal Task CreateAsync(BucketRecord bucket, CancellationToken cancellation) =>
@@ -103,24 +92,22 @@ internal sealed class BucketShards(Pool pool)
     /// them meanwhile.</param>
     /// <param name="cancellation">Gives up: gateways may remember the older settings for some seconds.</param>
     /// <exception cref="StaleBucketException">The bucket is gone.</exception>
-    internal Task SpreadAsync(BucketRecord bucket, CancellationToken cancellation)
-    {
-        int generation = bucket.Generation;
-        return Task.WhenAll(
-            Enumerable
-                .Range(0, bucket.Shards)
-                .ToArray()
-                .Select(number =>
-                    AgreeAsync(
-                            bucket,
-                            () => ShardName(bucket, bucket.Generation == generation ? number : 0),
-                            reopen: true,
-                            cancellation
-                        )
-                        .AsTask()
-                )
+    internal Task SpreadAsync(BucketRecord bucket, CancellationToken cancellation) =>
+        SpreadAsync(bucket, bucket.Layout.AllShards, cancellation);
+
+    /// <summary>The same for some of the shards.</summary>
+    internal Task SpreadAsync(BucketRecord bucket, string[] shards, CancellationToken cancellation) =>
+        Tasks.ForEachAsync(shards, ShardsAtOnce, shard => OpenAsync(bucket, shard, cancellation).AsTask());
+
+    /// <summary>Makes one shard take changes with the settings that hold now, unless it has been replaced: see
+    /// <see cref="AgreeAsync"/>.</summary>
+    internal ValueTask OpenAsync(BucketRecord bucket, string shard, CancellationToken cancellation) =>
+        AgreeAsync(
+            bucket,
+            () => bucket.Layout is var layout && layout.Has(shard) ? shard : layout.FirstShard,
+            reopen: true,
+            cancellation
         );
-    }
 
     /// <summary>
     /// Finds out why a shard is not in the state that an operation expected, and ends that: the bucket gets the
@@ -145,19 +132,23 @@ internal sealed class BucketShards(Pool pool)
         while (true)
         {
             string shard = shardOf();
-            int generation = bucket.Generation;
 
             // The shard before the name: a removal that closes it after this look makes the opening fail; and a shard
             // that differs from what the name says then is the older one.
             byte[] state = await StateOfAsync(shard, cancellation);
-            if (state.AsSpan().SequenceEqual(bucket.Settings.ShardState))
+            if (state.AsSpan().SequenceEqual(bucket.Settings.StateOf(shard)))
             {
                 bucket.Confirm();
                 return;
             }
 
             NameState name = await ExpectAsync(bucket, cancellation);
-            if (bucket.Generation != generation)
+
+            // Only what this task has read decides. Another task may renew the shared record at any moment: a shard
+            // that is moving would then seem to belong to a copy that was given up, and be opened although it has
+            // been replaced.
+            BucketRecord now = name.Bucket!;
+            if (!now.Layout.Has(shard))
             {
                 continue;
             }
@@ -167,7 +158,7 @@ internal sealed class BucketShards(Pool pool)
                 return;
             }
 
-            if (bucket.Next is { } next && state.AsSpan().SequenceEqual(Moving(next)))
+            if (now.Next is { } next && state.AsSpan().SequenceEqual(Moving(next)))
             {
                 if (++looks > MostLooks)
                 {
@@ -179,7 +170,7 @@ internal sealed class BucketShards(Pool pool)
 
             if (
                 await _names.StopRemovalAsync(name, cancellation)
-                && await TryOpenAsync(shard, bucket, state, cancellation)
+                && await TryOpenAsync(shard, now, state, cancellation)
             )
             {
                 if (state.Length == 0)
@@ -212,7 +203,7 @@ internal sealed class BucketShards(Pool pool)
     {
         BucketSettings settings = bucket.Settings;
         string shard = shardOf();
-        ObjectOperation operation = WhileOpen(settings);
+        ObjectOperation operation = WhileOpen(settings, shard);
         addSteps(operation, settings);
         using (OperationResult result = await pool.RunAsync(shard, operation, cancellation))
         {
@@ -273,7 +264,7 @@ internal sealed class BucketShards(Pool pool)
         CancellationToken cancellation
     )
     {
-        byte[] before = bucket.Settings.ShardState;
+        byte[] before = bucket.Settings.StateOf(shard);
         while (true)
         {
             ObjectOperation operation = AssertEmpty(
@@ -310,7 +301,7 @@ internal sealed class BucketShards(Pool pool)
     {
         ObjectOperation operation = new ObjectOperation()
             .AddAttribute(OperationCode.CompareAttribute, StateAttribute, before)
-            .AddAttribute(OperationCode.SetAttribute, StateAttribute, bucket.Settings.ShardState)
+            .AddAttribute(OperationCode.SetAttribute, StateAttribute, bucket.Settings.StateOf(shard))
             .AddAttribute(OperationCode.SetAttribute, BucketAttribute, Encoding.UTF8.GetBytes(bucket.Name));
         PoolResult result = await pool.ExecuteAsync(shard, operation, cancellation, evenIfFull: true);
         if (result.Code == ResultCode.GuardFailed)
@@ -338,9 +329,7 @@ internal sealed class BucketShards(Pool pool)
 
     private static async Task<bool> ForEachAsync(BucketRecord bucket, Func<string, Task<bool>> action)
     {
-        bool[] results = await Task.WhenAll(
-            Enumerable.Range(0, bucket.Shards).Select(shard => action(ShardName(bucket, shard)))
-        );
+        bool[] results = await Tasks.MapAsync(bucket.Layout.AllShards, ShardsAtOnce, action);
         return Array.TrueForAll(results, result => result);
     }
 }

@@ -252,6 +252,7 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
             {
                 Forget(known.Name);
                 await _owned.RemoveAsync(bucket, cancellation);
+                await QuotaLedger.OfBucket(pool, bucket, time).RemoveAsync(cancellation);
                 return;
             }
 
@@ -269,6 +270,11 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         CancellationToken cancellation
     )
     {
+        if (await pool.HasLevelAsync(FormatLevel.BucketCounters, cancellation))
+        {
+            settings = (settings ?? BucketSettings.None).WithCount(settings?.Revision ?? "", null);
+        }
+
         var bucket = new BucketRecord
         {
             Stored = settings,
@@ -284,6 +290,7 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
             return false;
         }
 
+        await new WorkLists(pool).AddAsync(WorkLists.AllEntriesOf(bucket), cancellation);
         await _shards.CreateAsync(bucket, cancellation);
         await _owned.AddAsync(bucket, cancellation);
         return await _names.PublishAsync(bucket, creating, cancellation);

@@ -11,6 +11,7 @@ internal static class IndexNames
     internal const string Uploads = "u:";
     internal const string Changes = "l:";
     internal const string Touched = "c:";
+    internal const string CountNotes = "a:";
 
     /// <summary>The kinds of entries that belong to a key.</summary>
     internal static readonly string[] OfKeys = [Objects, AllVersions, "n:", "m:", Uploads];

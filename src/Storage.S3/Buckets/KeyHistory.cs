@@ -2,7 +2,6 @@ using System.Text;
 using Storage.S3.Backend;
 using Storage.S3.Objects;
 using Storage.S3.Settings;
-using Storage.S3.Users;
 
 namespace Storage.S3.Buckets;
 
@@ -265,8 +264,6 @@ internal sealed class KeyChange(string key, BucketSettings settings)
 {
     private const int InlineSegments = 8;
 
-    private bool _stores;
-
     internal string Key => key;
 
     internal BucketSettings Settings => settings;
@@ -300,11 +297,6 @@ internal sealed class KeyChange(string key, BucketSettings settings)
 
     /// <summary>Where the change shows, and how.</summary>
     internal (byte[] Name, byte[] Value)? Proof { get; private set; }
-
-    /// <summary>By how much it changes what the bucket stores.</summary>
-    internal QuotaAmount Growth =>
-        (_stores ? new QuotaAmount(1, Result!.Size) : default)
-        - new QuotaAmount(Dropped.Count, Dropped.Sum(entry => entry.Size));
 
     internal static byte[] Encode(ObjectEntry entry) =>
         Json.Write(entry with { Version = entry.Form }, RecordContext.Default.ObjectEntry);
@@ -340,7 +332,6 @@ internal sealed class KeyChange(string key, BucketSettings settings)
     internal void Store(byte[] name, ObjectEntry entry)
     {
         Result = entry;
-        _stores = true;
         if (entry.IsSmall)
         {
             Set(IndexNames.Manifest(key, entry), entry.Segments[0].Content);
@@ -361,7 +352,6 @@ internal sealed class KeyChange(string key, BucketSettings settings)
     internal void Mark(ObjectEntry marker)
     {
         Result = marker;
-        _stores = true;
         StoredVersion version = new(IndexNames.Version(key, marker), Encode(marker), marker);
         Keep(version);
         Proof = (version.Name, version.Raw);

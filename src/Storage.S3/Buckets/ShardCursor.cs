@@ -15,13 +15,15 @@ internal readonly record struct IndexEntry(char Kind, ReadOnlyMemory<byte> Name,
 /// <summary>Goes through a shard's entries of some kinds, in the order of their names.</summary>
 /// <param name="shards">Reads it.</param>
 /// <param name="bucket">The bucket.</param>
-/// <param name="shard">Which of its shards.</param>
+/// <param name="generation">Which of its ranges.</param>
+/// <param name="shard">Which shard of that range.</param>
 /// <param name="kinds">The kinds wanted, with their colon. Those of one page are from the same moment.</param>
 /// <param name="prefix">What names begin with.</param>
 /// <param name="pageSize">The most entries of a kind to read at once.</param>
 internal sealed class ShardCursor(
     BucketShards shards,
     BucketRecord bucket,
+    int generation,
     int shard,
     string[] kinds,
     byte[] prefix,
@@ -30,7 +32,6 @@ internal sealed class ShardCursor(
 {
     // Who passes over much may do so again: what comes behind is read in growing pages.
     private const int ShareAfterSkip = 64;
-    private readonly int _generation = bucket.Generation;
     private readonly List<IndexEntry> _entries = [];
     private int _index;
     private int _share = 1; // of the page size
@@ -128,8 +129,8 @@ internal sealed class ShardCursor(
 
     // A list cannot go on in another index.
     private string ShardOf() =>
-        bucket.Generation == _generation
-            ? BucketShards.ShardName(bucket, shard)
+        bucket.Layout.Has(generation)
+            ? IndexLayout.ShardName(bucket.Id, generation, shard)
             : throw new StaleBucketException(bucket);
 
     // True if there are more. Where a page of one kind ends, entries of the others must wait for its next one.

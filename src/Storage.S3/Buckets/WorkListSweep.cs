@@ -4,13 +4,13 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
-using Storage.S3.Events;
 
 namespace Storage.S3.Buckets;
 
 /// <summary>
-/// Compares the <see cref="WorkLists"/> with what the pool holds. One gateway of the cluster does it each hour. Until
-/// an upgrade is finished one does it each minute, because gateways of release 1.3 make work without listing it.
+/// Keeps the <see cref="WorkLists"/> true. One gateway of the cluster checks their entries each hour. Until an upgrade
+/// is finished, and once after that, one lists the pool each minute, because gateways of release 1.3 make work without
+/// listing it.
 /// </summary>
 internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogger logger)
 {
@@ -40,16 +40,16 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
                         isMade = true;
                     }
 
-                    bool isUpgraded = pool.Client.Map?.Level >= FormatLevel.Gateways;
+                    bool isComplete = await _lists.AreCompleteAsync(cancellation);
                     if (
                         await turns.TryTakeAsync(
                             WorkLists.ObjectName,
-                            (isUpgraded ? s_period : s_duringUpgrade) * 0.9,
+                            (isComplete ? s_period : s_duringUpgrade) * 0.9,
                             cancellation
                         )
                     )
                     {
-                        await SweepAsync(removes: isUpgraded, cancellation);
+                        await SweepAsync(removes: isComplete, cancellation);
                     }
                 }
             }
@@ -86,21 +86,37 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
             }
         }
 
-        var missing = new List<string>();
-        await foreach (
-            ObjectId id in pool.Client.EnumerateObjectsAsync(await pool.GetIdAsync(cancellation), cancellation)
-        )
+        bool isComplete = await _lists.AreCompleteAsync(cancellation);
+        bool completes = !isComplete && await pool.HasLevelAsync(FormatLevel.Gateways, cancellation);
+        List<string> names = isComplete
+            ? [.. listed.Keys.Select(WorkLists.ObjectOf).Distinct()]
+            : await pool.ListNamesAsync("", cancellation);
+
+        // Buckets come first, since their records answer for their shards.
+        var needed = new HashSet<string>(StringComparer.Ordinal);
+        foreach (string name in names.OrderBy(name => !name.StartsWith(BucketNames.Prefix, StringComparison.Ordinal)))
         {
-            foreach (string entry in await EntriesOfAsync(id.Name, listed, cancellation))
+            if (WorkLists.EntryOfObject(name) is { } entry && !needed.Contains(entry))
             {
-                if (!listed.Remove(entry, out byte[]? value) || value.AsSpan().SequenceEqual(s_unused))
-                {
-                    missing.Add(entry);
-                }
+                needed.UnionWith(await EntriesOfAsync(name, entry, exists: !isComplete, listed, cancellation));
+            }
+        }
+
+        var missing = new List<string>();
+        foreach (string entry in needed)
+        {
+            if (!listed.Remove(entry, out byte[]? value) || value.AsSpan().SequenceEqual(s_unused))
+            {
+                missing.Add(entry);
             }
         }
 
         await _lists.AddAsync(missing, cancellation);
+        if (completes)
+        {
+            await _lists.MarkCompleteAsync(cancellation);
+        }
+
         foreach ((string entry, byte[] value) in removes ? listed : [])
         {
             byte[] key = Encoding.UTF8.GetBytes(entry);
@@ -114,34 +130,44 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
         }
     }
 
-    private async ValueTask<string[]> EntriesOfAsync(
+    // The entries that an object needs. One that cannot be read keeps those that it has.
+    private async ValueTask<IEnumerable<string>> EntriesOfAsync(
         string objectName,
+        string entry,
+        bool exists,
         Dictionary<string, byte[]> listed,
         CancellationToken cancellation
     )
     {
-        if (objectName.StartsWith(EventQueue.Prefix, StringComparison.Ordinal))
-        {
-            return [WorkLists.EntryOf(WorkLists.Events, objectName[EventQueue.Prefix.Length..])];
-        }
-
-        if (!objectName.StartsWith(BucketNames.Prefix, StringComparison.Ordinal))
-        {
-            return [];
-        }
-
-        string name = objectName[BucketNames.Prefix.Length..];
         try
         {
-            return (await new BucketNames(pool).ReadAsync(name, cancellation)).Bucket is { } bucket
-                ? [WorkLists.EntryOf(WorkLists.Buckets, name), .. WorkLists.EntriesOf(bucket)]
-                : [];
+            if (objectName.StartsWith(BucketNames.Prefix, StringComparison.Ordinal))
+            {
+                NameState state = await new BucketNames(pool).ReadAsync(objectName[BucketNames.Prefix.Length..], cancellation);
+                return state.Bucket is { } bucket ? WorkLists.AllEntriesOf(bucket)
+                    : state.Creating.Length > 0 ? [entry]
+                    : [];
+            }
+
+            return exists || await ExistsAsync(objectName, cancellation) ? [entry] : [];
         }
         catch (Exception error) when (!cancellation.IsCancellationRequested)
         {
             LogFailed(logger, objectName, error);
-            return [.. listed.Keys.Where(entry => entry.EndsWith("/" + name, StringComparison.Ordinal))];
+            return [entry, .. listed.Keys.Where(other => WorkLists.ObjectOf(other) == objectName)];
         }
+    }
+
+    private async ValueTask<bool> ExistsAsync(string objectName, CancellationToken cancellation)
+    {
+        ObjectOperation check = new ObjectOperation().Add(OperationCode.AssertExists);
+        PoolResult result = await pool.ExecuteAsync(objectName, check, cancellation);
+        if (result.Code != ResultCode.NotFound)
+        {
+            result.ThrowUnlessOk(objectName);
+        }
+
+        return result.IsOk;
     }
 
     private async ValueTask ChangeAsync(ObjectOperation operation, CancellationToken cancellation)

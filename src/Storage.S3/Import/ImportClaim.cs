@@ -2,6 +2,7 @@ using System.Text;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.S3.Backend;
+using Storage.S3.Buckets;
 
 namespace Storage.S3.Import;
 
@@ -32,6 +33,11 @@ internal sealed class ImportClaim(Pool pool, BucketRecord bucket)
     /// <summary>Writes the record, unless another command has written it since this one read or wrote it.</summary>
     internal async ValueTask<bool> TryWriteAsync(ImportSource source, CancellationToken cancellation)
     {
+        if (_revision.Length == 0)
+        {
+            await new WorkLists(pool).AddAsync([WorkLists.EntryOf(WorkLists.Imports, bucket.Id)], cancellation);
+        }
+
         string next = RandomText.Hex(16);
         using var operation = new PooledOperation();
         operation.Value.AddAttribute(OperationCode.CompareAttribute, Revision, Encoding.UTF8.GetBytes(_revision));

@@ -6,7 +6,8 @@ using Storage.S3.Users;
 namespace Storage.S3.Metering;
 
 /// <summary>Counts what a bucket holds, and adds the time since the last count, times the mean of both, to the
-/// <see cref="UsageBook"/>. Counting reads the whole index, so large buckets are counted less often.</summary>
+/// <see cref="UsageBook"/>. The whole index of a bucket without counters is read for that, so a large one is
+/// counted less often.</summary>
 internal sealed class SizeMeter(Pool pool, TimeProvider time) : IBucketChore
 {
     private const string Writer = "stored";
@@ -32,7 +33,7 @@ internal sealed class SizeMeter(Pool pool, TimeProvider time) : IBucketChore
         }
 
         double hours = (now - DateTimeOffset.FromUnixTimeMilliseconds(last.UnixMilliseconds)).TotalHours;
-        if (hours < Math.Min(24, last.Objects / ObjectsPerHour))
+        if (hours < (bucket.Settings.IsCounted ? 0 : Math.Min(24, last.Objects / ObjectsPerHour)))
         {
             return;
         }

@@ -17,8 +17,9 @@ namespace Storage.S3.Objects;
 /// Removes data that no object refers to any more, once its time has come. An entry is claimed (renamed from <c>g:</c>
 /// to <c>d:</c>) before its data goes, so an upload that is committed at the same moment either keeps its data or
 /// fails. Every step may be repeated: gateways may collect side by side and die anywhere. They share the shards of each
-/// round. A round goes through the shards in the <see cref="GarbageList"/>. In every sixth, one gateway goes through
-/// the whole pool instead, for what commands, older gateways and the last seconds of a killed one have not listed.
+/// round. A round goes through the shards in the <see cref="GarbageList"/>. In every sixth, one gateway asks each
+/// shard in the <see cref="WorkLists"/> whether it has work, for what commands, older gateways and the last seconds of a
+/// killed one have not listed.
 /// </summary>
 internal sealed partial class GarbageCollector(
     Pool index,
@@ -29,6 +30,9 @@ internal sealed partial class GarbageCollector(
 )
 {
     private const int RoundsPerSweep = 6;
+
+    // Of one bucket in one round, so that garbage does not wait for long.
+    private const int MostReshardings = 16;
 
     // What slow readers have of deleted data while there is no room.
     private static readonly TimeSpan s_shortDelay = TimeSpan.FromSeconds(30);
@@ -91,45 +95,29 @@ internal sealed partial class GarbageCollector(
     /// <returns>Data objects removed.</returns>
     internal async ValueTask<long> CollectAsync(CancellationToken cancellation, TimeSpan? period = null)
     {
-        long pool = await index.GetIdAsync(cancellation);
-        var names = new List<string>();
-        var keys = new List<string>();
-        var shards = new List<string>();
-        var imports = new List<string>();
-        await foreach (ObjectId id in index.Client.EnumerateObjectsAsync(pool, cancellation))
-        {
-            if (id.Name.StartsWith(BucketNames.Prefix, StringComparison.Ordinal))
-            {
-                names.Add(id.Name[BucketNames.Prefix.Length..]);
-            }
-            else if (id.Name.StartsWith(UserStore.KeyPrefix, StringComparison.Ordinal))
-            {
-                keys.Add(id.Name[UserStore.KeyPrefix.Length..]);
-            }
-            else if (id.Name.StartsWith(ImportSources.Prefix, StringComparison.Ordinal))
-            {
-                imports.Add(id.Name[ImportSources.Prefix.Length..]);
-            }
-            else if (id.Name.StartsWith("index.", StringComparison.Ordinal))
-            {
-                shards.Add(id.Name);
-            }
-        }
-
+        List<string> all = await new WorkLists(index).ListObjectsAsync(cancellation);
         var users = new UserStore(index.Client, options, time);
-        foreach (string key in keys)
+        foreach (string key in Named(UserStore.KeyPrefix))
         {
             await TryAsync("an access key", () => users.CheckKeyAsync(key, options.AbandonedUploadDelay, cancellation));
         }
 
-        long removed = await CollectAsync(names, shards, period, cancellation);
+        long removed = await CollectAsync(
+            Named(BucketNames.Prefix),
+            all.FindAll(name => name.StartsWith(IndexLayout.Prefix, StringComparison.Ordinal)),
+            period,
+            cancellation
+        );
         var sources = new ImportSources(index, time);
-        foreach (string bucketId in imports)
+        foreach (string bucketId in Named(ImportSources.Prefix))
         {
             await TryAsync("an import", () => sources.CheckAsync(bucketId, cancellation));
         }
 
         return removed;
+
+        List<string> Named(string prefix) =>
+            [.. all.Where(name => name.StartsWith(prefix, StringComparison.Ordinal)).Select(name => name[prefix.Length..])];
     }
 
     /// <summary>Goes once through the shards that any gateway has changed of late, or that still have
@@ -192,23 +180,10 @@ internal sealed partial class GarbageCollector(
             await TryAsync(name, () => remains.CheckNameAsync(name, cancellation));
         }
 
-        var resharder = new Resharder(index, options, time);
-        foreach (string name in names)
+        ILookup<string, int> ranges = shards.ToLookup(IndexLayout.BucketIdOf, IndexLayout.GenerationOf);
+        foreach (BucketRecord bucket in remains.Living)
         {
-            await TryAsync(name, async () =>
-            {
-                try
-                {
-                    if (!Hurries && await resharder.CheckAsync(name, cancellation))
-                    {
-                        LogResharded(logger, name);
-                    }
-                }
-                catch (Exception error) when (error is S3Exception or StaleBucketException)
-                {
-                    LogNotResharded(logger, name, error);
-                }
-            });
+            await TryAsync(bucket.Name, () => ReshardAsync(bucket.Name, [.. ranges[bucket.Id]], cancellation));
         }
 
         var turns = new ShardTurns(index, "collector", time);
@@ -216,7 +191,10 @@ internal sealed partial class GarbageCollector(
         {
             await TryAsync(shard, async () =>
             {
-                if (period is not { } length || await turns.TryTakeAsync(shard, length, cancellation))
+                if (
+                    !await remains.IsTidyAsync(shard, cancellation)
+                    && (period is not { } length || await turns.TryTakeAsync(shard, length, cancellation))
+                )
                 {
                     await ExpireUploadsAsync(shard, remains, cancellation);
                     removed += await CollectShardAsync(shard, cancellation);
@@ -228,6 +206,27 @@ internal sealed partial class GarbageCollector(
 
         await TryAsync("index", () => remains.FinishAsync(cancellation));
         return removed;
+    }
+
+    private async ValueTask ReshardAsync(string name, HashSet<int> ranges, CancellationToken cancellation)
+    {
+        var resharder = new Resharder(index, options, time);
+        try
+        {
+            for (int done = 0; done < MostReshardings && !Hurries; done++)
+            {
+                if (!await resharder.CheckAsync(name, cancellation, ranges))
+                {
+                    break;
+                }
+
+                LogResharded(logger, name);
+            }
+        }
+        catch (Exception error) when (error is S3Exception or StaleBucketException)
+        {
+            LogNotResharded(logger, name, error);
+        }
     }
 
     // Whatever goes wrong with one bucket or shard holds up no other. Only the end of the gateway ends the round.
@@ -263,7 +262,7 @@ internal sealed partial class GarbageCollector(
                     Json.Read(value, RecordContext.Default.UploadRecord).CreatedUnixMilliseconds < limit
                     && await Multipart.LastPartAsync(
                         index,
-                        Multipart.UploadName(BucketShards.BucketIdOf(shard), Multipart.NameOf(key).UploadId),
+                        Multipart.UploadNameOf(shard, key),
                         cancellation
                     ) < limit
                 )
@@ -271,7 +270,7 @@ internal sealed partial class GarbageCollector(
             {
                 ObjectOperation operation = bucket is null
                     ? new ObjectOperation()
-                    : BucketShards.WhileOpen(bucket.Settings); // else in the next round
+                    : BucketShards.WhileOpen(bucket.Settings, shard); // else in the next round
                 Multipart.AddAbort(operation, key, value, time.GetUtcNow());
                 PoolResult result = await index.ExecuteAsync(shard, operation, cancellation, evenIfFull: true);
                 if (result.Code != ResultCode.GuardFailed)
@@ -299,7 +298,7 @@ internal sealed partial class GarbageCollector(
 
     private async ValueTask<long> CollectShardAsync(string shard, CancellationToken cancellation)
     {
-        string bucketId = BucketShards.BucketIdOf(shard);
+        string bucketId = IndexLayout.BucketIdOf(shard);
         long removed = 0;
         foreach (string prefix in (string[])["d:", "g:"])
         {
@@ -416,10 +415,10 @@ internal sealed partial class GarbageCollector(
     [LoggerMessage(2, LogLevel.Warning, "Collecting garbage stopped; it goes on at the next round")]
     private static partial void LogFailed(ILogger logger, Exception error);
 
-    [LoggerMessage(4, LogLevel.Information, "Bucket {Name} has an index of more shards")]
+    [LoggerMessage(4, LogLevel.Information, "Bucket {Name} has new index shards")]
     private static partial void LogResharded(ILogger logger, string name);
 
-    [LoggerMessage(5, LogLevel.Warning, "Bucket {Name} keeps its index, which should have more shards")]
+    [LoggerMessage(5, LogLevel.Warning, "Bucket {Name} keeps its index, which should have other shards")]
     private static partial void LogNotResharded(ILogger logger, string name, Exception error);
 
     [LoggerMessage(3, LogLevel.Warning, "Collecting garbage left out {What}; the next round tries it again")]

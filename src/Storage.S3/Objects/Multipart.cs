@@ -14,7 +14,8 @@ namespace Storage.S3.Objects;
 /// <summary>
 /// Multipart uploads. An upload is an omap object <c>upload.BUCKET.ID</c>: <c>p:NUMBER</c> a part, <c>i:DATA</c> data
 /// of a part being written, <c>r:DATA</c> data of a part that was replaced; and an entry <c>u:KEY\0ID</c> in the index
-/// shard of its key, which decides whether it exists. Whatever a crash leaves is listed in one of them.
+/// shard of its key, which decides whether it exists. Whatever a crash leaves is listed in one of them. The object
+/// also holds the <see cref="UploadCounter"/>.
 /// </summary>
 internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvider time, S3Options options)
 {
@@ -26,6 +27,10 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
     private static readonly byte[] s_closed = "closed"u8.ToArray();
 
     internal static string UploadName(string bucketId, string uploadId) => $"upload.{bucketId}.{uploadId}";
+
+    /// <summary>The name of the object of the upload that an entry of a shard stands for.</summary>
+    internal static string UploadNameOf(string shard, ReadOnlySpan<byte> uploadKey) =>
+        UploadName(IndexLayout.BucketIdOf(shard), NameOf(uploadKey).UploadId);
 
     internal async ValueTask<string> CreateAsync(
         BucketRecord bucket,
@@ -46,7 +51,17 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
             BucketShards.StateAttribute,
             BucketShards.Open
         );
-        (await index.ExecuteAsync(UploadName(bucket.Id, id), operation, cancellation)).ThrowUnlessOk("upload");
+        if (bucket.Settings.KeepsCounters)
+        {
+            UploadCounter.AddBeginning(operation);
+        }
+
+        PoolResult result = await index.ExecuteAsync(UploadName(bucket.Id, id), operation, cancellation);
+        if (result.Code != ResultCode.GuardFailed) // else by an earlier sending of the same operation
+        {
+            result.ThrowUnlessOk("upload");
+        }
+
         return id;
     }
 
@@ -174,6 +189,11 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
                 );
             }
 
+            if (bucket.Settings.KeepsCounters)
+            {
+                UploadCounter.AddPart(operation.Value, part.Data.Size);
+            }
+
             PoolResult result = await index.ExecuteAsync(upload, operation.Value, cancellation);
             if (result is { Code: ResultCode.GuardFailed, FailedStep: 1 })
             {
@@ -181,7 +201,6 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
             }
 
             ExpectUpload(result);
-            bucketIndex.Quotas?.Add(bucket, new QuotaAmount(0, part.Data.Size));
             return;
         }
     }
@@ -311,7 +330,6 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
 
             if (await bucketIndex.TryCommitAsync(bucket, change, now + options.GarbageDelay, cancellation))
             {
-                bucketIndex.Quotas?.Add(bucket, new QuotaAmount(0, -entry.Size - freed));
                 return change.Result!;
             }
 
@@ -349,10 +367,11 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
         do
         {
             BucketSettings settings = bucket.Settings;
-            ObjectOperation operation = BucketShards.WhileOpen(settings);
+            string shard = BucketIndex.ShardOf(bucket, key);
+            ObjectOperation operation = BucketShards.WhileOpen(settings, shard);
             AddAbort(operation, IndexNames.Upload(key, uploadId), raw, time.GetUtcNow());
-            BucketIndex.LogChange(operation, settings, key);
-            done = await bucketIndex.ChangeAsync(bucket, settings, key, operation, cancellation);
+            BucketIndex.LogChange(operation, settings, shard, key);
+            done = await bucketIndex.ChangeAsync(bucket, settings, shard, operation, evenIfFull: true, cancellation);
         } while (done is null);
         PoolResult result = done.Value;
         if (
@@ -364,18 +383,8 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
         }
 
         ExpectUpload(result);
-        string upload = UploadName(bucket.Id, uploadId);
-        await CloseAsync(index, upload, cancellation);
-        if (bucketIndex.Quotas is { } quotas && await quotas.LimitsAsync(bucket, cancellation))
-        {
-            quotas.Add(bucket, new QuotaAmount(0, -await BytesOfAsync(index, upload, cancellation)));
-        }
+        await CloseAsync(index, UploadName(bucket.Id, uploadId), cancellation);
     }
-
-    /// <summary>Bytes that an upload stores. A part that was replaced counts too: it stays until the upload
-    /// ends.</summary>
-    internal static ValueTask<long> BytesOfAsync(Pool index, string upload, CancellationToken cancellation) =>
-        AllDataAsync(index, upload, cancellation).Select(data => Math.Max(0, data.Size)).SumAsync(cancellation);
 
     /// <summary>Adds the steps that turn an upload's entry into garbage. They fail if it is not what it was.</summary>
     internal static void AddAbort(ObjectOperation operation, byte[] uploadKey, byte[] raw, DateTimeOffset now)
@@ -432,9 +441,12 @@ internal sealed class Multipart(Pool index, BucketIndex bucketIndex, TimeProvide
     {
         await foreach ((byte[] key, byte[] value) in index.EnumerateOmapAsync(upload, "", 1000, cancellation))
         {
-            yield return key[0] == (byte)'p'
-                ? Json.Read(value, RecordContext.Default.PartRecord).Data
-                : Json.Read(value, RecordContext.Default.Segment);
+            if (!ShardCounters.Total.SequenceEqual(key))
+            {
+                yield return key[0] == (byte)'p'
+                    ? Json.Read(value, RecordContext.Default.PartRecord).Data
+                    : Json.Read(value, RecordContext.Default.Segment);
+            }
         }
     }
 

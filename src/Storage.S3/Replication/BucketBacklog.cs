@@ -22,12 +22,12 @@ public sealed record BucketBacklog(
     {
         long count = 0,
             oldest = long.MaxValue;
-        for (int shard = 0; shard < bucket.Shards; shard++)
+        foreach (string shard in bucket.Layout.AllShards)
         {
             await foreach (
                 (_, byte[] value) in index
                     .EnumerateOmapAsync(
-                        BucketShards.ShardName(bucket, shard),
+                        shard,
                         IndexNames.Changes,
                         MostPerShard,
                         cancellation

@@ -38,12 +38,12 @@ internal sealed class ReplicationLog(Pool pool)
     }
 
     /// <summary>Puts notes into the shards of their keys.</summary>
-    /// <param name="target">The bucket with its next index.</param>
+    /// <param name="target">The next index.</param>
     /// <param name="notes">What <see cref="ReadAsync"/> returned once the old shards took no more changes.</param>
     /// <param name="begin">Begins an operation on a shard of that index.</param>
     /// <param name="cancellation">Gives up.</param>
     internal Task WriteAsync(
-        BucketRecord target,
+        IndexLayout target,
         List<KeyValuePair<byte[], byte[]>> notes,
         Func<ObjectOperation> begin,
         CancellationToken cancellation
@@ -51,7 +51,7 @@ internal sealed class ReplicationLog(Pool pool)
         Task.WhenAll(
             notes
                 .Select(note => (Name: note.Key, Change: Json.Read(note.Value, RecordContext.Default.ChangeRecord)))
-                .GroupBy(note => BucketIndex.ShardOf(target, note.Change.Key))
+                .GroupBy(note => target.ShardOf(Encoding.UTF8.GetBytes(note.Change.Key)))
                 .Select(async shard =>
                 {
                     // A gateway may be sending one of them: its lease comes along, and has to run out.

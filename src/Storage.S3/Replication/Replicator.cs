@@ -190,17 +190,14 @@ internal sealed partial class Replicator(
     )
     {
         bool hasFailed = false;
-        HashSet<string> shards =
-        [
-            .. Enumerable.Range(0, bucket.Shards).Select(shard => BucketShards.ShardName(bucket, shard)),
-        ];
-        foreach (string gone in route.Stops.Keys.Where(shard => !shards.Contains(shard)))
+        IndexLayout layout = bucket.Layout;
+        foreach (string gone in route.Stops.Keys.Where(shard => !layout.Has(shard)))
         {
             route.Stops.TryRemove(gone, out _);
         }
 
         await Parallel.ForEachAsync(
-            shards.Where(shard => fresh?.ContainsKey(shard) != false),
+            fresh?.Keys.Where(layout.Has) ?? layout.AllShards,
             new ParallelOptions { MaxDegreeOfParallelism = ShardsAtOnce, CancellationToken = cancellation },
             async (shard, _) =>
             {

@@ -31,7 +31,7 @@ internal sealed class VersionSender(Pool pool, BucketIndex index, LocalReplicas 
         ChangeRecord note = Json.Read(value, RecordContext.Default.ChangeRecord);
         BucketRecord now = bucket with { };
         ObjectEntry? entry = await index.FindWholeAsync(now, note.Key, note.VersionId, cancellation);
-        if (now.Generation != bucket.Generation || now.Settings.Revision != bucket.Settings.Revision)
+        if (now.Settings.Revision != bucket.Settings.Revision)
         {
             throw new StaleBucketException(bucket);
         }

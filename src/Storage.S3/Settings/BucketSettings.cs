@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text;
 using System.Text.Json.Serialization;
 using System.Xml.Linq;
+using Storage.S3.Buckets;
 
 namespace Storage.S3.Settings;
 
@@ -20,7 +21,7 @@ internal enum VersioningState
 
 /// <summary>
 /// What was set on a bucket. It is kept with the bucket's record and never changed in place: a change makes a new
-/// revision, which the bucket's index shards name too, so every gateway notices (<see cref="Buckets.BucketShards"/>).
+/// revision, which the bucket's index shards name too, so every gateway notices (<see cref="BucketShards"/>).
 /// A setting is the document that a client sent, checked; <see cref="SettingTable"/> has the list.
 /// </summary>
 internal sealed class BucketSettings
@@ -38,10 +39,27 @@ internal sealed class BucketSettings
     /// …).</summary>
     public IReadOnlyDictionary<string, string> Documents { get; init; } = new Dictionary<string, string>();
 
-    /// <summary>Whether each change of a key is noted in its shard, since the index is being copied
-    /// (<see cref="Buckets.Resharder"/>).</summary>
+    /// <summary>Whether changes of keys are noted in their shards, since those are being copied
+    /// (<see cref="Resharder"/>).</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool LogsChanges { get; init; }
+
+    /// <summary>The generations of the ranges that are being copied; null if all are, or none.</summary>
+    public int[]? CopiedRanges { get; init; }
+
+    /// <summary>The revision that shards name unless they are being copied; null for <see cref="Revision"/>. With it,
+    /// resharding one range changes no shard of another range.</summary>
+    public string? ShardRevision { get; init; }
+
+    /// <summary>Whether the counters of the shards say what the bucket stores (<see cref="ShardCounters"/>).</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsCounted { get; init; }
+
+    /// <summary>Names the count of the index that is under way (<see cref="BucketRecount"/>); else null.</summary>
+    public string? CountId { get; init; }
+
+    /// <summary>Whether each change adds to the counters of its shard.</summary>
+    internal bool KeepsCounters => IsCounted || CountId is not null;
 
     /// <summary>Whether the bucket keeps versions.</summary>
     internal VersioningState Versioning =>
@@ -52,8 +70,16 @@ internal sealed class BucketSettings
             _ => VersioningState.Never,
         };
 
-    /// <summary>What the shards of a bucket with these settings say while it takes objects.</summary>
-    internal byte[] ShardState => Encoding.UTF8.GetBytes(Revision.Length == 0 ? "open" : "open " + Revision);
+    /// <summary>What a shard of a bucket with these settings says while it takes objects.</summary>
+    internal byte[] StateOf(string shard)
+    {
+        string revision = ShardRevision is null || IsCopied(shard) ? Revision : ShardRevision;
+        return Encoding.UTF8.GetBytes(revision.Length == 0 ? "open" : "open " + revision);
+    }
+
+    /// <summary>Whether a shard is being copied, so that each change has to leave a note in it.</summary>
+    internal bool IsCopied(string shard) =>
+        LogsChanges && (CopiedRanges is null || CopiedRanges.Contains(IndexLayout.GenerationOf(shard)));
 
     /// <summary>The same settings with one document replaced, or removed if it is null.</summary>
     internal BucketSettings With(string name, string? document)
@@ -65,24 +91,33 @@ internal sealed class BucketSettings
             documents.Add(name, document);
         }
 
-        return new BucketSettings
-        {
-            Revision = Revision,
-            Documents = documents,
-            LogsChanges = LogsChanges,
-        };
+        return Copy(Revision, ShardRevision, documents, IsCounted, CountId);
     }
 
-    /// <summary>The same settings as another revision.</summary>
-    internal BucketSettings As(string revision) => As(revision, LogsChanges);
+    /// <summary>The same settings as another revision, which all shards have to name.</summary>
+    internal BucketSettings As(string revision) => Copy(revision, null, Documents, IsCounted, CountId);
 
-    /// <summary>The same settings as another revision, which says whether changes are noted.</summary>
-    internal BucketSettings As(string revision, bool logsChanges) =>
+    /// <summary>The same as another revision, in which a count of the index begins or has ended.</summary>
+    /// <param name="revision">The revision.</param>
+    /// <param name="countId">The count that begins; null if the counters are right from now on.</param>
+    internal BucketSettings WithCount(string revision, string? countId) =>
+        Copy(revision, null, Documents, IsCounted || countId is null, countId);
+
+    /// <summary>The same as another revision, in which copying of the index begins or has ended.</summary>
+    /// <param name="revision">The revision.</param>
+    /// <param name="copied">The generations of the ranges that are copied from now on; null for none.</param>
+    internal BucketSettings WithCopy(string revision, int[]? copied) =>
         new()
         {
             Revision = revision,
             Documents = Documents,
-            LogsChanges = logsChanges,
+            LogsChanges = copied is not null,
+
+            // Gateways of release 1.3 know neither of these two, and serve no bucket with counters.
+            CopiedRanges = KeepsCounters ? copied : null,
+            ShardRevision = KeepsCounters ? ShardRevision ?? Revision : null,
+            IsCounted = IsCounted,
+            CountId = CountId,
         };
 
     /// <summary>A setting's XML, or null if it is not set.</summary>
@@ -96,4 +131,22 @@ internal sealed class BucketSettings
     internal T? Read<T>(string name, Func<string, T> read)
         where T : class =>
         Documents.TryGetValue(name, out string? text) ? (T)_read.GetOrAdd(name, _ => read(text)) : null;
+
+    private BucketSettings Copy(
+        string revision,
+        string? shardRevision,
+        IReadOnlyDictionary<string, string> documents,
+        bool isCounted,
+        string? countId
+    ) =>
+        new()
+        {
+            Revision = revision,
+            ShardRevision = shardRevision,
+            Documents = documents,
+            LogsChanges = LogsChanges,
+            CopiedRanges = CopiedRanges,
+            IsCounted = isCounted,
+            CountId = countId,
+        };
 }

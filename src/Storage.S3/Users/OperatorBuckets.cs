@@ -26,6 +26,8 @@ public sealed record ListedObject(string Key, long? Size, string Modified);
 /// </summary>
 public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILogger logger)
 {
+    private const int BucketsAtOnce = 8;
+
     private static readonly S3Options s_options = new() { MemoryBytes = 32 << 20 };
 
     private readonly S3Gateway _gateway = new(client, s_options, time, logger);
@@ -68,9 +70,70 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     public async Task<OwnedBucket> FindAsync(string name, CancellationToken cancellation) =>
         new(name, (await ReadAsync(name, cancellation)).Owner);
 
-    /// <summary>Counts objects and bytes, older versions too, by reading the whole index.</summary>
+    /// <summary>Reads how many objects and bytes a bucket holds, older versions too.</summary>
     public async Task<S3Usage> CountAsync(string name, CancellationToken cancellation) =>
         await new UsageCounter(_index).CountAsync(await ReadAsync(name, cancellation), cancellation);
+
+    /// <summary>Reads what each bucket holds, by name.</summary>
+    public async Task<List<(OwnedBucket Bucket, S3Usage Holds)>> CountAllAsync(CancellationToken cancellation)
+    {
+        List<string> names = IndexPool is null ? [] : await new WorkLists(_index).ListBucketsAsync(cancellation);
+        names.Sort(StringComparer.Ordinal);
+        (OwnedBucket, S3Usage)?[] all = await Tasks.MapAsync(names, BucketsAtOnce, CountOneAsync);
+        return [.. all.OfType<(OwnedBucket, S3Usage)>()];
+
+        async Task<(OwnedBucket, S3Usage)?> CountOneAsync(string name) =>
+            (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
+                ? (
+                    new OwnedBucket(name, bucket.Owner, DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds)),
+                    await new UsageCounter(_index).CountAsync(bucket, cancellation)
+                )
+                : null;
+    }
+
+    /// <summary>Compares a bucket's counters with its index, and changes nothing. Writes in the meantime show as a
+    /// difference.</summary>
+    /// <param name="name">The bucket.</param>
+    /// <param name="progress">Hears the share that is done, 0 to 1, on any thread; or null.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task<CounterCheck> CheckCountersAsync(string name, Action<double>? progress, CancellationToken cancellation)
+    {
+        BucketRecord bucket = await ReadAsync(name, cancellation);
+        var counter = new UsageCounter(_index);
+        S3Usage? counters = bucket.Settings.IsCounted ? await counter.CountAsync(bucket, cancellation) : null;
+        UsageReading index = await counter.ReadEntriesAsync(bucket, progress, cancellation);
+        return new CounterCheck(counters, index.Stored.Of(name));
+    }
+
+    /// <summary>Counts a bucket's index and corrects its counters. The result is exact also while clients write.</summary>
+    /// <param name="name">The bucket.</param>
+    /// <param name="progress">Hears the share that is done, 0 to 1, on any thread; or null.</param>
+    /// <param name="cancellation">Gives up; a gateway ends the count later.</param>
+    /// <returns>What the counters would say now without the correction, and what they say.</returns>
+    public async Task<CounterCheck> RecountAsync(string name, Action<double>? progress, CancellationToken cancellation)
+    {
+        BucketRecord bucket = await ReadAsync(name, cancellation);
+        var recount = new BucketRecount(_index, time);
+        try
+        {
+            await _index.ExpectLevelAsync(FormatLevel.BucketCounters, cancellation);
+            await recount.TryTakeTurnAsync(bucket, cancellation);
+            QuotaAmount added = await recount.RunAsync(bucket, progress, cancellation)
+                ?? throw new IOException(
+                    $"another process has ended the count of bucket '{name}', so its counters are right now"
+                );
+            QuotaAmount now = (await new UsageCounter(_index).ReadAsync(await ReadAsync(name, cancellation), cancellation)).Stored;
+            return new CounterCheck(bucket.Settings.IsCounted ? (now - added).Of(name) : null, now.Of(name));
+        }
+        catch (StaleBucketException error)
+        {
+            throw new FileNotFoundException($"bucket '{name}' was removed meanwhile", error);
+        }
+        catch (S3Exception error)
+        {
+            throw new IOException(error.Message, error);
+        }
+    }
 
     /// <summary>Makes a bucket, unless its owner has it.</summary>
     public Task CreateAsync(OwnedBucket bucket, CancellationToken cancellation) =>

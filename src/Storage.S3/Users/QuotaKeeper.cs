@@ -1,13 +1,13 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using Storage.S3.Backend;
+using Storage.S3.Buckets;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Users;
 
 /// <summary>
-/// Refuses writes beyond the quota of a bucket or of its owner. Whatever stores data reserves room here first, and the
-/// index reports each change that it has carried out. What is stored is counted only where there is a quota
+/// Refuses writes beyond the quota of a bucket or of its owner. Whatever stores data reserves room here first
 /// (<see cref="QuotaTally"/>).
 /// </summary>
 internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned, TimeProvider time)
@@ -15,12 +15,10 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
     /// <summary>Where a bucket's own quota is kept: bytes and objects, or <c>-</c>.</summary>
     internal const string Setting = "quota";
 
-    private readonly UsageCounter _counter = new(pool);
-    private readonly ConcurrentDictionary<string, QuotaTally> _ofBuckets = new(StringComparer.Ordinal);
-    private readonly ConcurrentDictionary<string, QuotaTally> _ofUsers = new(StringComparer.Ordinal);
+    private const int BucketsAtOnce = 8;
 
-    // The buckets that this gateway is creating for users with a limit; also the lock.
-    private readonly List<(string Owner, string Name)> _creating = [];
+    private readonly UsageCounter _counter = new(pool);
+    private readonly ConcurrentDictionary<string, QuotaTally> _tallies = new(StringComparer.Ordinal);
 
     internal static string ToText(S3Quota quota) => $"{Text(quota.MaxBytes)} {Text(quota.MaxObjects)}";
 
@@ -46,14 +44,14 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
             if (bucket.Settings.Documents.GetValueOrDefault(Setting)?.Split(' ') is [var bytes, var objects])
             {
                 var own = new S3Quota(Number(bytes), Number(objects));
-                await TakeAsync(TallyOf(_ofBuckets, bucket.Id), own, () => CountAsync([bucket with { }]));
+                await TakeAsync(QuotaLedger.OfBucket(pool, bucket, time), own, () =>
+                    _counter.ReadAsync(bucket with { }, CancellationToken.None)
+                );
             }
 
             if (await OfOwnerAsync(bucket, cancellation) is { } quota)
             {
-                await TakeAsync(TallyOf(_ofUsers, bucket.Owner), quota, async () =>
-                    await CountAsync(await owned.ListRecordsAsync(bucket.Owner, CancellationToken.None))
-                );
+                await TakeAsync(new QuotaLedger(pool, bucket.Owner, "user", time), quota, () => ReadAsync(bucket.Owner));
             }
 
             return new QuotaReservation(release);
@@ -64,22 +62,16 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
             throw;
         }
 
-        async ValueTask TakeAsync(QuotaTally tally, S3Quota quota, Func<Task<(QuotaAmount, int)>> count)
+        async ValueTask TakeAsync(QuotaLedger ledger, S3Quota quota, Func<Task<UsageReading>> read)
         {
-            if (!await tally.TryReserveAsync(need, quota, count, cancellation))
+            QuotaTally tally = TallyOf(ledger);
+            if (!await tally.TryReserveAsync(need, quota, read, cancellation))
             {
                 throw new S3Exception(S3Error.QuotaExceeded);
             }
 
             release += () => tally.Release(need);
         }
-    }
-
-    /// <summary>Notes that a bucket stores more, or less.</summary>
-    internal void Add(BucketRecord bucket, QuotaAmount change)
-    {
-        _ofBuckets.GetValueOrDefault(bucket.Id)?.Add(change);
-        _ofUsers.GetValueOrDefault(bucket.Owner)?.Add(change);
     }
 
     /// <summary>Sets room aside for a bucket. One that the user has already needs none.</summary>
@@ -96,34 +88,20 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
             return default;
         }
 
-        // Taken before the list is read: a creation that ends meanwhile is then in one of the two.
-        HashSet<string> others;
-        lock (_creating)
+        // In this ledger a bucket counts as one object.
+        var one = new QuotaAmount(1, 0);
+        QuotaTally tally = TallyOf(new QuotaLedger(pool, owner, "buckets", time));
+        if (await tally.TryReserveAsync(one, new S3Quota(null, most), CountAsync, cancellation))
         {
-            others = [.. _creating.Where(one => one.Owner == owner && one.Name != name).Select(one => one.Name)];
-            _creating.Add((owner, name));
+            return new QuotaReservation(() => tally.Release(one));
         }
 
-        try
-        {
-            others.UnionWith((await owned.ListRecordsAsync(owner, cancellation)).Select(bucket => bucket.Name));
-            return others.Count < most || others.Contains(name)
-                ? new QuotaReservation(Release)
-                : throw new S3Exception(S3Error.TooManyBuckets);
-        }
-        catch
-        {
-            Release();
-            throw;
-        }
+        return (await new BucketNames(pool).ReadAsync(name, cancellation)).Bucket?.Owner == owner
+            ? default
+            : throw new S3Exception(S3Error.TooManyBuckets);
 
-        void Release()
-        {
-            lock (_creating)
-            {
-                _creating.Remove((owner, name));
-            }
-        }
+        async Task<UsageReading> CountAsync() =>
+            new(new QuotaAmount((await owned.ListRecordsAsync(owner, CancellationToken.None)).Count, 0), 0);
     }
 
     private async ValueTask<S3Quota?> OfOwnerAsync(BucketRecord bucket, CancellationToken cancellation) =>
@@ -132,33 +110,27 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
             ? quota
             : null;
 
-    private QuotaTally TallyOf(ConcurrentDictionary<string, QuotaTally> tallies, string name)
+    private QuotaTally TallyOf(QuotaLedger ledger)
     {
-        if (tallies.TryGetValue(name, out QuotaTally? known))
+        if (_tallies.TryGetValue(ledger.Id, out QuotaTally? known))
         {
             return known;
         }
 
-        foreach (KeyValuePair<string, QuotaTally> idle in tallies.Where(other => other.Value.IsIdle))
+        foreach (KeyValuePair<string, QuotaTally> idle in _tallies.Where(other => other.Value.IsIdle))
         {
-            tallies.TryRemove(idle);
+            _tallies.TryRemove(idle);
         }
 
-        return tallies.GetOrAdd(name, new QuotaTally(time));
+        return _tallies.GetOrAdd(ledger.Id, new QuotaTally(ledger, time));
     }
 
-    // Other requests may wait for the same count, so none of them cancels it.
-    private async Task<(QuotaAmount, int)> CountAsync(List<BucketRecord> buckets)
-    {
-        QuotaAmount stored = default;
-        foreach (BucketRecord bucket in buckets)
-        {
-            S3Usage usage = await _counter.CountAsync(bucket, CancellationToken.None);
-            stored += new QuotaAmount(usage.Objects, usage.Bytes);
-        }
-
-        return (stored, buckets.Sum(bucket => bucket.Shards));
-    }
+    private async Task<UsageReading> ReadAsync(string owner) =>
+        UsageReading.Sum(
+            await Tasks.MapAsync(await owned.ListRecordsAsync(owner, CancellationToken.None), BucketsAtOnce, bucket =>
+                _counter.ReadAsync(bucket, CancellationToken.None)
+            )
+        );
 
     private static string Text(long? value) => value?.ToString(CultureInfo.InvariantCulture) ?? "-";
 

@@ -1,17 +1,9 @@
+using System.Diagnostics.CodeAnalysis;
+using Storage.S3.Backend;
+using Storage.S3.Protocol;
+using Storage.Wire;
+
 namespace Storage.S3.Users;
-
-/// <summary>An amount that counts against a quota, or a change of it.</summary>
-internal readonly record struct QuotaAmount(long Objects, long Bytes)
-{
-    public static QuotaAmount operator +(QuotaAmount one, QuotaAmount other) =>
-        new(one.Objects + other.Objects, one.Bytes + other.Bytes);
-
-    public static QuotaAmount operator -(QuotaAmount one, QuotaAmount other) =>
-        new(one.Objects - other.Objects, one.Bytes - other.Bytes);
-
-    /// <summary>The same without what it frees.</summary>
-    internal QuotaAmount Growth => new(Math.Max(0, Objects), Math.Max(0, Bytes));
-}
 
 /// <summary>Room that is set aside for a write until the write has ended, well or not.</summary>
 internal readonly struct QuotaReservation(Action? release) : IDisposable
@@ -20,141 +12,349 @@ internal readonly struct QuotaReservation(Action? release) : IDisposable
 }
 
 /// <summary>
-/// What one bucket or one user stores, as one gateway knows it: the last count, the changes that this gateway has made
-/// since, and the writes that it has under way. Other gateways' changes show in the next count. Safe for use from any
-/// thread.
+/// One gateway's share of one quota. Before a write begins, the gateway claims its room in the
+/// <see cref="QuotaLedger"/>. A claim is granted only if it fits beside three things: what was stored at the last
+/// reading of the counters, what has been settled since before that reading, and all other claims. So no number of
+/// gateways exceeds the quota together. A busy gateway claims some spare room, which serves its writes for a second.
+/// Safe for use from any thread.
 /// </summary>
-internal sealed class QuotaTally(TimeProvider time)
+[SuppressMessage("Design", "CA1001", Justification = "The semaphore's wait handle is never used.")]
+internal sealed class QuotaTally(QuotaLedger ledger, TimeProvider time)
 {
-    // Up to these sizes a count costs about as much as one listing request.
-    private const int FewObjects = 1000;
-    private const int FewShards = 64;
+    // Up to so many reads, a reading costs about as much as a listing request, and is taken for each claim.
+    private const int FewReads = 1024;
 
-    private static readonly TimeSpan s_life = TimeSpan.FromSeconds(30);
-    private static readonly TimeSpan s_longCount = TimeSpan.FromSeconds(1);
+    private static readonly QuotaAmount s_mostSpare = new(100_000, 64L << 30);
+    private static readonly TimeSpan s_spareLife = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_readingLife = TimeSpan.FromSeconds(30);
 
+    // How long a write waits for room that is only claimed: spare room comes back, and short writes end.
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(100);
+
+    private readonly string _self = RandomText.Hex(16);
+    private readonly SemaphoreSlim _ledgerTurn = new(1);
     private readonly Lock _lock = new();
-    private Task? _counting;
-    private long? _countedAt;
-    private TimeSpan _took;
-    private bool _isSmall;
-    private QuotaAmount _counted;
-    private QuotaAmount _changed;
-    private QuotaAmount _reserved;
 
-    // A count may have passed a key before it was written, so what grows during a count is added to its result.
-    private QuotaAmount _grownDuringCount;
+    // The claim in the ledger covers these three. Room moves from each to the next.
+    private QuotaAmount _spare;
+    private QuotaAmount _writing;
+    private QuotaAmount _used;
 
-    /// <summary>Whether nobody has used it for so long that it would be counted again anyway.</summary>
+    private S3Quota? _quota;
+    private long? _grantedAt;
+    private long _claimedAt;
+    private bool _isRenewing;
+    private Reading? _reading;
+    private Task _pending = Task.CompletedTask;
+    private long _readingsBegun;
+
+    private enum Verdict
+    {
+        Granted,
+        NeedsReading,
+        ClaimedHere,
+        ClaimedElsewhere,
+        Full,
+    }
+
+    /// <summary>Whether nobody has used it for so long that its reading would not be used any more.</summary>
     internal bool IsIdle
     {
         get
         {
             lock (_lock)
             {
-                return _counting is { IsCompleted: true } && _reserved == default && Age > (s_life + (_took * 10)) * 10;
+                return !_isRenewing && _pending.IsCompleted && _reading is { } last && AgeOf(last) > last.Life * 10;
             }
         }
     }
 
-    private TimeSpan Age => _countedAt is { } since ? time.GetElapsedTime(since) : TimeSpan.MaxValue;
-
-    /// <summary>Sets room aside if a change fits. <see cref="Release"/> gives it back.</summary>
+    /// <summary>Sets room aside if a change fits. <see cref="Release"/> ends that.</summary>
     /// <param name="need">The change. One that leaves room behind fits even where the quota is exceeded.</param>
     /// <param name="quota">The limits.</param>
-    /// <param name="count">Counts what is stored, and says how many index shards it has read.</param>
-    /// <param name="cancellation">Gives up waiting for a count.</param>
+    /// <param name="read">Finds out what is stored.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="S3Exception">It does not fit as long as other gateways keep their claims.</exception>
     internal async ValueTask<bool> TryReserveAsync(
         QuotaAmount need,
         S3Quota quota,
-        Func<Task<(QuotaAmount Stored, int Shards)>> count,
+        Func<Task<UsageReading>> read,
         CancellationToken cancellation
     )
     {
-        Task? awaited = null;
-        lock (_lock)
+        if ((need.Objects <= 0 && need.Bytes < 0) || TryTakeSpare(need, quota))
         {
-            if (_counting is not { IsCompleted: false } && NeedsCount(need, quota))
-            {
-                // Far from the limit, a write does not wait for a large index to be read. If that count fails, the next
-                // write waits for another, and reports why.
-                bool waits =
-                    _counting is not { IsCompletedSuccessfully: true }
-                    || _isSmall
-                    || _took < s_longCount
-                    || IsClose(need, quota);
-                _counting = CountAsync(count);
-                awaited = waits ? _counting : null;
-            }
-            else if (_countedAt is null || (_isSmall && !Fits(need, quota)))
-            {
-                awaited = _counting;
-            }
+            return true;
         }
 
-        await (awaited ?? Task.CompletedTask).WaitAsync(cancellation);
-        lock (_lock)
+        long began = time.GetTimestamp();
+        long earlier = Volatile.Read(ref _readingsBegun);
+        while (true)
         {
-            if (!Fits(need, quota))
+            (Verdict verdict, QuotaAmount? settled) = await ClaimAsync(need, quota, earlier, cancellation);
+            switch (verdict)
             {
-                return false;
-            }
+                case Verdict.Granted:
+                    // Far from the limit, no write waits for many counters. If this reading fails, the next write waits
+                    // for another, and reports why.
+                    if (settled is not null && _reading is { } last && AgeOf(last) > last.Life)
+                    {
+                        _ = ReadAsync(read, settled.Value);
+                    }
 
-            _reserved += need.Growth;
-            return true;
+                    return true;
+                case Verdict.NeedsReading:
+                    await ReadAsync(read, settled!.Value).WaitAsync(cancellation);
+                    break;
+                case Verdict.ClaimedHere or Verdict.ClaimedElsewhere when time.GetElapsedTime(began) < s_patience:
+                    await Task.Delay(s_pause, time, cancellation);
+                    earlier = Volatile.Read(ref _readingsBegun);
+                    break;
+                case Verdict.ClaimedElsewhere:
+                    throw new S3Exception(
+                        S3Error.ServiceUnavailable,
+                        "Writes at other gateways have claimed the room that the quota has left. Try again in a minute."
+                    );
+                default:
+                    return false;
+            }
         }
     }
 
+    /// <summary>Tells that a write has ended. Whether it has stored anything shows in the next reading.</summary>
     internal void Release(QuotaAmount need)
     {
         lock (_lock)
         {
-            _reserved -= need.Growth;
+            _writing -= need.Growth;
+            _used += need.Growth;
+            if (_writing != default || _spare != default || _used == default)
+            {
+                return;
+            }
         }
+
+        _ = TrySettleAsync();
     }
 
-    /// <summary>Notes a change that has happened.</summary>
-    internal void Add(QuotaAmount change)
+    private bool TryTakeSpare(QuotaAmount need, S3Quota quota)
     {
         lock (_lock)
         {
-            _changed += change;
-            _grownDuringCount += change.Growth;
+            if (_spare == default || !_spare.Covers(need.Growth) || quota != _quota || !IsBusy())
+            {
+                return false;
+            }
+
+            _spare -= need.Growth;
+            _writing += need.Growth;
+            return true;
         }
     }
 
-    private bool Fits(QuotaAmount need, S3Quota quota)
+    // Also returns what the ledger had settled, if it was read.
+    private async ValueTask<(Verdict, QuotaAmount?)> ClaimAsync(
+        QuotaAmount need,
+        S3Quota quota,
+        long earlier,
+        CancellationToken cancellation
+    )
     {
-        QuotaAmount after = _counted + _changed + _reserved + need;
-        return (need.Objects <= 0 && need.Bytes < 0)
-            || (
-                after.Objects <= (quota.MaxObjects ?? long.MaxValue) && after.Bytes <= (quota.MaxBytes ?? long.MaxValue)
+        await _ledgerTurn.WaitAsync(cancellation);
+        try
+        {
+            if (TryTakeSpare(need, quota))
+            {
+                return (Verdict.Granted, null);
+            }
+
+            // Before the ledger is read: a later reading could have begun after a settlement that this one misses.
+            Reading? reading = _reading;
+            (Verdict Verdict, QuotaAmount Spare) outcome = default;
+            QuotaClaims stored = await WriteClaimAsync(
+                keepsSpare: false,
+                (others, own) =>
+                {
+                    outcome = Judge(need, quota, reading, earlier, others, own);
+                    return outcome.Verdict == Verdict.Granted ? own + need.Growth + outcome.Spare : own;
+                }
             );
+            if (outcome.Verdict == Verdict.Granted)
+            {
+                Grant(need, quota, outcome.Spare);
+            }
+
+            return (outcome.Verdict, stored.Settled);
+        }
+        finally
+        {
+            _ledgerTurn.Release();
+        }
     }
 
-    // Other gateways use the same room, so a gateway takes a quarter of what was left and then counts again. Counting
-    // reads whole indexes: with large ones it may take a tenth of the time.
-    private bool NeedsCount(QuotaAmount need, S3Quota quota) =>
-        Age > s_life + (_took * 10) || (IsClose(need, quota) && (_isSmall || Age > _took * 10));
-
-    private bool IsClose(QuotaAmount need, S3Quota quota)
+    private (Verdict, QuotaAmount Spare) Judge(
+        QuotaAmount need,
+        S3Quota quota,
+        Reading? reading,
+        long earlier,
+        QuotaClaims others,
+        QuotaAmount own
+    )
     {
-        QuotaAmount taken = _changed + _reserved + need;
-        return taken.Objects > (quota.MaxObjects - _counted.Objects) / 4
-            || taken.Bytes > (quota.MaxBytes - _counted.Bytes) / 4
-            || !Fits(need, quota);
+        if (reading is null || (reading.Number <= earlier && (reading.IsCheap || AgeOf(reading) > reading.Life * 10)))
+        {
+            return (Verdict.NeedsReading, default);
+        }
+
+        var limit = new QuotaAmount(quota.MaxObjects ?? long.MaxValue, quota.MaxBytes ?? long.MaxValue);
+        QuotaAmount alone = reading.Stored + need;
+        QuotaAmount here = alone + (others.Settled - reading.SettledBefore).Growth + own;
+        QuotaAmount all = here + QuotaAmount.Sum(others.Claims.Select(claim => claim.Amount));
+        if (limit.Covers(all))
+        {
+            QuotaAmount left = limit - all.Growth;
+            var spare = new QuotaAmount(
+                Math.Min(left.Objects / 8, s_mostSpare.Objects),
+                Math.Min(left.Bytes / 8, s_mostSpare.Bytes)
+            );
+            return (Verdict.Granted, IsBusy() && spare.Covers(need.Growth) ? spare : default);
+        }
+
+        // Removals show only in a reading. Reading many counters may take a tenth of the time.
+        Verdict verdict =
+            reading.Number <= earlier && AgeOf(reading) > reading.Took * 10 ? Verdict.NeedsReading
+            : !limit.Covers(alone) ? Verdict.Full
+            : limit.Covers(here) ? Verdict.ClaimedElsewhere
+            : Verdict.ClaimedHere;
+        return (verdict, default);
     }
 
-    private async Task CountAsync(Func<Task<(QuotaAmount Stored, int Shards)>> count)
+    private void Grant(QuotaAmount need, S3Quota quota, QuotaAmount spare)
     {
-        long began = time.GetTimestamp();
-        _grownDuringCount = default;
-        (QuotaAmount stored, int shards) = await count();
         lock (_lock)
         {
-            (_counted, _changed) = (stored, _grownDuringCount);
-            (_countedAt, _took) = (began, time.GetElapsedTime(began));
-            _isSmall = stored.Objects <= FewObjects && shards <= FewShards;
+            (_quota, _spare, _grantedAt) = (quota, spare, time.GetTimestamp());
+            _writing += need.Growth;
+            if (_isRenewing)
+            {
+                return;
+            }
+
+            _isRenewing = true;
         }
+
+        _ = RenewAsync();
+    }
+
+    // Settles what ended writes have used, and replaces the claim. The caller has the ledger's turn. It is not
+    // cancelled, since a claim that was written unknowingly would block its room for a minute.
+    private async ValueTask<QuotaClaims> WriteClaimAsync(
+        bool keepsSpare,
+        Func<QuotaClaims, QuotaAmount, QuotaAmount> claim
+    )
+    {
+        QuotaAmount used;
+        QuotaAmount own;
+        lock (_lock)
+        {
+            _spare = keepsSpare ? _spare : default;
+            (used, own) = (_used, _writing + _spare);
+        }
+
+        QuotaClaims stored = await ledger.ChangeAsync(_self, used, others => claim(others, own), CancellationToken.None);
+        lock (_lock)
+        {
+            _used -= used;
+            _claimedAt = time.GetTimestamp();
+        }
+
+        return stored;
+    }
+
+    // Gives spare room back, and keeps the claim of long writes alive. It ends when nothing is claimed any more.
+    private async Task RenewAsync()
+    {
+        while (true)
+        {
+            await Task.Delay(s_spareLife, time);
+            bool isDue;
+            lock (_lock)
+            {
+                isDue =
+                    (_spare + _used != default && !IsBusy())
+                    || time.GetElapsedTime(_claimedAt) > QuotaLedger.ClaimLife / 4;
+            }
+
+            bool hasFailed = isDue && !await TrySettleAsync();
+            lock (_lock)
+            {
+                if (_writing + _spare == default && (hasFailed || _used == default))
+                {
+                    _isRenewing = false;
+                    return;
+                }
+            }
+        }
+    }
+
+    private async Task<bool> TrySettleAsync()
+    {
+        await _ledgerTurn.WaitAsync();
+        try
+        {
+            await WriteClaimAsync(keepsSpare: IsBusy(), static (_, own) => own);
+            return true;
+        }
+        catch (Exception error) when (error is S3Exception or MalformedDataException or ObjectDisposedException)
+        {
+            // The next write meets the same failure and reports it. Without one, the claim runs out.
+            return false;
+        }
+        finally
+        {
+            _ledgerTurn.Release();
+        }
+    }
+
+    // Other writes may wait for the same reading, so none of them cancels it.
+    private Task ReadAsync(Func<Task<UsageReading>> read, QuotaAmount settled)
+    {
+        lock (_lock)
+        {
+            return _pending = _pending.IsCompleted ? RunAsync(++_readingsBegun) : _pending;
+        }
+
+        async Task RunAsync(long number)
+        {
+            long began = time.GetTimestamp();
+            Reading? reading = null;
+            try
+            {
+                (QuotaAmount stored, long reads) = await read();
+                reading = new Reading(number, stored, settled, began, time.GetElapsedTime(began), reads <= FewReads);
+            }
+            finally
+            {
+                _reading = reading;
+            }
+        }
+    }
+
+    private bool IsBusy() => _grantedAt is { } since && time.GetElapsedTime(since) < s_spareLife;
+
+    private TimeSpan AgeOf(Reading reading) => time.GetElapsedTime(reading.Began);
+
+    private sealed record Reading(
+        long Number,
+        QuotaAmount Stored,
+        QuotaAmount SettledBefore,
+        long Began,
+        TimeSpan Took,
+        bool IsCheap
+    )
+    {
+        // Delete markers, and writes of gateways that do not know the quota yet, are in no claim.
+        internal TimeSpan Life => s_readingLife + (Took * 10);
     }
 }

@@ -11,3 +11,8 @@ public sealed record S3Quota(long? MaxBytes, long? MaxObjects, int? MaxBuckets =
 /// <param name="Objects">Objects, each version for itself.</param>
 /// <param name="Bytes">Bytes of them all, and of the parts of unfinished uploads.</param>
 public sealed record S3Usage(string Bucket, long Objects, long Bytes);
+
+/// <summary>A bucket's counters beside its index.</summary>
+/// <param name="Counters">What its counters say; null if it has not been counted yet.</param>
+/// <param name="Index">What its index holds.</param>
+public sealed record CounterCheck(S3Usage? Counters, S3Usage Index);

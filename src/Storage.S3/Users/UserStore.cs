@@ -2,6 +2,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
+using Storage.S3.Buckets;
 using Storage.S3.Iam;
 using Storage.S3.Protocol;
 
@@ -247,6 +248,7 @@ public sealed class UserStore : IUserNames
             await _identities.ChangeAsync(CallerStore.Everybody, IdentityKind.User, fullId, _ => null, cancellation);
         }
 
+        await RemoveAsync(QuotaLedger.Prefix + fullId);
         await RemoveAsync(UserName(fullId));
         return true;
 
@@ -442,6 +444,7 @@ public sealed class UserStore : IUserNames
 
     private async ValueTask WriteKeyAsync(string accessKey, KeyRecord key, CancellationToken cancellation)
     {
+        await new WorkLists(_pool).AddAsync([WorkLists.EntryOf(WorkLists.Keys, accessKey)], cancellation);
         using var operation = new PooledOperation();
         operation
             .Value.Add(OperationCode.AssertMissing)

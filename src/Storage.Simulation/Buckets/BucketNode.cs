@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.S3;
+using Storage.S3.Backend;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Processes;
 
@@ -18,7 +19,8 @@ internal sealed class BucketNode(SimulatedCluster cluster, int number, BucketMod
             IndexPool = SimulatedCluster.PoolName,
             DataPool = SimulatedCluster.PoolName,
             IndexShards = 1,
-            MostShardEntries = 10,
+            MostShardEntries = 6,
+            MostRangeShards = 2,
             ChunkBytes = 64 << 10,
             SmallObjectBytes = 200,
             GarbageDelay = TimeSpan.FromSeconds(2),
@@ -40,7 +42,7 @@ internal sealed class BucketNode(SimulatedCluster cluster, int number, BucketMod
         );
         Cluster.ObjectClients[this] = client;
         var gateway = new S3Gateway(client, Options, loop.TimeProvider, logger);
-        Workload = new BucketWorkload(gateway, model, Cluster.Coverage, loop, Cluster.NextRandom());
+        Workload = new BucketWorkload(gateway, Pool.OfIndex(client, Options), model, Cluster.Coverage, loop, Cluster.NextRandom());
         Workload.Start(failed);
     }
 

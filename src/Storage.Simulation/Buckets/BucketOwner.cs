@@ -6,6 +6,7 @@ using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Users;
 using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
 
 namespace Storage.Simulation.Buckets;
 
@@ -36,6 +37,8 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
 
     public async Task EndAsync()
     {
+        var names = new BucketNames(Pool.OfIndex(_client, BucketNode.Options));
+        await CheckCountersAsync(names); // with the uploads that are unfinished
         await CollectAsync(); // first: it must not take what is needed
         GatewayLink link = NewLink();
         var client = new BucketClient(link, model, node.Cluster.Coverage);
@@ -49,13 +52,14 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
             );
         }
 
-        var names = new BucketNames(Pool.OfIndex(_client, BucketNode.Options));
+        await CheckCountersAsync(names);
         foreach (string bucket in BucketModel.Buckets)
         {
             await client.ListAsync(bucket);
             if ((await names.ReadAsync(bucket, default)).Bucket is { } record)
             {
-                node.Cluster.Coverage.Count("s3.resharded", record.Generation);
+                node.Cluster.Coverage.Count("s3.resharded", record.Ranges?.Max(range => range.Generation) ?? record.Generation);
+                node.Cluster.Coverage.Count("s3.split", record.Layout.Ranges.Length - 1);
                 await RemoveAsync(link, bucket);
             }
         }
@@ -65,6 +69,23 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
 
         // The lists of background work stay for as long as the pool does.
         await Pool.OfIndex(_client, BucketNode.Options).RemoveAsync(WorkLists.ObjectName, default);
+    }
+
+    private async Task CheckCountersAsync(BucketNames names)
+    {
+        var counter = new UsageCounter(Pool.OfIndex(_client, BucketNode.Options));
+        foreach (string name in BucketModel.Buckets)
+        {
+            if ((await names.ReadAsync(name, default)).Bucket is { } bucket)
+            {
+                QuotaAmount counted = (await counter.ReadAsync(bucket, default)).Stored;
+                QuotaAmount listed = (await counter.ReadEntriesAsync(bucket, null, default)).Stored;
+                if (counted != listed)
+                {
+                    throw new SimulationFailedException($"bucket {name} has counted {counted}, and holds {listed}");
+                }
+            }
+        }
     }
 
     private static async Task RemoveAsync(GatewayLink link, string bucket)

@@ -1,25 +1,31 @@
 using Storage.S3;
+using Storage.S3.Backend;
+using Storage.S3.Buckets;
+using Storage.S3.Protocol;
+using Storage.S3.Users;
 using Storage.Simulation.Processes;
+using Storage.Simulation.Running;
 using Storage.Simulation.Tracing;
 using Storage.Simulation.Workloads;
 
 namespace Storage.Simulation.Buckets;
 
 /// <summary>Clients of one S3 gateway, who use the same keys as those of the others, and now and then hang up in the
-/// middle of a request. Beside them the gateway collects garbage and gives indexes more shards.</summary>
+/// middle of a request. Beside them the gateway collects garbage, and reshards and counts indexes.</summary>
 internal sealed class BucketWorkload : Workload
 {
     private static readonly TimeSpan s_thinking = TimeSpan.FromMilliseconds(200);
 
     private readonly S3Gateway _gateway;
+    private readonly Pool _index;
     private readonly BucketModel _model;
     private readonly BucketClient _client;
     private readonly Coverage _coverage;
 
-    public BucketWorkload(S3Gateway gateway, BucketModel model, Coverage coverage, NodeLoop loop, Random random)
+    public BucketWorkload(S3Gateway gateway, Pool index, BucketModel model, Coverage coverage, NodeLoop loop, Random random)
         : base(loop, random)
     {
-        (_gateway, _model, _coverage) = (gateway, model, coverage);
+        (_gateway, _index, _model, _coverage) = (gateway, index, model, coverage);
         _client = new BucketClient(
             new GatewayLink(gateway, model.Credentials!, loop.TimeProvider, Patience),
             model,
@@ -61,7 +67,8 @@ internal sealed class BucketWorkload : Workload
                 < 70 when versions.Length > 0 => _client.GetVersionAsync(key, Draws.GetItems(versions, 1)[0]),
                 < 78 when isVersioned => _client.ListVersionsAsync(),
                 < 92 => _client.GetAsync(key),
-                < 98 => _client.ListAsync(key.Bucket),
+                < 97 => _client.ListAsync(key.Bucket),
+                < 98 => RecountAsync(key.Bucket),
                 _ => CollectAsync(),
             }
         );
@@ -69,6 +76,30 @@ internal sealed class BucketWorkload : Workload
 
     private async Task CollectAsync() =>
         _coverage.Count("s3.collected", await _gateway.CollectGarbageOnceAsync(default));
+
+    // A count is exact while clients write, so it finds nothing to correct in a bucket that has been counted.
+    private async Task RecountAsync(string name)
+    {
+        try
+        {
+            if (
+                (await new BucketNames(_index).ReadAsync(name, default)).Bucket is { } bucket
+                && await new BucketRecount(_index, Loop.TimeProvider).RunAsync(bucket, null, default) is { } added
+            )
+            {
+                _coverage.Count("s3.recounted", 1);
+                if (bucket.Settings.IsCounted && added != default(QuotaAmount))
+                {
+                    throw new SimulationFailedException($"the counters of bucket {name} were off by {added}");
+                }
+            }
+        }
+        catch (Exception error) when (error is S3Exception or StaleBucketException)
+        {
+            // The bucket is gone or being resharded, the upgrade is not finished, or the cluster is full.
+            _coverage.Count("s3.recount-refused", 1);
+        }
+    }
 
     // In the index, in one chunk, or in two.
     private byte[] NewContent()

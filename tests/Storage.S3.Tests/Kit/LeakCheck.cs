@@ -28,6 +28,7 @@ internal static class LeakCheck
             else if (name.StartsWith("user.", StringComparison.Ordinal))
             {
                 index.Add(name);
+                index.AddRange(cluster.Names(IndexPool).Where(other => other == "quota." + name["user.".Length..]));
                 index.AddRange(
                     Json.Read(DataOf(cluster, name), RecordContext.Default.S3User)
                         .Keys.Select(key => "key." + key.AccessKey)
@@ -41,10 +42,11 @@ internal static class LeakCheck
             {
                 index.Add(name);
                 BucketRecord bucket = Json.Read(DataOf(cluster, name), RecordContext.Default.BucketRecord);
-                for (int shard = 0; shard < bucket.Shards; shard++)
+                foreach (string shard in bucket.Layout.AllShards)
                 {
-                    index.Add(BucketShards.ShardName(bucket, shard));
-                    data.AddRange(ChunksOf(cluster, bucket, BucketShards.ShardName(bucket, shard)));
+                    index.Add(shard);
+                    data.AddRange(ChunksOf(cluster, bucket, shard));
+                    CheckCounters(cluster, bucket, shard);
                 }
             }
         }
@@ -55,6 +57,24 @@ internal static class LeakCheck
             Assert.Equal(
                 data.Where(one => one.Pool == pool.Id).Select(one => one.Name).Order(StringComparer.Ordinal),
                 cluster.Names(pool.Id)
+            );
+        }
+    }
+
+    private static void CheckCounters(MemoryObjectClient cluster, BucketRecord bucket, string shard)
+    {
+        var omap = cluster.Find(IndexPool, shard)!.Omap;
+        long[] sizes =
+        [
+            .. omap.Where(entry => (char)entry.Key[0] is 'o' or 'v')
+                .Select(entry => Json.Read(entry.Value, RecordContext.Default.ObjectEntry).Size),
+        ];
+        if (bucket.Settings.IsCounted)
+        {
+            byte[] counters = omap.GetValueOrDefault("t:"u8.ToArray(), new byte[16]);
+            Assert.Equal(
+                (sizes.Length, sizes.Sum()),
+                (BitConverter.ToInt64(counters), BitConverter.ToInt64(counters, 8))
             );
         }
     }
@@ -84,12 +104,12 @@ internal static class LeakCheck
         );
         foreach ((byte[] key, byte[] value) in entries.Omap)
         {
-            Assert.Contains((char)key[0], "omnv"); // no garbage, and no unfinished upload
+            Assert.Contains((char)key[0], "omnvt"); // no garbage, no notes, and no unfinished upload
             Segment[] segments = (char)key[0] switch
             {
                 'm' when manifests[Encoding.UTF8.GetString(key)].IsSmall => [],
                 'm' => Json.Read(value, RecordContext.Default.Manifest).Segments,
-                'n' => [],
+                'n' or 't' => [],
                 _ => Json.Read(value, RecordContext.Default.ObjectEntry).Segments,
             };
             foreach (Segment segment in segments)

@@ -1,0 +1,72 @@
+using Microsoft.Extensions.Logging;
+using Storage.Cluster;
+using Storage.S3.Backend;
+
+namespace Storage.S3.Buckets;
+
+/// <summary>Counts the buckets that were made before format level 5, and ends counts whose process has died
+/// (<see cref="BucketRecount"/>). Gateways share the buckets.</summary>
+internal sealed partial class PendingCounts(Pool pool, TimeProvider time, ILogger logger)
+{
+    private static readonly TimeSpan s_period = TimeSpan.FromSeconds(30);
+
+    private readonly BucketRecount _recount = new(pool, time);
+    private readonly WorkLists _lists = new(pool);
+
+    /// <summary>Goes on until it is told to end.</summary>
+    internal async Task RunAsync(CancellationToken cancellation)
+    {
+        while (true)
+        {
+            await Task.Delay(s_period, time, cancellation);
+            try
+            {
+                await RunOnceAsync(cancellation);
+            }
+            catch (Exception error) when (!cancellation.IsCancellationRequested)
+            {
+                LogFailed(logger, "buckets", error);
+            }
+        }
+    }
+
+    /// <summary>Goes through the list of such buckets once.</summary>
+    internal async ValueTask RunOnceAsync(CancellationToken cancellation)
+    {
+        if (!await pool.HasLevelAsync(FormatLevel.BucketCounters, cancellation))
+        {
+            return;
+        }
+
+        await foreach (string name in _lists.ListAsync(WorkLists.Counts, cancellation))
+        {
+            try
+            {
+                await CountAsync(name, cancellation);
+            }
+            catch (Exception error) when (!cancellation.IsCancellationRequested)
+            {
+                LogFailed(logger, name, error);
+            }
+        }
+    }
+
+    private async ValueTask CountAsync(string name, CancellationToken cancellation)
+    {
+        if (
+            (await new BucketNames(pool).ReadAsync(name, cancellation)).Bucket is { Next: null } bucket
+            && WorkLists.NeedsCount(bucket)
+            && await _recount.TryTakeTurnAsync(bucket, cancellation)
+            && await _recount.RunAsync(bucket, null, cancellation) is { } added
+        )
+        {
+            LogCounted(logger, name, added.Objects, added.Bytes);
+        }
+    }
+
+    [LoggerMessage(24, LogLevel.Information, "Bucket {Name} is counted: {Objects} objects and {Bytes} bytes were added")]
+    private static partial void LogCounted(ILogger logger, string name, long objects, long bytes);
+
+    [LoggerMessage(25, LogLevel.Warning, "Counting {What} stopped; it goes on in some minutes")]
+    private static partial void LogFailed(ILogger logger, string what, Exception error);
+}
