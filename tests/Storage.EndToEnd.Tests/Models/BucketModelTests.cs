@@ -1,4 +1,5 @@
 using System.Net;
+using System.Text.Json;
 using Amazon.S3;
 using Amazon.S3.Model;
 using Storage.EndToEnd.Tests.Kit;
@@ -53,6 +54,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
                 new(8, PutTwiceAtOnceAsync),
                 new(8, HoldAndDeleteAtOnceAsync),
                 new(1, KillAGatewayAsync),
+                new(1, RecountAsync),
             ],
             EndAsync
         );
@@ -84,7 +86,18 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
         }
 
         await CheckReplicasAsync();
+        await RecountAsync();
         (await cluster.StorageAsync("config", "rm", "s3", "s3_lifecycle_day")).Expect();
+    }
+
+    // A count is exact while a client writes, and finds that no race and no kill has left the counters wrong.
+    private async Task RecountAsync()
+    {
+        var counting = cluster.StorageAsync("s3", "bucket", "recount", Source, "--json");
+        await PutAsync();
+        JsonElement result = JsonElement.Parse((await counting).Expect().Output);
+        Assert.Equal(result.GetProperty("objects").GetInt64(), result.GetProperty("counted_objects").GetInt64());
+        Assert.Equal(result.GetProperty("bytes").GetInt64(), result.GetProperty("counted_bytes").GetInt64());
     }
 
     private Task PutAsync() => PutAsync(NewVersion(_run.Pick(s_keys)));
@@ -327,6 +340,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
             await PutAsync(source);
             var added = new ModelVersion($"k{number}", source.Content);
             string way = _run.Pick("put", "copy", "part", "part copy");
+            gateway = Gateway;
             HttpStatusCode? status = await BucketModel.StatusAsync(
                 way switch
                 {
