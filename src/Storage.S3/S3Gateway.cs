@@ -130,7 +130,7 @@ public sealed partial class S3Gateway
             Logging = new LoggingRequests(_store, options.Region),
             Inventories = new InventoryRequests(_store, _callers),
             Notifications = new NotificationRequests(_store, topics, options.Region),
-            Replication = new ReplicationRequests(_store, remotes),
+            Replication = new ReplicationRequests(_store, remotes, _callers, time),
             Objects = objects,
             Reads = new ObjectReads(index, data, encryption),
             Copies = copies,

@@ -178,6 +178,58 @@ public sealed class RemoteReplicaTests : IAsyncLifetime
         await ReplicateAsync();
         Assert.Equal("FAILED", await _here.StatusAsync(Source, "older", old));
         Assert.Equal(20, Assert.Single(await _there.VersionsAsync(Target)).Size);
+
+        // It has no copy, so lifecycle rules leave it for as long as a replication rule covers it.
+        await _world.StoreLifecycleAsync(
+            Source,
+            "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
+        );
+        await _world.RunLifecycleAsync(TimeSpan.FromDays(5));
+        Assert.Equal(2, (await _here.VersionsAsync(Source)).Count);
+        await _here.DeleteBucketReplicationAsync(new DeleteBucketReplicationRequest { BucketName = Source });
+        await _world.RunLifecycleAsync(TimeSpan.FromDays(5));
+        Assert.Single(await _here.VersionsAsync(Source));
+    }
+
+    [Fact]
+    public async Task AVersionThatWaitsIsNeitherMovedNorEndedByLifecycleRules()
+    {
+        await _here.WriteAsync(Source, "k");
+        await _here.WriteAsync(Source, "k");
+        await _world.StoreLifecycleAsync(
+            Source,
+            $"<Prefix>k</Prefix><Transition><Days>1</Days><StorageClass>{S3World.Cold}</StorageClass></Transition>"
+                + "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
+        );
+        Assert.Equal(["STANDARD", "STANDARD"], await ClassesAsync());
+        await ReplicateAsync();
+        Assert.Equal([S3World.Cold], await ClassesAsync());
+
+        async Task<string[]> ClassesAsync()
+        {
+            await _world.RunLifecycleAsync(TimeSpan.FromDays(5));
+            return [.. (await _here.VersionsAsync(Source)).Where(one => one.Key == "k").Select(one => one.StorageClass.Value)];
+        }
+    }
+
+    [Fact]
+    public async Task NothingIsSentToABucketThatKeepsNoVersions()
+    {
+        await _there.PutBucketAsync("plain");
+        Assert.Equal("InvalidRequest", await RefusalAsync(_here.SetReplicationAsync(Source, ("", "other:plain"))));
+
+        await _there.SetVersioningAsync("plain", VersionStatus.Enabled);
+        await _here.SetReplicationAsync(Source, ("", "other:plain"));
+        await _there.SetVersioningAsync("plain", VersionStatus.Suspended);
+        string version = await _here.WriteAsync(Source, "k");
+        await _here.DeleteObjectAsync(Source, "k");
+        await ReplicateAsync();
+        Assert.Equal("PENDING", await _here.StatusAsync(Source, "k", version));
+        Assert.Empty(await _there.VersionsAsync("plain"));
+
+        await _there.SetVersioningAsync("plain", VersionStatus.Enabled);
+        await ReplicateAsync();
+        Assert.Equal("COMPLETED", await _here.StatusAsync(Source, "k", version));
     }
 
     [Fact]
@@ -285,7 +337,7 @@ public sealed class RemoteReplicaTests : IAsyncLifetime
         }
 
         await ReplicateAsync();
-        Assert.Equal(2, _heard.Count);
+        Assert.Equal(2, _heard.Count(one => one.Request.StartsWith("DELETE", StringComparison.Ordinal)));
     }
 
     [Theory]

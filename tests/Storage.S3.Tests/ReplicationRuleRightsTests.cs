@@ -64,10 +64,32 @@ public sealed class ReplicationRuleRightsTests : IAsyncLifetime
     }
 
     [Theory]
-    [InlineData("iam:PassRole", 200)]
-    [InlineData("iam:GetRole", 403)]
-    public async Task WhoMayPassTheRoleNeedsNoRightToTheObjects(string action, int status)
+    [InlineData("iam:PassRole", "s3.amazonaws.com", "box/*", "copies/*", 200)]
+    [InlineData("iam:GetRole", "s3.amazonaws.com", "box/*", "copies/*", 403)]
+    [InlineData("iam:PassRole", "", "", "", 403)]
+    [InlineData("iam:PassRole", "logging.s3.amazonaws.com", "box/*", "copies/*", 403)]
+    [InlineData("iam:PassRole", "s3.amazonaws.com", "box/open/*", "copies/*", 403)]
+    [InlineData("iam:PassRole", "s3.amazonaws.com", "box/*", "elsewhere/*", 403)]
+    public async Task WhoMayPassARoleSetsRulesWithTheRightsOfThatRole(
+        string action,
+        string trusted,
+        string read,
+        string written,
+        int status
+    )
     {
+        if (trusted.Length > 0)
+        {
+            string trust = Policy($"{{'Effect':'Allow','Action':'sts:AssumeRole','Principal':{{'Service':'{trusted}'}}}}");
+            string rights = Policy(
+                Statement("Allow", "s3:GetObjectVersionForReplication", "arn:aws:s3:::" + read),
+                Statement("Allow", "s3:ReplicateObject", "arn:aws:s3:::" + written)
+            );
+            RawClient owner = _accounts.Owner;
+            await owner.CallAsync("iam", "CreateRole", "RoleName=copier", "AssumeRolePolicyDocument=" + trust);
+            await owner.CallAsync("iam", "PutRolePolicy", "RoleName=copier", "PolicyName=p", "PolicyDocument=" + rights);
+        }
+
         RawClient user = await UserAsync(
             Statement("Allow", "s3:PutReplicationConfiguration", "*"),
             Statement("Allow", action, "arn:aws:iam::tester:role/copier"),

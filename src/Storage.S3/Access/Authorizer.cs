@@ -118,6 +118,9 @@ internal static class Authorizer
                 && isOfBucketOwner
                 && caller.Identity is null
                 && !policy!.BindsOwner,
+
+            // A bucket's owner can deny access to another account's object, and cannot grant it.
+            PolicyAnswer.Allow when owner != bucket.Owner => true,
             PolicyAnswer.Allow => block.RestrictPublicBuckets
                 && !isOfBucketOwner
                 && caller.Service is null

@@ -2,6 +2,7 @@ using System.Collections.Frozen;
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
+using Storage.S3.Encryption;
 
 namespace Storage.S3.Access;
 
@@ -194,8 +195,18 @@ internal sealed class PolicyCondition
 
     private bool MatchesAValue(string one, RequestFacts facts, ref MatchBudget budget)
     {
+        bool namesKey = _operator.Kind != Kind.Null && _key.Equals(KeyNames.ConditionKey, StringComparison.OrdinalIgnoreCase);
         foreach (PolicyText value in _values)
         {
+            if (namesKey)
+            {
+                budget.Spend(value.Text.Length + one.Length);
+                if (KeyNames.AreSame(value.Text, one))
+                {
+                    return true;
+                }
+            }
+
             if (
                 _operator.Kind is Kind.Pattern or Kind.Arn
                     ? value.Matches(one, facts, asArn: _operator.Kind == Kind.Arn, ref budget)

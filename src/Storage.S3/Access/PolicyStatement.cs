@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Storage.S3.Encryption;
 
 namespace Storage.S3.Access;
 
@@ -128,8 +129,18 @@ internal sealed class PolicyStatement
     {
         // Of a prefix, one key is enough for what takes a right away: a Deny's Resource, or an Allow's NotResource.
         bool needsOneKey = question.Facts.IsAboutPrefix && IsDenial != _exceptResources;
+        bool isKmsKey = question.Resource.StartsWith(KeyNames.ArnPrefix, StringComparison.Ordinal);
         foreach (PolicyText pattern in _resources)
         {
+            if (
+                isKmsKey
+                && pattern.Text.StartsWith(KeyNames.ArnPrefix, StringComparison.Ordinal)
+                && KeyNames.AreSame(pattern.Text, question.Resource)
+            )
+            {
+                return true;
+            }
+
             if (
                 needsOneKey
                     ? MayMatchBelow(pattern.Text, question.Resource.AsSpan(..^1), ref budget)

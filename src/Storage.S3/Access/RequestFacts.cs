@@ -51,7 +51,8 @@ internal sealed class RequestFacts(
     /// <param name="bucket">The name of the bucket that is reported on.</param>
     /// <param name="owner">That bucket's owner.</param>
     /// <param name="destinationOwner">The owner of the bucket or topic that takes it.</param>
-    internal static RequestFacts OfDelivery(Caller caller, string bucket, string owner, string destinationOwner) =>
+    /// <param name="isAboutPrefix">See <see cref="IsAboutPrefix"/>.</param>
+    internal static RequestFacts OfDelivery(Caller caller, string bucket, string owner, string destinationOwner, bool isAboutPrefix = false) =>
         new(
             caller,
             null,
@@ -63,7 +64,10 @@ internal sealed class RequestFacts(
                 ["s3:resourceaccount"] = destinationOwner,
                 ["s3:x-amz-acl"] = "bucket-owner-full-control",
             }
-        );
+        )
+        {
+            IsAboutPrefix = isAboutPrefix,
+        };
 
     /// <summary>A budget for one decision on this request.</summary>
     internal MatchBudget NewBudget() => new(request?.HttpContext);
@@ -148,10 +152,10 @@ internal sealed class RequestFacts(
             _ => ConditionKeys.IsHeader(name) ? Header(name[3..]) : null,
         };
 
-    // In milliseconds. Version 2 does not sign when an address was made, so its X-Amz-Date would be anybody's word.
+    // In milliseconds.
     private string? AgeOfPresignedAddress() =>
-        request is not null
-        && !SignatureV2.Signs(request)
+        request is not null && SignatureV2.Signs(request) ? SignatureV2.Age
+        : request is not null
         && DateTimeOffset.TryParseExact(
             Query("X-Amz-Date"),
             SignatureV4.TimeFormat,

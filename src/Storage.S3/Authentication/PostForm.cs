@@ -202,6 +202,7 @@ internal sealed class PostSignature(
                 out DateTimeOffset signed
             )
                 ? ((long)(time.GetUtcNow() - signed).TotalMilliseconds).ToString(CultureInfo.InvariantCulture)
+                : isSigned && !isNew ? SignatureV2.Age
                 : "";
         return new Dictionary<string, string>
         {

@@ -21,6 +21,10 @@ public sealed class SignatureV2(
     Func<string, string, CancellationToken, ValueTask<string?>> findSecret
 )
 {
+    /// <summary>What conditions see as the age of a presigned address or a form, in milliseconds: a hundred years.
+    /// Version 2 does not sign when they were made, and must be no way round a limit of their age.</summary>
+    internal const string Age = "3155760000000";
+
     private const string Scheme = "AWS ";
 
     // Query parameters that are signed: those of the scheme, and every other one that selects an operation. Without the

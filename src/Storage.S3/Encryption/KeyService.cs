@@ -124,7 +124,7 @@ public sealed class KeyService
     /// <exception cref="S3Exception">There is no such key, or it is disabled.</exception>
     internal async ValueTask<Protection> OfNewAsync(string? id, CancellationToken cancellation, bool readsAnew = false)
     {
-        id = string.IsNullOrEmpty(id) ? DefaultKey : IdOf(id);
+        id = string.IsNullOrEmpty(id) ? DefaultKey : KeyNames.IdOf(id);
         EncryptionKeyRecord? key = await FindAsync(id, cancellation, readsAnew ? int.MaxValue : 1);
         if (key is null && id == DefaultKey)
         {
@@ -160,7 +160,7 @@ public sealed class KeyService
             return;
         }
 
-        string key = $"arn:aws:kms:{_region}:{call.Owner}:key/{id}";
+        string key = $"{KeyNames.ArnPrefix}{_region}:{call.Owner}:key/{id}";
         if (
             Authorizer.Denies(new PolicyQuestion(call.Caller, action, key, new RequestFacts(call.Caller, call.Request)))
         )
@@ -173,15 +173,6 @@ public sealed class KeyService
         key is null || version > key.Secrets.Length ? throw new S3Exception(S3Error.KeyNotFound)
         : key.IsDisabled ? throw new S3Exception(S3Error.KeyDisabled)
         : Convert.FromBase64String(key.Secrets[version - 1]);
-
-    // Clients may write arn:aws:kms:REGION:ACCOUNT:key/ID.
-    private static string IdOf(string name)
-    {
-        int at = name.StartsWith("arn:", StringComparison.Ordinal)
-            ? name.IndexOf("key/", StringComparison.Ordinal)
-            : -1;
-        return at < 0 ? name : name[(at + 4)..];
-    }
 
     private async ValueTask<EncryptionKeyRecord?> FindAsync(
         string id,

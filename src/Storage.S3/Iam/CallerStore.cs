@@ -12,6 +12,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
     /// <summary>The account of what administrators make: policies of users, and roles for everybody.</summary>
     internal const string Everybody = "";
 
+    private const int LongestRoleName = 64;
     private const int MostRemembered = 10_000;
     private static readonly TimeSpan s_life = TimeSpan.FromSeconds(10);
     private readonly ConcurrentDictionary<string, (Known Known, long Expires)> _remembered = new(
@@ -189,6 +190,39 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
             // What an administrator has denied the account stays denied in a role for all buckets.
             Granted = [.. account == Everybody ? policies : [], .. await GrantedAsync(grant.Account, cancellation)],
         };
+    }
+
+    /// <summary>A role as the gateway would take it to work for a bucket.</summary>
+    /// <returns>Null unless the role exists in the account of the bucket's owner, and trusts the service
+    /// <c>s3.amazonaws.com</c>.</returns>
+    internal async ValueTask<Caller?> FindRoleOfServiceAsync(string arn, BucketRecord bucket, CancellationToken cancellation)
+    {
+        string account = bucket.Owner;
+        string name = arn[(arn.LastIndexOf('/') + 1)..];
+        if (
+            name.Length is 0 or > LongestRoleName
+            || await identities.TryFindAsync(account, IdentityKind.Role, name, cancellation) is not { } role
+            || role.ArnIn(account) != arn
+        )
+        {
+            return null;
+        }
+
+        RequestFacts facts = RequestFacts.OfDelivery(Caller.S3Service, bucket.Name, account, account);
+        var question = new PolicyQuestion(Caller.S3Service, "sts:AssumeRole", arn, facts);
+        var grant = new SessionGrant
+        {
+            AccessKey = "",
+            Secret = "",
+            Account = account,
+            RoleAccount = account,
+            Role = role.Name,
+            RoleId = role.Id,
+            SessionName = "s3-replication",
+        };
+        return Authorizer.Allows(question, account, PolicyDocument.Parse(role.Trust!, PolicyKind.Trust, role.TrustedIds), needsPolicy: true)
+            ? await OfRoleAsync(grant, cancellation)
+            : null;
     }
 
     /// <summary>The name of a role's session in policies.</summary>

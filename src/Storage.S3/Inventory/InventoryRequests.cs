@@ -73,6 +73,11 @@ internal sealed class InventoryRequests(BucketStore buckets, CallerStore callers
         // The caller chooses the target now, and the bucket's owner writes to it from then on.
         BucketRecord target = await buckets.FindNowAsync(setting.Target, call.Cancellation);
         setting.ExpectAllowed(call.Caller, bucket, target, setting.FolderOf(bucket));
+        if (call.Caller.Account != bucket.Owner || call.Caller.Identity is not null)
+        {
+            setting.ExpectFolderAllowed(call.Caller, bucket, target);
+        }
+
         Caller owner = await callers.FindAccountAsync(bucket.Owner, call.Cancellation) ?? Caller.Anonymous;
         setting.ExpectAllowed(owner, bucket, target, setting.FolderOf(bucket));
         await buckets.ChangeAsync(bucket, Add, call.Cancellation);

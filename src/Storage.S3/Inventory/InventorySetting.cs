@@ -129,6 +129,30 @@ internal sealed class InventorySetting(XElement document)
             );
     }
 
+    /// <summary>Refuses a folder of the target unless a caller, or the service, may write every key in it. The files
+    /// are written in the name of the bucket's owner, so the caller's own rights are asked only here.</summary>
+    /// <exception cref="S3Exception">It is refused.</exception>
+    internal void ExpectFolderAllowed(Caller caller, BucketRecord source, BucketRecord target)
+    {
+        if (!MayFill(Caller.S3Service) && !MayFill(caller))
+        {
+            throw new S3Exception(
+                S3Error.AccessDenied,
+                $"Setting this inventory needs s3:PutObject on all of {target.Name}/{FolderOf(source)}*, for the "
+                    + "caller or for the service s3.amazonaws.com."
+            );
+        }
+
+        bool MayFill(Caller one) =>
+            Authorizer.Allows(
+                one,
+                Permission.PutObject,
+                target,
+                FolderOf(source) + "*",
+                facts: RequestFacts.OfDelivery(one, source.Name, source.Owner, target.Owner, isAboutPrefix: true)
+            );
+    }
+
     private IEnumerable<XElement> All(string name) => document.Descendants(S3Xml.Namespace + name);
 
     private string Text(string name) => All(name).FirstOrDefault()?.Value ?? "";

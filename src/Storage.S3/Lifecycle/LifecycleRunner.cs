@@ -10,7 +10,7 @@ using Storage.Wire;
 namespace Storage.S3.Lifecycle;
 
 /// <summary>Carries out a bucket's lifecycle rules. A version is removed only while it is what was judged, is not
-/// locked, and does not wait for replication.</summary>
+/// locked, and has not failed or is waiting to be replicated.</summary>
 internal sealed partial class LifecycleRunner(
     Pool pool,
     ObjectChanges changes,
@@ -138,6 +138,8 @@ internal sealed partial class LifecycleRunner(
                 && classes.Find(storage) is { } target
                 && target.Name != entry.StorageClass
                 && run.AreRulesInForce
+                && !ReplicationStatus.HasFailed(run.Bucket.Settings, key, entry)
+                && await ReplicationStatus.OfAsync(changes.Index, run.Bucket, key, entry, cancellation) != "PENDING"
             )
             {
                 await mover.MoveAsync(run.Bucket, key, entry, target, cancellation);
@@ -179,6 +181,12 @@ internal sealed partial class LifecycleRunner(
 
         bool hides = isObject && history.Settings.Versioning != VersioningState.Never;
         if (!hides && IsLocked(found.Entry, now))
+        {
+            return false;
+        }
+
+        // This may be the only copy of its data.
+        if (!found.Entry.IsMarker && ReplicationStatus.HasFailed(history.Settings, key, found.Entry))
         {
             return false;
         }

@@ -17,6 +17,8 @@ internal sealed class RemoteReplicas(RemoteStores stores, ObjectData data, Clust
 
     internal const string Replica = "REPLICA";
 
+    private readonly RemoteVersioning _versioning = new(time);
+
     /// <summary>Copies a version or a delete marker, or brings its copy up to date.</summary>
     /// <param name="source">Its bucket.</param>
     /// <param name="note">Its note in the log.</param>
@@ -51,6 +53,7 @@ internal sealed class RemoteReplicas(RemoteStores stores, ObjectData data, Clust
 
         string key = note.Key;
         ReplicaRights.ExpectReadable(source, key, entry, keepsOwner: false);
+        await _versioning.ExpectAsync(store.BucketOf(place.Bucket), cancellation);
         var bucket = new RemoteBucket(store.BucketOf(place.Bucket), time);
         ReplicaReceipt? earlier = ReplicaReceipt.Of(entry, place);
         RemoteCopy? copy = entry.IsMarker

@@ -1,15 +1,18 @@
 using System.Xml.Linq;
+using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
+using Storage.S3.Iam;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
 
 namespace Storage.S3.Replication;
 
 /// <summary>Sets where a bucket's objects are copied to, and tells it.</summary>
-internal sealed class ReplicationRequests(BucketStore buckets, RemoteStores remotes)
+internal sealed class ReplicationRequests(BucketStore buckets, RemoteStores remotes, CallerStore callers, TimeProvider time)
 {
     private const int MostRules = 1000;
+    private const int StoresAtOnce = 32;
 
     private static readonly S3Error s_none = new(
         "ReplicationConfigurationNotFoundError",
@@ -59,7 +62,9 @@ internal sealed class ReplicationRequests(BucketStore buckets, RemoteStores remo
             throw Unversioned();
         }
 
-        var rights = new RuleRights(call, bucket, S3Xml.Child(document, "Role") ?? "");
+        string arn = S3Xml.Child(document, "Role") ?? "";
+        Caller? role = await callers.FindRoleOfServiceAsync(arn, bucket, call.Cancellation);
+        var rights = new RuleRights(call, bucket, arn, role);
         ReplicationRule[] rules = ReplicationRule.Read(document);
         foreach (ReplicationRule rule in rules)
         {
@@ -75,6 +80,13 @@ internal sealed class ReplicationRequests(BucketStore buckets, RemoteStores remo
             bucket.Owner,
             call.Cancellation
         );
+        await Tasks.ForEachAsync(places, StoresAtOnce, async place =>
+        {
+            if (await remotes.FindAsync(place.Remote, call.Cancellation) is { } store)
+            {
+                await new RemoteVersioning(time).ExpectForRuleAsync(store.BucketOf(place.Bucket), call.Cancellation);
+            }
+        });
         foreach (ReplicaPlace place in places)
         {
             await remotes.ExpectUsableAsync(place, bucket.Owner, takes: true, call.Cancellation);

@@ -1,5 +1,6 @@
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
+using Storage.S3.Settings;
 
 namespace Storage.S3.Replication;
 
@@ -36,6 +37,10 @@ internal static class ReplicationStatus
         KeyHistory history = await index.ReadAsync(bucket, key, entry.VersionId, cancellation);
         return history.Asked is { } now ? Settled(now.Entry, places) : null;
     }
+
+    /// <summary>Whether a rule covers a version, and one of its destinations will never get it.</summary>
+    internal static bool HasFailed(BucketSettings settings, string key, ObjectEntry entry) =>
+        ReplicationRule.PlacesOf(settings, key, entry).Any(place => ReplicaReceipt.Of(entry, place)?.IsFailed == true);
 
     // Where no rule covers the version any more, its receipts speak for the destinations that it had.
     private static string? Settled(ObjectEntry entry, ReplicaPlace[] places)

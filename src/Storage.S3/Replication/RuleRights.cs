@@ -6,33 +6,45 @@ namespace Storage.S3.Replication;
 
 /// <summary>
 /// Asks the <see cref="Authorizer"/> whether a caller may set a replication rule. Replication acts as the bucket's
-/// owner. So the caller has to be trusted with the owner's rights, or to have the rule's rights on every key that the
-/// rule covers: else setting a rule would be a way round a Deny.
+/// owner. So unless the caller is that owner, the caller or a role that it may pass has to have the rule's rights on
+/// every key that the rule covers: else setting a rule would be a way round a Deny.
 /// </summary>
 internal sealed class RuleRights
 {
     private const string PassRole = "iam:PassRole";
+    private const string OrARole = $"or {PassRole} for a role that has this right and trusts s3.amazonaws.com.";
+
     private readonly Caller _caller;
     private readonly BucketRecord _source;
     private readonly RequestFacts _facts;
-    private readonly bool _actsAsOwner;
+    private readonly bool _isOwner;
+
+    // The caller, and the role if the caller may pass it.
+    private readonly List<(Caller Who, RequestFacts Facts)> _holders;
 
     /// <summary>Begins to judge a request.</summary>
     /// <param name="call">The request that sets the rules.</param>
     /// <param name="source">The bucket that gets them.</param>
-    /// <param name="role">The role that they name, or empty.</param>
+    /// <param name="arn">The role that they name, or empty.</param>
+    /// <param name="role">That role, if it exists and lets the gateway take it; else null.</param>
     /// <exception cref="S3Exception">A policy denies the caller to pass that role.</exception>
-    internal RuleRights(S3Call call, BucketRecord source, string role)
+    internal RuleRights(S3Call call, BucketRecord source, string arn, Caller? role)
     {
         (_caller, _source) = (call.Caller, source);
         _facts = new RequestFacts(_caller, call.Request) { IsAboutPrefix = true };
-        if (Authorizer.Denies(new PolicyQuestion(_caller, PassRole, role, new RequestFacts(_caller, call.Request))))
+        if (Authorizer.Denies(new PolicyQuestion(_caller, PassRole, arn, new RequestFacts(_caller, call.Request))))
         {
             throw Refused($"Access Denied: a policy denies {PassRole}, which setting a rule needs.");
         }
 
-        _actsAsOwner =
-            _caller.Account == source.Owner && Authorizer.AllowsInAccount(_caller, PassRole, role, call.Request);
+        bool isOfOwner = _caller.Account == source.Owner;
+        bool mayPass = isOfOwner && Authorizer.AllowsInAccount(_caller, PassRole, arn, call.Request);
+        _isOwner = mayPass && _caller.Identity is null;
+        _holders = [(_caller, _facts)];
+        if (mayPass && role is not null)
+        {
+            _holders.Add((role, new RequestFacts(role, null) { IsAboutPrefix = true }));
+        }
     }
 
     /// <summary>Refuses a rule that would read what the caller may not.</summary>
@@ -42,15 +54,15 @@ internal sealed class RuleRights
     {
         Permission[] reading = ReplicaRights.Reading;
         ExpectNoDenyOfAccount(reading, _source, keys);
-        if (
-            !_actsAsOwner
-            && (
-                !Authorizer.Allows(_caller, Permission.GetObject, _source, keys, null, _facts)
-                || reading.Any(one => Authorizer.Judge(_caller, one, _source, keys, null, _facts) == Verdict.Denied)
-            )
-        )
+        if (!_isOwner && !_holders.Exists(MayRead))
         {
-            throw Refused($"Setting a rule needs {PassRole}, or s3:GetObject on all objects that it may copy.");
+            throw Refused($"Setting a rule needs s3:GetObject on all objects that it may copy, {OrARole}");
+        }
+
+        bool MayRead((Caller Who, RequestFacts Facts) holder)
+        {
+            Verdict[] verdicts = [.. reading.Select(one => Authorizer.Judge(holder.Who, one, _source, keys, null, holder.Facts))];
+            return !verdicts.Contains(Verdict.Denied) && verdicts.Any(one => one != Verdict.NotAllowed);
         }
     }
 
@@ -66,9 +78,9 @@ internal sealed class RuleRights
         }
 
         ExpectNoDenyOfAccount([Permission.PutObject, Permission.ReplicateObject], target, keys);
-        if (!_actsAsOwner && !new ReplicaRights(_caller, target, keys) { IsAboutPrefix = true }.MayWrite)
+        if (!_isOwner && !_holders.Exists(one => new ReplicaRights(one.Who, target, keys) { IsAboutPrefix = true }.MayWrite))
         {
-            throw Refused($"Setting a rule needs {PassRole}, or s3:PutObject on all its keys in the destination.");
+            throw Refused($"Setting a rule needs s3:PutObject on all its keys in the destination, {OrARole}");
         }
     }
 
