@@ -47,7 +47,11 @@ public sealed class BucketCounterTests : IAsyncLifetime
         string upload = (await _client.InitiateMultipartUploadAsync(Bucket, "parts")).UploadId;
         await S3World.PutPartAsync(_client, Bucket, "parts", upload, 1, BucketSteps.Bytes(3));
         await S3World.PutPartAsync(_client, Bucket, "parts", upload, 1, BucketSteps.Bytes(4));
-        await new S3Admin(_world.Cluster, _world.Options, TimeProvider.System).SetBucketQuotaAsync(Bucket, new S3Quota(130, null), default);
+        await new S3Admin(_world.Cluster, _world.Options, TimeProvider.System).SetBucketQuotaAsync(
+            Bucket,
+            new S3Quota(130, null),
+            default
+        );
         await new WorkListSweep(_index, TimeProvider.System, NullLogger.Instance).SweepAsync(removes: true, default);
 
         int pages = 0;
@@ -73,7 +77,9 @@ public sealed class BucketCounterTests : IAsyncLifetime
     {
         _world.Cluster.SetLevel(FormatLevel.Receipts);
         _world.Cluster.Fault = (_, _, operation) =>
-            StepsOf(operation).Exists(step => step.Code == OperationCode.AddToOmap) ? ResultCode.NotSupported : ResultCode.Ok;
+            StepsOf(operation).Exists(step => step.Code == OperationCode.AddToOmap)
+                ? ResultCode.NotSupported
+                : ResultCode.Ok;
         await FillAsync();
         Assert.True(await _world.ReshardAsync(Bucket, default));
         await CountPendingAsync();
@@ -81,7 +87,9 @@ public sealed class BucketCounterTests : IAsyncLifetime
         BucketRecord bucket = await _index.RecordAsync(Bucket);
         Assert.Equal((3, null, null), (bucket.Version, bucket.Ranges, bucket.Settings.ShardRevision));
         Assert.Equal(new QuotaAmount(6, 69), await _index.UsageAsync(Bucket));
-        IOException refusal = await Assert.ThrowsAsync<IOException>(() => Operator().RecountAsync(Bucket, null, default));
+        IOException refusal = await Assert.ThrowsAsync<IOException>(() =>
+            Operator().RecountAsync(Bucket, null, default)
+        );
         Assert.Contains("End the upgrade", refusal.Message, StringComparison.Ordinal);
     }
 
@@ -129,7 +137,14 @@ public sealed class BucketCounterTests : IAsyncLifetime
         var fill = new ObjectOperation();
         for (int i = 0; i < 2500; i++)
         {
-            byte[] entry = KeyChange.Encode(new ObjectEntry { Size = 2, ETag = "e", Owner = "tester" });
+            byte[] entry = KeyChange.Encode(
+                new ObjectEntry
+                {
+                    Size = 2,
+                    ETag = "e",
+                    Owner = "tester",
+                }
+            );
             fill.Add(OperationCode.SetOmap, key: IndexNames.Object($"k{i:d4}"), value: entry);
         }
 
@@ -172,7 +187,9 @@ public sealed class BucketCounterTests : IAsyncLifetime
         Assert.Equal(wrong.Index, await Operator().CountAsync(Bucket, default));
 
         async Task DamageAsync(string name, QuotaAmount amount) =>
-            Assert.True((await _index.ExecuteAsync(name, ShardCounters.Add(new(), ShardCounters.Total, amount), default)).IsOk);
+            Assert.True(
+                (await _index.ExecuteAsync(name, ShardCounters.Add(new(), ShardCounters.Total, amount), default)).IsOk
+            );
     }
 
     [Fact]
@@ -192,7 +209,9 @@ public sealed class BucketCounterTests : IAsyncLifetime
         for (int step = 0; step < 8; step++)
         {
             await Record.ExceptionAsync(async () =>
-                await _world.Users(new MortalClient(_world.Cluster, step, Fate.DiesAfter)).CreateAsync($"user{step}", "", "", "", default)
+                await _world
+                    .Users(new MortalClient(_world.Cluster, step, Fate.DiesAfter))
+                    .CreateAsync($"user{step}", "", "", "", default)
             );
             using AmazonS3Client mortal = _world.Gateway(new MortalClient(_world.Cluster, step, Fate.DiesAfter));
             await Record.ExceptionAsync(() => mortal.PutBucketAsync($"bucket{step}"));

@@ -77,13 +77,20 @@ public sealed class IndexRaceTests
         calm.Run(async () =>
         {
             await new Resharder(index, s_options, order.Time).CheckAsync(Bucket, default); // ends what was given up
-            await new PendingCounts(index, order.Time, Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance).RunOnceAsync(default);
+            await new PendingCounts(
+                index,
+                order.Time,
+                Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance
+            ).RunOnceAsync(default);
             BucketRecord bucket = await index.RecordAsync(Bucket);
             Assert.True(bucket.Settings.IsCounted);
             ranges = bucket.Layout.Ranges.Length;
             ListingPage all = await new BucketListing(index, bucket).ListAsync("", "", "", 1000, default);
             Assert.Equal(
-                sizes.Where(one => one.Value >= 0).Select(one => (one.Key, one.Value)).OrderBy(one => one.Key, StringComparer.Ordinal),
+                sizes
+                    .Where(one => one.Value >= 0)
+                    .Select(one => (one.Key, one.Value))
+                    .OrderBy(one => one.Key, StringComparer.Ordinal),
                 all.Objects.Where(one => sizes.GetValueOrDefault(one.Key) >= 0).Select(one => (one.Key, one.Entry.Size))
             );
             Assert.Equal(
@@ -142,7 +149,10 @@ public sealed class IndexRaceTests
                     }
                     else if (await new BucketRecount(pool, order.Time).RunAsync(bucket, null, default) is { } added)
                     {
-                        Assert.True(added == default || !bucket.Settings.IsCounted, $"the counters were off by {added}");
+                        Assert.True(
+                            added == default || !bucket.Settings.IsCounted,
+                            $"the counters were off by {added}"
+                        );
                     }
                 }
                 catch (S3Exception error) when (error.Error.Status is 503 or 500)

@@ -56,7 +56,10 @@ public sealed class IndexRangeTests : IAsyncLifetime
 
         var listing = new BucketListing(_index, bucket);
         _touched.Clear();
-        Assert.Equal(keys[2501..2511], (await listing.ListAsync("", "", keys[2500], 10, default)).Objects.Select(one => one.Key));
+        Assert.Equal(
+            keys[2501..2511],
+            (await listing.ListAsync("", "", keys[2500], 10, default)).Objects.Select(one => one.Key)
+        );
         Assert.InRange(_touched.Count, Width, 3 * Width);
 
         _touched.Clear();

@@ -37,7 +37,9 @@ public sealed class IndirectRightsTests : IAsyncLifetime
     [InlineData("StringNotEquals", Arn, "other", 403)]
     public async Task AConditionKnowsAKeyByEachOfItsNames(string comparison, string denied, string named, int status)
     {
-        await _accounts.SetPolicyAsync(Statement("Deny", "PutObject", $"{{'{comparison}':{{'s3:{KeyHeader}':'{denied}'}}}}"));
+        await _accounts.SetPolicyAsync(
+            Statement("Deny", "PutObject", $"{{'{comparison}':{{'s3:{KeyHeader}':'{denied}'}}}}")
+        );
         Assert.Equal(status, await Owner.StatusAsync("PUT /box/k", "content", Keyed, $"{KeyHeader}: {named}"));
     }
 
@@ -87,7 +89,9 @@ public sealed class IndirectRightsTests : IAsyncLifetime
             + Uri.EscapeDataString(Convert.ToBase64String(signature));
         Assert.Equal(200, await _accounts.Anonymous.StatusAsync(request));
 
-        await _accounts.SetPolicyAsync(Statement("Deny", "GetObject", "{'NumericGreaterThan':{'s3:signatureAge':'600000'}}"));
+        await _accounts.SetPolicyAsync(
+            Statement("Deny", "GetObject", "{'NumericGreaterThan':{'s3:signatureAge':'600000'}}")
+        );
         Assert.Equal(403, await _accounts.Anonymous.StatusAsync(request));
         Assert.Equal(200, await _accounts.Anonymous.StatusAsync("GET " + Owner.Presign("GET", "/box/k")));
     }

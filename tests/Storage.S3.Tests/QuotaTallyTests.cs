@@ -56,7 +56,10 @@ public sealed class QuotaTallyTests
     {
         var order = new Interleaving(0, _cluster);
         var mortal = new WatchedClient(order.Client);
-        var writer = new QuotaTally(new QuotaLedger(IndexSteps.IndexOf(mortal), "tester", "user", order.Time), order.Time);
+        var writer = new QuotaTally(
+            new QuotaLedger(IndexSteps.IndexOf(mortal), "tester", "user", order.Time),
+            order.Time
+        );
         QuotaTally other = TallyOf(order);
         var most = new QuotaAmount(1, 9000);
         order.Run(async () =>

@@ -180,7 +180,9 @@ public sealed class QuotaTests : IAsyncLifetime
         var goOn = new TaskCompletionSource();
         var slow = new WatchedClient(_world.Cluster);
         slow.Before = (name, _) =>
-            name.StartsWith("data.", StringComparison.Ordinal) && arrived.TrySetResult() ? goOn.Task : Task.CompletedTask;
+            name.StartsWith("data.", StringComparison.Ordinal) && arrived.TrySetResult()
+                ? goOn.Task
+                : Task.CompletedTask;
         using AmazonS3Client one = _world.Gateway(slow);
         using AmazonS3Client other = _world.Gateway();
         Task first = one.WriteAsync(Bucket, "a", 600);

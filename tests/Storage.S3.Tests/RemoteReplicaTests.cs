@@ -208,7 +208,12 @@ public sealed class RemoteReplicaTests : IAsyncLifetime
         async Task<string[]> ClassesAsync()
         {
             await _world.RunLifecycleAsync(TimeSpan.FromDays(5));
-            return [.. (await _here.VersionsAsync(Source)).Where(one => one.Key == "k").Select(one => one.StorageClass.Value)];
+            return
+            [
+                .. (await _here.VersionsAsync(Source))
+                    .Where(one => one.Key == "k")
+                    .Select(one => one.StorageClass.Value),
+            ];
         }
     }
 

@@ -80,14 +80,22 @@ public sealed class ReplicationRuleRightsTests : IAsyncLifetime
     {
         if (trusted.Length > 0)
         {
-            string trust = Policy($"{{'Effect':'Allow','Action':'sts:AssumeRole','Principal':{{'Service':'{trusted}'}}}}");
+            string trust = Policy(
+                $"{{'Effect':'Allow','Action':'sts:AssumeRole','Principal':{{'Service':'{trusted}'}}}}"
+            );
             string rights = Policy(
                 Statement("Allow", "s3:GetObjectVersionForReplication", "arn:aws:s3:::" + read),
                 Statement("Allow", "s3:ReplicateObject", "arn:aws:s3:::" + written)
             );
             RawClient owner = _accounts.Owner;
             await owner.CallAsync("iam", "CreateRole", "RoleName=copier", "AssumeRolePolicyDocument=" + trust);
-            await owner.CallAsync("iam", "PutRolePolicy", "RoleName=copier", "PolicyName=p", "PolicyDocument=" + rights);
+            await owner.CallAsync(
+                "iam",
+                "PutRolePolicy",
+                "RoleName=copier",
+                "PolicyName=p",
+                "PolicyDocument=" + rights
+            );
         }
 
         RawClient user = await UserAsync(

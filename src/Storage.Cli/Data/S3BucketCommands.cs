@@ -15,7 +15,15 @@ internal static class S3BucketCommands
     private static readonly Argument<string> s_bucket = new("BUCKET") { Description = "The bucket." };
 
     public static Command Build() =>
-        StorageCommand.Group("bucket", "Buckets of all users.", List(), Create(), Remove(), RemoveObject(), S3RecountCommand.Build());
+        StorageCommand.Group(
+            "bucket",
+            "Buckets of all users.",
+            List(),
+            Create(),
+            Remove(),
+            RemoveObject(),
+            S3RecountCommand.Build()
+        );
 
     public static OperatorBuckets Open(IObjectClient client) => new(client, TimeProvider.System, NullLogger.Instance);
 

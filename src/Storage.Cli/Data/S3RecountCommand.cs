@@ -13,7 +13,8 @@ internal static class S3RecountCommand
         var bucket = new Argument<string>("BUCKET") { Description = "The bucket." };
         var check = new Option<bool>("--check")
         {
-            Description = "Only compares, and exits with 1 if they differ. Writes in the meantime show as a difference.",
+            Description =
+                "Only compares, and exits with 1 if they differ. Writes in the meantime show as a difference.",
         };
         return new Verb(
             "recount",
@@ -24,8 +25,7 @@ internal static class S3RecountCommand
         {
             bucket,
             check,
-        }.Does(
-            (run, cancellation) => DataSession.RunAsync(run, cancellation, async client =>
+        }.Does((run, cancellation) => DataSession.RunAsync(run, cancellation, async client =>
                 {
                     string name = run.Get(bucket);
                     OperatorBuckets buckets = S3BucketCommands.Open(client);
@@ -44,8 +44,7 @@ internal static class S3RecountCommand
                             $"the counters differ from the index; correct them: storage s3 bucket recount {name}"
                         );
                     }
-                })
-        );
+                }));
     }
 
     private static void Print(Invocation run, CounterCheck result, bool isCorrected)

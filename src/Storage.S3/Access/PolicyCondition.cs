@@ -195,7 +195,8 @@ internal sealed class PolicyCondition
 
     private bool MatchesAValue(string one, RequestFacts facts, ref MatchBudget budget)
     {
-        bool namesKey = _operator.Kind != Kind.Null && _key.Equals(KeyNames.ConditionKey, StringComparison.OrdinalIgnoreCase);
+        bool namesKey =
+            _operator.Kind != Kind.Null && _key.Equals(KeyNames.ConditionKey, StringComparison.OrdinalIgnoreCase);
         foreach (PolicyText value in _values)
         {
             if (namesKey)

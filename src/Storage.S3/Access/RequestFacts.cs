@@ -52,7 +52,13 @@ internal sealed class RequestFacts(
     /// <param name="owner">That bucket's owner.</param>
     /// <param name="destinationOwner">The owner of the bucket or topic that takes it.</param>
     /// <param name="isAboutPrefix">See <see cref="IsAboutPrefix"/>.</param>
-    internal static RequestFacts OfDelivery(Caller caller, string bucket, string owner, string destinationOwner, bool isAboutPrefix = false) =>
+    internal static RequestFacts OfDelivery(
+        Caller caller,
+        string bucket,
+        string owner,
+        string destinationOwner,
+        bool isAboutPrefix = false
+    ) =>
         new(
             caller,
             null,
@@ -164,7 +170,7 @@ internal sealed class RequestFacts(
             out DateTimeOffset signed
         )
             ? Number(Math.Max(0, (long)(DateTimeOffset.UtcNow - signed).TotalMilliseconds))
-            : null;
+        : null;
 
     // Versions before 1.2 have obsolete names; they all count as the oldest.
     private string? TlsVersion() =>

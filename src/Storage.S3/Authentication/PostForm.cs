@@ -202,8 +202,8 @@ internal sealed class PostSignature(
                 out DateTimeOffset signed
             )
                 ? ((long)(time.GetUtcNow() - signed).TotalMilliseconds).ToString(CultureInfo.InvariantCulture)
-                : isSigned && !isNew ? SignatureV2.Age
-                : "";
+            : isSigned && !isNew ? SignatureV2.Age
+            : "";
         return new Dictionary<string, string>
         {
             ["s3:authtype"] = isSigned ? "POST" : "",

@@ -128,8 +128,7 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
                 (await new BucketNames(pool).ReadAsync(name, cancellation)).Bucket is { } bucket
                 && chore.Concerns(bucket)
                 && (
-                    period is not { } length
-                    || await turns.TryTakeAsync(bucket.Layout.FirstShard, length, cancellation)
+                    period is not { } length || await turns.TryTakeAsync(bucket.Layout.FirstShard, length, cancellation)
                 )
             )
             {

@@ -169,8 +169,7 @@ internal sealed class BucketShards(Pool pool)
             }
 
             if (
-                await _names.StopRemovalAsync(name, cancellation)
-                && await TryOpenAsync(shard, now, state, cancellation)
+                await _names.StopRemovalAsync(name, cancellation) && await TryOpenAsync(shard, now, state, cancellation)
             )
             {
                 if (state.Length == 0)

@@ -212,5 +212,6 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
     private static QuotaAmount SumOf(IEnumerable<KeyValuePair<byte[], byte[]>> entries) =>
         QuotaAmount.Sum(entries.Select(entry => ShardCounters.AmountOf(entry.Key, entry.Value)));
 
-    private void AddToSum(string shard, QuotaAmount amount) => _sums.AddOrUpdate(shard, amount, (_, sum) => sum + amount);
+    private void AddToSum(string shard, QuotaAmount amount) =>
+        _sums.AddOrUpdate(shard, amount, (_, sum) => sum + amount);
 }

@@ -64,7 +64,11 @@ internal sealed partial class PendingCounts(Pool pool, TimeProvider time, ILogge
         }
     }
 
-    [LoggerMessage(24, LogLevel.Information, "Bucket {Name} is counted: {Objects} objects and {Bytes} bytes were added")]
+    [LoggerMessage(
+        24,
+        LogLevel.Information,
+        "Bucket {Name} is counted: {Objects} objects and {Bytes} bytes were added"
+    )]
     private static partial void LogCounted(ILogger logger, string name, long objects, long bytes);
 
     [LoggerMessage(25, LogLevel.Warning, "Counting {What} stopped; it goes on in some minutes")]

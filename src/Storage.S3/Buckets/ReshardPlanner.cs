@@ -80,14 +80,22 @@ internal sealed class ReshardPlanner(Pool pool, S3Options options)
         if (entries.Sum() > CapacityOf(shards))
         {
             // A shard of middle size tells how the keys lie. The fullest may just have a key with many versions.
-            string sample = layout.ShardsOf(range).Zip(entries).OrderBy(one => one.Second).ElementAt(entries.Length / 2).First;
+            string sample = layout
+                .ShardsOf(range)
+                .Zip(entries)
+                .OrderBy(one => one.Second)
+                .ElementAt(entries.Length / 2)
+                .First;
             List<byte[]> keys = await SampleAsync(sample, long.MaxValue, cancellation);
             shards = Math.Min(shards, options.MostRangeShards);
             long parts = Math.Min(MostNewRanges, 2L * keys.Count * range.Shards / CapacityOf(shards));
             starts.AddRange(BoundariesOf(keys, (int)parts));
         }
 
-        long bytes = layout.Ranges.Select(one => one.From).Concat(starts).Sum(key => RangeBytes + (key.Length * 4L / 3));
+        long bytes = layout
+            .Ranges.Select(one => one.From)
+            .Concat(starts)
+            .Sum(key => RangeBytes + (key.Length * 4L / 3));
         if (bytes > BucketNames.LargestLayout)
         {
             starts = [range.From]; // its shards grow beyond their limit from now on

@@ -144,7 +144,9 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             byte[] now = Encoding.UTF8.GetBytes(
                 time.GetUtcNow().ToUnixTimeMilliseconds().ToString(CultureInfo.InvariantCulture)
             );
-            ObjectOperation tell = IndexCopy.WhileFilling().AddAttribute(OperationCode.SetAttribute, ProgressAttribute, now);
+            ObjectOperation tell = IndexCopy
+                .WhileFilling()
+                .AddAttribute(OperationCode.SetAttribute, ProgressAttribute, now);
             (await pool.ExecuteAsync(shards[0], tell, cancellation)).ThrowUnlessOk(shards[0]);
         });
         long left = long.MaxValue;
@@ -161,7 +163,11 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         ObjectOperation create = new ObjectOperation()
             .Add(OperationCode.AssertMissing)
             .AddAttribute(OperationCode.SetAttribute, BucketShards.StateAttribute, IndexCopy.Filling)
-            .AddAttribute(OperationCode.SetAttribute, BucketShards.BucketAttribute, Encoding.UTF8.GetBytes(bucket.Name));
+            .AddAttribute(
+                OperationCode.SetAttribute,
+                BucketShards.BucketAttribute,
+                Encoding.UTF8.GetBytes(bucket.Name)
+            );
         PoolResult result = await pool.ExecuteAsync(shard, create, cancellation);
         if (result.Code != ResultCode.Exists)
         {
@@ -228,17 +234,27 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
 
         IndexRange[] ranges = bucket.Layout.Ranges;
         int at = Array.FindIndex(ranges, range => range.Generation == replaced[0]);
-        return bucket with { Ranges = [.. ranges[..at], .. attempt.Target.Ranges, .. ranges[(at + replaced.Length)..]] };
+        return bucket with
+        {
+            Ranges = [.. ranges[..at], .. attempt.Target.Ranges, .. ranges[(at + replaced.Length)..]],
+        };
     }
 
     // Returns how many keys had changed.
     private static async ValueTask<long> CatchUpAsync(Attempt attempt, CancellationToken cancellation) =>
-        (await Tasks.MapAsync(attempt.Old, ShardsAtOnce, shard => attempt.Copy.CatchUpAsync(shard, cancellation))).Sum();
+        (
+            await Tasks.MapAsync(attempt.Old, ShardsAtOnce, shard => attempt.Copy.CatchUpAsync(shard, cancellation))
+        ).Sum();
 
     private static string NewRevision() => RandomText.Hex(16);
 
     // Gives a shard another state, by an operation that expects its present one. False if it has neither.
-    private async Task<bool> TurnAsync(string shard, ObjectOperation operation, byte[] to, CancellationToken cancellation)
+    private async Task<bool> TurnAsync(
+        string shard,
+        ObjectOperation operation,
+        byte[] to,
+        CancellationToken cancellation
+    )
     {
         operation.AddAttribute(OperationCode.SetAttribute, BucketShards.StateAttribute, to);
         PoolResult result = await pool.ExecuteAsync(shard, operation, cancellation, evenIfFull: true);

@@ -143,7 +143,10 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
         {
             if (objectName.StartsWith(BucketNames.Prefix, StringComparison.Ordinal))
             {
-                NameState state = await new BucketNames(pool).ReadAsync(objectName[BucketNames.Prefix.Length..], cancellation);
+                NameState state = await new BucketNames(pool).ReadAsync(
+                    objectName[BucketNames.Prefix.Length..],
+                    cancellation
+                );
                 return state.Bucket is { } bucket ? WorkLists.AllEntriesOf(bucket)
                     : state.Creating.Length > 0 ? [entry]
                     : [];

@@ -79,7 +79,8 @@ internal sealed class WorkLists(Pool pool)
 
     /// <summary>The entry that stands for an object of the pool; null if no list has such objects.</summary>
     internal static string? EntryOfObject(string name) =>
-        Array.Find(s_ofObjects, kind => name.StartsWith(kind.Prefix, StringComparison.Ordinal)) is ({ } list, { } prefix)
+        Array.Find(s_ofObjects, kind => name.StartsWith(kind.Prefix, StringComparison.Ordinal))
+            is ({ } list, { } prefix)
             ? EntryOf(list, name[prefix.Length..])
             : null;
 

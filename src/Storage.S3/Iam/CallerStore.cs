@@ -195,7 +195,11 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
     /// <summary>A role as the gateway would take it to work for a bucket.</summary>
     /// <returns>Null unless the role exists in the account of the bucket's owner, and trusts the service
     /// <c>s3.amazonaws.com</c>.</returns>
-    internal async ValueTask<Caller?> FindRoleOfServiceAsync(string arn, BucketRecord bucket, CancellationToken cancellation)
+    internal async ValueTask<Caller?> FindRoleOfServiceAsync(
+        string arn,
+        BucketRecord bucket,
+        CancellationToken cancellation
+    )
     {
         string account = bucket.Owner;
         string name = arn[(arn.LastIndexOf('/') + 1)..];
@@ -220,7 +224,12 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
             RoleId = role.Id,
             SessionName = "s3-replication",
         };
-        return Authorizer.Allows(question, account, PolicyDocument.Parse(role.Trust!, PolicyKind.Trust, role.TrustedIds), needsPolicy: true)
+        return Authorizer.Allows(
+            question,
+            account,
+            PolicyDocument.Parse(role.Trust!, PolicyKind.Trust, role.TrustedIds),
+            needsPolicy: true
+        )
             ? await OfRoleAsync(grant, cancellation)
             : null;
     }

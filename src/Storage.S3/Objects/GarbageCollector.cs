@@ -18,8 +18,8 @@ namespace Storage.S3.Objects;
 /// to <c>d:</c>) before its data goes, so an upload that is committed at the same moment either keeps its data or
 /// fails. Every step may be repeated: gateways may collect side by side and die anywhere. They share the shards of each
 /// round. A round goes through the shards in the <see cref="GarbageList"/>. In every sixth, one gateway asks each
-/// shard in the <see cref="WorkLists"/> whether it has work, for what commands, older gateways and the last seconds of a
-/// killed one have not listed.
+/// shard in the <see cref="WorkLists"/> whether it has work, for what commands, older gateways and the last seconds of
+/// a killed one have not listed.
 /// </summary>
 internal sealed partial class GarbageCollector(
     Pool index,
@@ -117,7 +117,10 @@ internal sealed partial class GarbageCollector(
         return removed;
 
         List<string> Named(string prefix) =>
-            [.. all.Where(name => name.StartsWith(prefix, StringComparison.Ordinal)).Select(name => name[prefix.Length..])];
+            [
+                .. all.Where(name => name.StartsWith(prefix, StringComparison.Ordinal))
+                    .Select(name => name[prefix.Length..]),
+            ];
     }
 
     /// <summary>Goes once through the shards that any gateway has changed of late, or that still have
@@ -260,11 +263,7 @@ internal sealed partial class GarbageCollector(
                 isGone.Value
                 || (
                     Json.Read(value, RecordContext.Default.UploadRecord).CreatedUnixMilliseconds < limit
-                    && await Multipart.LastPartAsync(
-                        index,
-                        Multipart.UploadNameOf(shard, key),
-                        cancellation
-                    ) < limit
+                    && await Multipart.LastPartAsync(index, Multipart.UploadNameOf(shard, key), cancellation) < limit
                 )
             )
             {

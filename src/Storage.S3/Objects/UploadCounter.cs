@@ -28,9 +28,17 @@ internal static class UploadCounter
     /// <param name="upload">The name of the upload's object.</param>
     /// <param name="trusts">Whether to use its counter, if it has one; else its parts are read.</param>
     /// <param name="cancellation">Gives up.</param>
-    internal static async Task<long> ReadAsync(Pool index, string upload, bool trusts, CancellationToken cancellation) =>
+    internal static async Task<long> ReadAsync(
+        Pool index,
+        string upload,
+        bool trusts,
+        CancellationToken cancellation
+    ) =>
         (trusts ? await FindAsync(index, upload, cancellation) : null)
-        ?? await Multipart.AllDataAsync(index, upload, cancellation).Select(data => Math.Max(0, data.Size)).SumAsync(cancellation);
+        ?? await Multipart
+            .AllDataAsync(index, upload, cancellation)
+            .Select(data => Math.Max(0, data.Size))
+            .SumAsync(cancellation);
 
     /// <summary>Makes an upload's counter say what its parts do, unless a part is committed meanwhile.</summary>
     /// <returns>The bytes that were added to it.</returns>

@@ -26,12 +26,7 @@ public sealed record BucketBacklog(
         {
             await foreach (
                 (_, byte[] value) in index
-                    .EnumerateOmapAsync(
-                        shard,
-                        IndexNames.Changes,
-                        MostPerShard,
-                        cancellation
-                    )
+                    .EnumerateOmapAsync(shard, IndexNames.Changes, MostPerShard, cancellation)
                     .Take(MostPerShard)
             )
             {

@@ -20,7 +20,10 @@ internal sealed class RemoteVersioning(TimeProvider time)
     /// <exception cref="IOException">The store does not answer.</exception>
     internal async ValueTask ExpectAsync(StoreAddress bucket, CancellationToken cancellation)
     {
-        if (!_answers.TryGetValue(bucket, out (bool IsOff, long Since) answer) || time.GetElapsedTime(answer.Since) > s_life)
+        if (
+            !_answers.TryGetValue(bucket, out (bool IsOff, long Since) answer)
+            || time.GetElapsedTime(answer.Since) > s_life
+        )
         {
             if (_answers.Count >= MostRemembered)
             {
@@ -49,7 +52,9 @@ internal sealed class RemoteVersioning(TimeProvider time)
             isOff = await IsOffAsync(bucket, both.Token);
         }
         catch (Exception error)
-            when (error is IOException or S3Exception or OperationCanceledException && !cancellation.IsCancellationRequested)
+            when (error is IOException or S3Exception or OperationCanceledException
+                && !cancellation.IsCancellationRequested
+            )
         {
             return;
         }

@@ -9,7 +9,12 @@ using Storage.S3.Settings;
 namespace Storage.S3.Replication;
 
 /// <summary>Sets where a bucket's objects are copied to, and tells it.</summary>
-internal sealed class ReplicationRequests(BucketStore buckets, RemoteStores remotes, CallerStore callers, TimeProvider time)
+internal sealed class ReplicationRequests(
+    BucketStore buckets,
+    RemoteStores remotes,
+    CallerStore callers,
+    TimeProvider time
+)
 {
     private const int MostRules = 1000;
     private const int StoresAtOnce = 32;

@@ -61,7 +61,10 @@ internal sealed class RuleRights
 
         bool MayRead((Caller Who, RequestFacts Facts) holder)
         {
-            Verdict[] verdicts = [.. reading.Select(one => Authorizer.Judge(holder.Who, one, _source, keys, null, holder.Facts))];
+            Verdict[] verdicts =
+            [
+                .. reading.Select(one => Authorizer.Judge(holder.Who, one, _source, keys, null, holder.Facts)),
+            ];
             return !verdicts.Contains(Verdict.Denied) && verdicts.Any(one => one != Verdict.NotAllowed);
         }
     }
@@ -78,7 +81,10 @@ internal sealed class RuleRights
         }
 
         ExpectNoDenyOfAccount([Permission.PutObject, Permission.ReplicateObject], target, keys);
-        if (!_isOwner && !_holders.Exists(one => new ReplicaRights(one.Who, target, keys) { IsAboutPrefix = true }.MayWrite))
+        if (
+            !_isOwner
+            && !_holders.Exists(one => new ReplicaRights(one.Who, target, keys) { IsAboutPrefix = true }.MayWrite)
+        )
         {
             throw Refused($"Setting a rule needs s3:PutObject on all its keys in the destination, {OrARole}");
         }

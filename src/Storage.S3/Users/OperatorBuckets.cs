@@ -85,7 +85,11 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         async Task<(OwnedBucket, S3Usage)?> CountOneAsync(string name) =>
             (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
                 ? (
-                    new OwnedBucket(name, bucket.Owner, DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds)),
+                    new OwnedBucket(
+                        name,
+                        bucket.Owner,
+                        DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds)
+                    ),
                     await new UsageCounter(_index).CountAsync(bucket, cancellation)
                 )
                 : null;
@@ -96,7 +100,11 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     /// <param name="name">The bucket.</param>
     /// <param name="progress">Hears the share that is done, 0 to 1, on any thread; or null.</param>
     /// <param name="cancellation">Gives up.</param>
-    public async Task<CounterCheck> CheckCountersAsync(string name, Action<double>? progress, CancellationToken cancellation)
+    public async Task<CounterCheck> CheckCountersAsync(
+        string name,
+        Action<double>? progress,
+        CancellationToken cancellation
+    )
     {
         BucketRecord bucket = await ReadAsync(name, cancellation);
         var counter = new UsageCounter(_index);
@@ -105,7 +113,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         return new CounterCheck(counters, index.Stored.Of(name));
     }
 
-    /// <summary>Counts a bucket's index and corrects its counters. The result is exact also while clients write.</summary>
+    /// <summary>Counts a bucket's index and corrects its counters, exactly also while clients write.</summary>
     /// <param name="name">The bucket.</param>
     /// <param name="progress">Hears the share that is done, 0 to 1, on any thread; or null.</param>
     /// <param name="cancellation">Gives up; a gateway ends the count later.</param>
@@ -122,7 +130,9 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
                 ?? throw new IOException(
                     $"another process has ended the count of bucket '{name}', so its counters are right now"
                 );
-            QuotaAmount now = (await new UsageCounter(_index).ReadAsync(await ReadAsync(name, cancellation), cancellation)).Stored;
+            QuotaAmount now = (
+                await new UsageCounter(_index).ReadAsync(await ReadAsync(name, cancellation), cancellation)
+            ).Stored;
             return new CounterCheck(bucket.Settings.IsCounted ? (now - added).Of(name) : null, now.Of(name));
         }
         catch (StaleBucketException error)

@@ -51,7 +51,9 @@ internal sealed class QuotaKeeper(Pool pool, UserStore users, OwnedBuckets owned
 
             if (await OfOwnerAsync(bucket, cancellation) is { } quota)
             {
-                await TakeAsync(new QuotaLedger(pool, bucket.Owner, "user", time), quota, () => ReadAsync(bucket.Owner));
+                await TakeAsync(new QuotaLedger(pool, bucket.Owner, "user", time), quota, () =>
+                    ReadAsync(bucket.Owner)
+                );
             }
 
             return new QuotaReservation(release);

@@ -172,14 +172,11 @@ internal sealed class QuotaTally(QuotaLedger ledger, TimeProvider time)
             // Before the ledger is read: a later reading could have begun after a settlement that this one misses.
             Reading? reading = _reading;
             (Verdict Verdict, QuotaAmount Spare) outcome = default;
-            QuotaClaims stored = await WriteClaimAsync(
-                keepsSpare: false,
-                (others, own) =>
-                {
-                    outcome = Judge(need, quota, reading, earlier, others, own);
-                    return outcome.Verdict == Verdict.Granted ? own + need.Growth + outcome.Spare : own;
-                }
-            );
+            QuotaClaims stored = await WriteClaimAsync(keepsSpare: false, (others, own) =>
+            {
+                outcome = Judge(need, quota, reading, earlier, others, own);
+                return outcome.Verdict == Verdict.Granted ? own + need.Growth + outcome.Spare : own;
+            });
             if (outcome.Verdict == Verdict.Granted)
             {
                 Grant(need, quota, outcome.Spare);
@@ -262,7 +259,12 @@ internal sealed class QuotaTally(QuotaLedger ledger, TimeProvider time)
             (used, own) = (_used, _writing + _spare);
         }
 
-        QuotaClaims stored = await ledger.ChangeAsync(_self, used, others => claim(others, own), CancellationToken.None);
+        QuotaClaims stored = await ledger.ChangeAsync(
+            _self,
+            used,
+            others => claim(others, own),
+            CancellationToken.None
+        );
         lock (_lock)
         {
             _used -= used;

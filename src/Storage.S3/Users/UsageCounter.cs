@@ -117,7 +117,9 @@ internal sealed class UsageCounter(Pool pool)
             );
             stored += new QuotaAmount(0, bytes.Sum());
             reads += bytes.Length;
-            uploads = uploads.More ? await pool.ListOmapAsync(shard, uploads.NextKey(), prefix, Page, cancellation) : null;
+            uploads = uploads.More
+                ? await pool.ListOmapAsync(shard, uploads.NextKey(), prefix, Page, cancellation)
+                : null;
         }
 
         foreach (string kind in trusts ? [] : ShardCounters.Kinds)

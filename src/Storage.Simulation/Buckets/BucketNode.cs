@@ -42,7 +42,14 @@ internal sealed class BucketNode(SimulatedCluster cluster, int number, BucketMod
         );
         Cluster.ObjectClients[this] = client;
         var gateway = new S3Gateway(client, Options, loop.TimeProvider, logger);
-        Workload = new BucketWorkload(gateway, Pool.OfIndex(client, Options), model, Cluster.Coverage, loop, Cluster.NextRandom());
+        Workload = new BucketWorkload(
+            gateway,
+            Pool.OfIndex(client, Options),
+            model,
+            Cluster.Coverage,
+            loop,
+            Cluster.NextRandom()
+        );
         Workload.Start(failed);
     }
 

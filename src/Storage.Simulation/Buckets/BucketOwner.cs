@@ -58,8 +58,10 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
             await client.ListAsync(bucket);
             if ((await names.ReadAsync(bucket, default)).Bucket is { } record)
             {
-                node.Cluster.Coverage.Count("s3.resharded", record.Ranges?.Max(range => range.Generation) ?? record.Generation);
-                node.Cluster.Coverage.Count("s3.split", record.Layout.Ranges.Length - 1);
+                node.Cluster.Coverage.Count(
+                    "s3.resharded",
+                    record.Ranges?.Max(range => range.Generation) ?? record.Generation
+                );
                 await RemoveAsync(link, bucket);
             }
         }
@@ -78,6 +80,7 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
         {
             if ((await names.ReadAsync(name, default)).Bucket is { } bucket)
             {
+                node.Cluster.Coverage.Count("s3.split", bucket.Layout.Ranges.Length - 1);
                 QuotaAmount counted = (await counter.ReadAsync(bucket, default)).Stored;
                 QuotaAmount listed = (await counter.ReadEntriesAsync(bucket, null, default)).Stored;
                 if (counted != listed)

@@ -22,7 +22,14 @@ internal sealed class BucketWorkload : Workload
     private readonly BucketClient _client;
     private readonly Coverage _coverage;
 
-    public BucketWorkload(S3Gateway gateway, Pool index, BucketModel model, Coverage coverage, NodeLoop loop, Random random)
+    public BucketWorkload(
+        S3Gateway gateway,
+        Pool index,
+        BucketModel model,
+        Coverage coverage,
+        NodeLoop loop,
+        Random random
+    )
         : base(loop, random)
     {
         (_gateway, _index, _model, _coverage) = (gateway, index, model, coverage);

@@ -27,7 +27,12 @@ internal static class IndexSteps
         (await new BucketNames(index).ReadAsync(name, default)).Bucket!;
 
     /// <summary>Enters an object that has a size and no data.</summary>
-    internal static Task<ObjectEntry> EnterAsync(this ObjectChanges changes, BucketRecord bucket, string key, long size) =>
+    internal static Task<ObjectEntry> EnterAsync(
+        this ObjectChanges changes,
+        BucketRecord bucket,
+        string key,
+        long size
+    ) =>
         changes
             .PutAsync(
                 bucket,
@@ -45,8 +50,12 @@ internal static class IndexSteps
             )
             .AsTask();
 
-    internal static Task RemoveAsync(this ObjectChanges changes, BucketRecord bucket, string key, string? version = null) =>
-        changes.DeleteAsync(bucket, key, version, "tester", Protocol.RemovalCondition.None, default).AsTask();
+    internal static Task RemoveAsync(
+        this ObjectChanges changes,
+        BucketRecord bucket,
+        string key,
+        string? version = null
+    ) => changes.DeleteAsync(bucket, key, version, "tester", Protocol.RemovalCondition.None, default).AsTask();
 
     internal static async Task<QuotaAmount> UsageAsync(this Pool index, string name) =>
         (await new UsageCounter(index).ReadAsync(await index.RecordAsync(name), default)).Stored;
