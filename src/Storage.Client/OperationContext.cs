@@ -32,7 +32,8 @@ public sealed class SnapshotContext
     /// <summary>Creates a context.</summary>
     /// <param name="barrier">The pool's <see cref="PoolInfo.SnapshotBarrier"/> in a map that was known before the list
     /// of snapshots was read: no snapshot that was published up to then is left out. OSDs refuse the write with
-    /// <see cref="Messaging.ResultCode.StaleSnapshots"/> once the barrier has moved on.</param>
+    /// <see cref="Messaging.ResultCode.StaleSnapshots"/> once the barrier has moved on for the object
+    /// (<see cref="PoolInfo.BarrierOf(string)"/>).</param>
     /// <param name="newestFirst">The snapshots that exist, descending.</param>
     /// <exception cref="ArgumentException">The ids are not in descending order, or one is 0 or above the
     /// largest.</exception>
@@ -56,6 +57,8 @@ public sealed class SnapshotContext
         }
     }
 
+    private SnapshotContext(byte[] packed, ulong barrier) => (_packed, Barrier) = (packed, barrier);
+
     /// <summary>The pool's barrier up to which the list is whole.</summary>
     public ulong Barrier { get; }
 
@@ -69,4 +72,7 @@ public sealed class SnapshotContext
     /// <param name="index">From 0, the newest, up to <see cref="Count"/>.</param>
     /// <returns>Its id.</returns>
     public ulong this[int index] => BinaryPrimitives.ReadUInt64LittleEndian(_packed.AsSpan(index * 8, 8));
+
+    /// <summary>The same snapshots, known to be all up to a later barrier.</summary>
+    internal SnapshotContext At(ulong barrier) => new(_packed, barrier);
 }

@@ -128,11 +128,12 @@ public sealed class ClusterMapIncrement
     }
 
     private PoolInfo WithoutKnown(PoolInfo pool) =>
-        Level >= FormatLevel.GrowingMap && Snapshots.ContainsKey(pool.Id)
+        Level >= FormatLevel.GrowingMap && Snapshots.TryGetValue(pool.Id, out SnapshotChange? change)
             ? pool with
             {
                 RemovedSnapshots = SnapshotIntervals.Empty,
                 PurgedSnapshots = SnapshotIntervals.Empty,
+                VolumeBarriers = pool.VolumeBarriers.Since(change.BarrierBefore),
             }
             : pool;
 

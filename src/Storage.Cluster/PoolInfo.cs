@@ -42,8 +42,9 @@ public enum PoolCompression : byte
 /// <summary>A pool. Immutable; changes make a copy with <c>with</c>.</summary>
 public sealed record PoolInfo
 {
-    // 3 lacks autoscaling, 4 compression, 5 its ratio and level, 6 purged snapshots.
-    private const byte FormatVersion = 7;
+    // 3 lacks autoscaling, 4 compression, 5 its ratio and level, 6 purged snapshots, 7 the volumes' barriers.
+    private const byte FormatVersion = 8;
+    private const byte WithoutVolumeBarriers = 7;
     private const byte Needs = 7; // its readers do right when they skip what came since
 
     /// <summary>What <see cref="CompressionRequiredRatio"/> is in a new pool.</summary>
@@ -126,8 +127,12 @@ public sealed record PoolInfo
     public ulong SnapshotSequence { get; init; }
 
     /// <summary>Counts the times that some volume's set of snapshots changed. A write with snapshots names the count up
-    /// to which its sender knows its own volume's set; OSDs refuse one that is behind.</summary>
+    /// to which its sender knows its own volume's set; OSDs refuse one that is behind
+    /// <see cref="BarrierOf(string)"/>.</summary>
     public ulong SnapshotBarrier { get; init; }
+
+    /// <summary>For which volumes <see cref="SnapshotBarrier"/> was moved lately.</summary>
+    public VolumeBarriers VolumeBarriers { get; init; } = VolumeBarriers.None;
 
     /// <summary>Snapshot ids that are removed and whose clones OSDs are to trim; an id leaves the set when every PG has
     /// done so.</summary>
@@ -153,6 +158,29 @@ public sealed record PoolInfo
         return CrushHash.Hash2(CrushHash.StableMod(seed, placed, CrushHash.StableModMask(placed)), (uint)Id);
     }
 
+    /// <summary>The barrier that operations on a volume must name at least: the newest one that may have been moved for
+    /// it. At most <see cref="SnapshotBarrier"/>.</summary>
+    /// <param name="volume">Its id (<see cref="VolumeObjects"/>).</param>
+    public ulong BarrierOf(ulong volume) =>
+        VolumeBarriers.Newest == SnapshotBarrier ? VolumeBarriers.Of(volume) : SnapshotBarrier;
+
+    /// <summary>The barrier that operations on an object must name at least: its volume's, or the pool's if it belongs
+    /// to no volume.</summary>
+    /// <param name="objectName">The object.</param>
+    public ulong BarrierOf(string objectName) =>
+        VolumeObjects.TryParse(objectName, out ulong volume) ? BarrierOf(volume) : SnapshotBarrier;
+
+    /// <summary>The pool with its snapshot barrier moved on by one.</summary>
+    /// <param name="volumes">The volumes whose openers have to read their headers again; none stands for all.</param>
+    /// <param name="mostVolumes">How many volumes <see cref="VolumeBarriers"/> keeps, 1 and up.</param>
+    public PoolInfo MoveBarrier(IReadOnlyCollection<ulong> volumes, int mostVolumes = VolumeBarriers.MostVolumes) =>
+        this with
+        {
+            SnapshotBarrier = SnapshotBarrier + 1,
+            VolumeBarriers =
+                volumes.Count == 0 ? VolumeBarriers : VolumeBarriers.Add(SnapshotBarrier + 1, volumes, mostVolumes),
+        };
+
     /// <summary>Whether a number can be a <see cref="CompressionRequiredRatio"/>.</summary>
     /// <param name="ratio">The number.</param>
     public static bool IsCompressionRatio(double ratio) => ratio is > 0 and <= 1;
@@ -163,7 +191,8 @@ public sealed record PoolInfo
 
     internal void Encode(WireWriter writer, byte form)
     {
-        int start = MapCodec.BeginRecord(writer, form, FormatVersion, Needs);
+        byte version = form >= FormatLevel.VolumeBarriers ? FormatVersion : WithoutVolumeBarriers;
+        int start = MapCodec.BeginRecord(writer, form, version, Needs);
         writer.WriteInt64(Id);
         writer.WriteString(Name);
         writer.WriteByte((byte)Kind);
@@ -193,6 +222,11 @@ public sealed record PoolInfo
         writer.WriteInt64(BitConverter.DoubleToInt64Bits(CompressionRequiredRatio));
         writer.WriteByte((byte)CompressionLevel);
         PurgedSnapshots.Encode(writer);
+        if (version > WithoutVolumeBarriers)
+        {
+            VolumeBarriers.Encode(writer);
+        }
+
         MapCodec.EndRecord(writer, start);
     }
 
@@ -269,6 +303,11 @@ public sealed record PoolInfo
         if (version >= 7)
         {
             pool = pool with { PurgedSnapshots = SnapshotIntervals.Decode(ref reader) };
+        }
+
+        if (version > WithoutVolumeBarriers)
+        {
+            pool = pool with { VolumeBarriers = VolumeBarriers.Decode(ref reader) };
         }
 
         if (pool.Kind != PoolKind.Replicated)

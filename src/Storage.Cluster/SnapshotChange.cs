@@ -10,6 +10,10 @@ public sealed record SnapshotChange(SnapshotIntervals Removed, SnapshotIntervals
 {
     internal const int SmallestSize = 12;
 
+    /// <summary>The pool's barrier in the map before; the increment leaves out the
+    /// <see cref="PoolInfo.VolumeBarriers"/> up to it. Only the writer needs it, so it is not written.</summary>
+    internal ulong BarrierBefore { get; init; }
+
     /// <summary>Compares a pool with what it was.</summary>
     /// <param name="before">The pool as it was.</param>
     /// <param name="after">The pool as it becomes.</param>
@@ -22,7 +26,10 @@ public sealed record SnapshotChange(SnapshotIntervals Removed, SnapshotIntervals
             after.RemovedSnapshots.Except(before.RemovedSnapshots),
             before.RemovedSnapshots.Except(after.RemovedSnapshots),
             after.PurgedSnapshots.Except(before.PurgedSnapshots)
-        );
+        )
+        {
+            BarrierBefore = before.SnapshotBarrier,
+        };
     }
 
     internal PoolInfo ApplyTo(PoolInfo pool, PoolInfo? before) =>
@@ -32,6 +39,7 @@ public sealed record SnapshotChange(SnapshotIntervals Removed, SnapshotIntervals
             {
                 RemovedSnapshots = before.RemovedSnapshots.Except(Left).Union(Removed),
                 PurgedSnapshots = before.PurgedSnapshots.Union(Purged),
+                VolumeBarriers = pool.VolumeBarriers.After(before.VolumeBarriers),
             };
 
     internal void Encode(WireWriter writer)

@@ -51,16 +51,27 @@ public sealed class MortalClient(IObjectClient client, IVolumeAuthority authorit
         return authority.CreateAsync(pool, request, cancellation);
     }
 
-    public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation)
+    public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation) =>
+        PublishAsync(pool, [], cancellation);
+
+    public ValueTask<Epoch> PublishAsync(long pool, IReadOnlyCollection<ulong> volumes, CancellationToken cancellation)
     {
         Step();
-        return authority.PublishAsync(pool, cancellation);
+        return authority.PublishAsync(pool, volumes, cancellation);
     }
 
-    public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation)
+    public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation) =>
+        RemoveAsync(pool, snapshot, [], cancellation);
+
+    public ValueTask RemoveAsync(
+        long pool,
+        ulong snapshot,
+        IReadOnlyCollection<ulong> volumes,
+        CancellationToken cancellation
+    )
     {
         Step();
-        return authority.RemoveAsync(pool, snapshot, cancellation);
+        return authority.RemoveAsync(pool, snapshot, volumes, cancellation);
     }
 
     public ValueTask<Epoch> FenceAsync(ulong lockOwner, CancellationToken cancellation)

@@ -22,21 +22,36 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
                 .ConfigureAwait(false)
         ).Snapshot;
 
-    public async ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation) =>
+    public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation) =>
+        PublishAsync(pool, [], cancellation);
+
+    public async ValueTask<Epoch> PublishAsync(
+        long pool,
+        IReadOnlyCollection<ulong> volumes,
+        CancellationToken cancellation
+    ) =>
         new(
             (
                 await admin()
                     .PoolSnapshotPublishAsync(
-                        new PoolSnapshotPublishRequest { PoolId = pool },
+                        new PoolSnapshotPublishRequest { PoolId = pool, Volumes = { volumes } },
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false)
             ).Epoch
         );
 
-    public async ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation)
+    public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation) =>
+        RemoveAsync(pool, snapshot, [], cancellation);
+
+    public async ValueTask RemoveAsync(
+        long pool,
+        ulong snapshot,
+        IReadOnlyCollection<ulong> volumes,
+        CancellationToken cancellation
+    )
     {
-        var request = new PoolSnapshotRemoveRequest { PoolId = pool };
+        var request = new PoolSnapshotRemoveRequest { PoolId = pool, Volumes = { volumes } };
         request.Snapshots.Add(snapshot);
         await admin().PoolSnapshotRemoveAsync(request, cancellationToken: cancellation).ConfigureAwait(false);
     }

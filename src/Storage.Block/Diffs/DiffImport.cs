@@ -464,8 +464,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
             await SnapshotOrigins.AddAsync(store, volume, snapshot, note.To, _doubts.Count == 0, cancellation);
         }
 
-        Epoch epoch = await store.Authority.PublishAsync(info.PoolId, cancellation);
-        await store.ReachGroupsAsync(info, await store.Client.WaitForMapAsync(epoch, cancellation), cancellation);
+        await store.ReachGroupsAsync(info, await store.MoveBarrierAsync([info], cancellation), cancellation);
         return snapshot;
     }
 

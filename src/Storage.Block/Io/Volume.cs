@@ -1,4 +1,5 @@
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Reactor;
@@ -31,6 +32,9 @@ public sealed partial class Volume : IVolume
 
     // What reads of the volume itself name: the barrier alone.
     private SnapshotContext? _unchanged;
+
+    private ulong _readAtBarrier; // the pool's barrier before the header was last read
+    private ClusterMap? _followed; // the map that the barrier was last compared with
 
     private ParentImage? _parent;
     private ObjectMarks? _marks; // null if the volume has no object map
@@ -184,7 +188,7 @@ public sealed partial class Volume : IVolume
 
         while (true)
         {
-            SnapshotContext? used = ContextOf(isWrite: false);
+            SnapshotContext? used = ContextOf(withSnapshots: IsReadOnly);
             using OperationResult result = await _client.ExecuteAsync(
                 Info.PoolId,
                 Info.DataObject(ranges[0].Offset >> Info.ObjectOrder),
@@ -279,7 +283,7 @@ public sealed partial class Volume : IVolume
         );
         Info = info;
         KnowParent();
-        if (Snapshots is null || snapshots.Barrier >= Snapshots.Barrier)
+        if (snapshots.Barrier >= _readAtBarrier)
         {
             Know(snapshots);
         }
@@ -328,13 +332,13 @@ public sealed partial class Volume : IVolume
         }
         else
         {
-            part.Send(part.Context with { Snapshots = ContextOf(part.IsWrite) });
+            part.Send(part.Context with { Snapshots = ContextOf(part.IsWrite || IsReadOnly) });
         }
     }
 
     /// <summary>How operations on the object map are sent: with the barrier that the header was read at, so that nobody
     /// takes the map of a removed volume for an empty one.</summary>
-    internal OperationContext ContextOfMap => new(_unchanged, EvenIfFull: true, LockOwner: Owner);
+    internal OperationContext ContextOfMap => new(ContextOf(withSnapshots: false), EvenIfFull: true, LockOwner: Owner);
 
     /// <summary>The lock of the command that changes the volume's key slots; null outside of one.</summary>
     internal KeySlotLock? KeyLock { get; set; }
@@ -462,19 +466,53 @@ public sealed partial class Volume : IVolume
         }
 
         IsGathering = !IsReadOnly && Info.Snapshots.All.Any(snapshot => snapshot.IsGathering);
+        _readAtBarrier = snapshots?.Barrier ?? 0;
+        _followed = null;
+        Name(snapshots);
+    }
+
+    private void Name(SnapshotContext? snapshots)
+    {
         Snapshots = snapshots;
         _unchanged = snapshots is null ? null : new SnapshotContext(snapshots.Barrier);
     }
 
+    /// <summary>If the map says that the pool's barrier was moved for other volumes only, what is known of the header
+    /// holds up to the new barrier too. The map remembers a limited number of volumes: a volume that did not follow it
+    /// would sooner or later have to read its header again.</summary>
+    internal void FollowBarrier()
+    {
+        ClusterMap? map = _client.Map;
+        if (ReferenceEquals(map, _followed))
+        {
+            return;
+        }
+
+        _followed = map;
+        if (
+            Snapshots is { } known
+            && map?.FindPool(Info.PoolId) is { } pool
+            && pool.SnapshotBarrier > known.Barrier
+            && VolumeObjects.TryParseId(Info.Id, out ulong volume)
+            && pool.BarrierOf(volume) <= known.Barrier
+        )
+        {
+            Name(known.At(pool.SnapshotBarrier));
+        }
+    }
+
     // An operation names the barrier up to which its sender knows the header. So nobody takes objects for holes that
     // were never written when in truth the volume was removed.
-    private SnapshotContext? ContextOf(bool isWrite) => isWrite || IsReadOnly ? Snapshots : _unchanged;
+    private SnapshotContext? ContextOf(bool withSnapshots)
+    {
+        FollowBarrier();
+        return withSnapshots ? Snapshots : _unchanged;
+    }
 
     // The lock was taken: what commands did to the volume before is known before anything is written.
     private ValueTask LookAgainAsync() => _store?.RefreshAsync(this) ?? ValueTask.CompletedTask;
 
-    /// <summary>An OSD knows of a change to some volume's snapshots that came after our list was read. It may be one of
-    /// ours: we look.</summary>
+    /// <summary>An OSD knows of a barrier that came after the header was read, and may be for this volume.</summary>
     internal void OnStale(ObjectPart part) => _stale.Add(part);
 
     private async ValueTask LearnSnapshotsAsync(List<ObjectPart> stale)

@@ -30,7 +30,7 @@ internal static class ObjectMap
     private const int LongestRead = 1 << 20;
     private const int ReadsUnderWay = 8;
 
-    public static string NameOf(string volumeId) => "volume_map." + volumeId;
+    public static string NameOf(string volumeId) => Cluster.VolumeObjects.MapPrefix + volumeId;
 
     /// <summary>Finds the data objects that may exist, or may have changed.</summary>
     /// <param name="client">The client.</param>

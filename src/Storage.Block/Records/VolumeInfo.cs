@@ -171,7 +171,7 @@ public sealed record VolumeInfo(
 
     /// <summary>How the names of all volumes' data objects begin; a volume's id follows, a dot, and the
     /// index.</summary>
-    internal const string DataPrefix = "volume_data.";
+    internal const string DataPrefix = Cluster.VolumeObjects.DataPrefix;
 
     internal static string DataPrefixOf(string id) => DataPrefix + id + ".";
 

@@ -461,12 +461,9 @@ internal sealed class VolumeGroups(VolumeStore store)
         }
 
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
-        foreach (long pool in volumes.Select(volume => volume.PoolId).Distinct())
+        foreach (IGrouping<long, VolumeInfo> pool in volumes.GroupBy(volume => volume.PoolId))
         {
-            map = await store.Client.WaitForMapAsync(
-                await store.Authority.PublishAsync(pool, cancellation),
-                cancellation
-            );
+            map = await store.MoveBarrierAsync([.. pool], cancellation);
         }
 
         await Task.WhenAll(volumes.Select(volume => store.ReachGroupsAsync(volume, map, cancellation).AsTask()));

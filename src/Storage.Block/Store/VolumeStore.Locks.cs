@@ -132,10 +132,7 @@ public sealed partial class VolumeStore
     {
         if (_authority is not null)
         {
-            await _client.WaitForMapAsync(
-                await _authority.PublishAsync(volume.Info.PoolId, cancellation),
-                cancellation
-            );
+            await MoveBarrierAsync([volume.Info], cancellation);
         }
     }
 

@@ -5,9 +5,9 @@ using Storage.Messaging;
 
 namespace Storage.Block;
 
-// Snapshots of volumes. Taking one: an id from the monitors, into the header, then the pool's barrier moves on, so that
-// every OSD refuses writers who have not read the header since, and when all PGs of the volume are seen to know the
-// barrier the snapshot counts.
+// Snapshots of volumes. Taking one: an id from the monitors, into the header, then the volume's barrier moves on, so
+// that every OSD refuses writers who have not read the header since, and when all PGs of the volume are seen to
+// know the barrier the snapshot counts.
 public sealed partial class VolumeStore
 {
     private const int GroupsUnderWay = 64;
@@ -189,7 +189,7 @@ public sealed partial class VolumeStore
     // Of a snapshot that is marked as being removed.
     internal async ValueTask ForgetAsync(VolumeInfo info, ulong snapshot, CancellationToken cancellation)
     {
-        await Authority.RemoveAsync(info.PoolId, snapshot, cancellation);
+        await Authority.RemoveAsync(info.PoolId, snapshot, BarrierScopeOf([info]), cancellation);
         while (
             await ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation) is { } header
             && !await TryReplaceHeaderAsync(
@@ -414,9 +414,7 @@ public sealed partial class VolumeStore
     private async ValueTask<VolumeInfo> PublishAsync(VolumeName volume, ulong id, CancellationToken cancellation)
     {
         VolumeInfo info = await GetWholeAsync(volume, cancellation);
-        Epoch epoch = await Authority.PublishAsync(info.PoolId, cancellation);
-        ClusterMap map = await _client.WaitForMapAsync(epoch, cancellation);
-        await ReachGroupsAsync(info, map, cancellation);
+        await ReachGroupsAsync(info, await MoveBarrierAsync([info], cancellation), cancellation);
         info = await ChangeHeaderAsync(
             volume,
             header =>
@@ -435,6 +433,36 @@ public sealed partial class VolumeStore
                 $"the snapshot of volume {volume} was removed while it was being taken"
             );
         return AtSnapshot(info, taken.Name);
+    }
+
+    /// <summary>Moves the snapshot barrier for some volumes of one pool. An OSD that has the new map refuses those who
+    /// have not read these volumes' headers since.</summary>
+    /// <returns>A map that has the barrier.</returns>
+    internal async ValueTask<ClusterMap> MoveBarrierAsync(
+        IReadOnlyList<VolumeInfo> volumes,
+        CancellationToken cancellation
+    )
+    {
+        Epoch epoch = await Authority.PublishAsync(volumes[0].PoolId, BarrierScopeOf(volumes), cancellation);
+        return await _client.WaitForMapAsync(epoch, cancellation);
+    }
+
+    // None stands for the whole pool. Older monitors refuse a request that names volumes.
+    private ulong[] BarrierScopeOf(IReadOnlyList<VolumeInfo> volumes)
+    {
+        var ids = new ulong[volumes.Count];
+        for (int i = 0; i < ids.Length; i++)
+        {
+            if (
+                _client.Map is not { Level: >= FormatLevel.VolumeBarriers }
+                || !VolumeObjects.TryParseId(volumes[i].Id, out ids[i])
+            )
+            {
+                return [];
+            }
+        }
+
+        return ids;
     }
 
     // An operation makes its PG's primary take the client's map first: afterwards every PG that holds objects of the

@@ -76,12 +76,7 @@ internal sealed partial class AdminChanges
                     return change.Refuse(RefusalReason.NotFound, $"there is no pool with id {request.PoolId}");
                 }
 
-                if (FindPool(draft.Base, request.PoolId) is { } before && before.SnapshotBarrier < pool.SnapshotBarrier)
-                {
-                    return Verdict.NoChange; // another request of this epoch moves it
-                }
-
-                draft.Set(pool with { SnapshotBarrier = pool.SnapshotBarrier + 1 });
+                draft.Set(MoveBarrier(draft, pool, request.Volumes));
                 return Verdict.Drafted;
             },
             reply
@@ -124,14 +119,21 @@ internal sealed partial class AdminChanges
                     return Verdict.NoChange;
                 }
 
-                draft.Set(pool with { RemovedSnapshots = removed, SnapshotBarrier = pool.SnapshotBarrier + 1 });
+                draft.Set(MoveBarrier(draft, pool with { RemovedSnapshots = removed }, request.Volumes));
                 return Verdict.Drafted;
             },
             reply
         );
     }
 
-    private static PoolInfo? FindPool(MapDraft draft, long id) => draft.Pools.FirstOrDefault(pool => pool.Id == id);
+    // Below that level the map cannot name volumes. It cannot keep more than so many either: then all are meant.
+    private PoolInfo MoveBarrier(MapDraft draft, PoolInfo pool, IReadOnlyCollection<ulong> volumes) =>
+        pool.MoveBarrier(
+            draft.Base.Level >= FormatLevel.VolumeBarriers && volumes.Count <= VolumeBarriers.MostVolumes
+                ? volumes
+                : [],
+            leader.Policy.BarrierVolumes
+        );
 
-    private static PoolInfo? FindPool(ClusterMap map, long id) => map.FindPool(id);
+    private static PoolInfo? FindPool(MapDraft draft, long id) => draft.Pools.FirstOrDefault(pool => pool.Id == id);
 }

@@ -8,7 +8,7 @@ namespace Storage.Monitor.Core;
 public sealed partial class MapLeader
 {
     private TimeSpan _balancedAt;
-    private Epoch _balancedEpoch;
+    private ClusterMap? _balanced; // a map in which no move helped
 
     /// <summary>Puts a plan into a draft.</summary>
     /// <param name="draft">The draft; the plan was made from its base.</param>
@@ -65,6 +65,13 @@ public sealed partial class MapLeader
             .Views(map, now, Policy.StaleAfter)
             .Count(view => !view.Is("active") || !view.Is("clean") || view.Report is not { MisplacedCopies: 0 });
 
+    // Planning places every PG. Epochs that only bring snapshots or fences cannot change its result.
+    private static bool HasSameBalance(ClusterMap before, ClusterMap after) =>
+        !PlacementChanges.Between(before, after).Any()
+        && before.Pools.Count() == after.Pools.Count()
+        && before.Flags == after.Flags
+        && ReferenceEquals(before.Configuration, after.Configuration);
+
     private void Balance(ClusterMap map, TimeSpan now)
     {
         if (
@@ -78,7 +85,7 @@ public sealed partial class MapLeader
         }
 
         _balancedAt = now;
-        if (_balancedEpoch == map.Epoch)
+        if (_balanced is not null && HasSameBalance(_balanced, map))
         {
             return; // nothing has changed since no move helped
         }
@@ -95,7 +102,7 @@ public sealed partial class MapLeader
                     UpmapPlan plan = UpmapBalancer.Plan(draft.Base, Policy.BalanceMoves);
                     Verdict verdict =
                         plan.WorstBefore > Policy.BalanceTolerance ? DraftBalance(draft, plan) : Verdict.NoChange;
-                    _balancedEpoch = verdict == Verdict.NoChange ? draft.Base.Epoch : Epoch.None;
+                    _balanced = verdict == Verdict.NoChange ? draft.Base : null;
                     return verdict;
                 }
             ),

@@ -46,6 +46,10 @@ public sealed record MonitorPolicy
     /// in seconds.</summary>
     public TimeSpan ClockDriftAllowed { get; init; } = TimeSpan.FromMilliseconds(50);
 
+    /// <summary>How many volumes a pool's <see cref="VolumeBarriers"/> keep, 1 and up. The simulator lowers it, so that
+    /// its few volumes overflow the list.</summary>
+    public int BarrierVolumes { get; init; } = VolumeBarriers.MostVolumes;
+
     /// <summary>Settings that a new cluster begins with. Older ones go on as they were.</summary>
     public static IReadOnlyDictionary<string, string> FoundingSettings { get; } =
         new Dictionary<string, string> { ["mon/mon_balancer"] = "on" };

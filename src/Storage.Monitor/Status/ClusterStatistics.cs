@@ -130,13 +130,17 @@ public sealed class ClusterStatistics
             return;
         }
 
+        // Reports are taken only of PGs that the map has, and PGs go only with their pool.
+        bool lostPools =
+            _expiredFor?.Pools.All(pool => map.FindPool(pool.Id) is not null) != true
+            || _expiredFor.LastPoolId != map.LastPoolId;
         _expiredFor = map;
         foreach (int osd in _osds.Keys.Where(osd => map.FindOsd(new OsdId(osd)) is null).ToArray())
         {
             _osds.Remove(osd);
         }
 
-        foreach (PgId group in _groups.Keys.Where(group => !map.Contains(group)).ToArray())
+        foreach (PgId group in lostPools ? _groups.Keys.Where(group => !map.Contains(group)).ToArray() : [])
         {
             _groups.Remove(group);
         }

@@ -106,25 +106,16 @@ internal sealed class HostedGroups(OsdState state, MapStore maps, GroupPast past
     /// <summary>Begins the PGs whose primary this OSD has become; other members make theirs when it tells
     /// them.</summary>
     /// <param name="host">Theirs.</param>
-    /// <param name="before">The map for which this was last done, or null: with many PGs this is most of a map's cost,
-    /// so it is left out where placement has not changed.</param>
+    /// <param name="before">The map for which this was last done, or null. Only PGs that may have moved since are
+    /// placed.</param>
     public void BeginOwn(IPlacementGroupHost host, ClusterMap? before)
     {
         ClusterMap map = state.Map!;
-        if (before is not null && !PlacementChanged(before, map))
+        foreach (PgId id in PlacementChanges.Between(before, map))
         {
-            return;
-        }
-
-        foreach (PoolInfo pool in map.Pools)
-        {
-            for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
+            if (map.Locate(id).Primary == state.Id && !_groups.ContainsKey(id))
             {
-                var id = new PgId(pool.Id, seed);
-                if (map.Locate(id).Primary == state.Id && !_groups.ContainsKey(id))
-                {
-                    Begin(host, id, past.HistoryOf(id, pool));
-                }
+                Begin(host, id, past.HistoryOf(id, map.FindPool(id.Pool)!));
             }
         }
     }
@@ -153,35 +144,5 @@ internal sealed class HostedGroups(OsdState state, MapStore maps, GroupPast past
 
             group.AdvanceMap(next);
         }
-    }
-
-    private static bool PlacementChanged(ClusterMap before, ClusterMap after)
-    {
-        if (
-            !ReferenceEquals(before.Crush, after.Crush)
-            || !ReferenceEquals(before.PgTemp, after.PgTemp)
-            || !ReferenceEquals(before.UpmapItems, after.UpmapItems)
-            || before.MaxOsd != after.MaxOsd
-            || !before.Pools.SequenceEqual(after.Pools)
-        )
-        {
-            return true;
-        }
-
-        for (int i = 0; i < after.MaxOsd; i++)
-        {
-            var id = new OsdId(i);
-            if (
-                before.FindOsd(id) is var old
-                && after.FindOsd(id) is var now
-                && !ReferenceEquals(old, now)
-                && (old is null || now is null || old with { UpThru = now.UpThru } != now)
-            )
-            {
-                return true;
-            }
-        }
-
-        return false;
     }
 }

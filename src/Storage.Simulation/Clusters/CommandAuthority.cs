@@ -16,21 +16,41 @@ internal sealed class CommandAuthority(SimulatedCluster cluster) : IVolumeAuthor
             )
         ).Snapshot;
 
-    public async ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation) =>
+    public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation) =>
+        PublishAsync(pool, [], cancellation);
+
+    public async ValueTask<Epoch> PublishAsync(
+        long pool,
+        IReadOnlyCollection<ulong> volumes,
+        CancellationToken cancellation
+    ) =>
         new(
             (
                 await cluster.CommandAsync(
                     "PoolSnapshotPublish",
-                    new PoolSnapshotPublishRequest { PoolId = pool },
+                    new PoolSnapshotPublishRequest { PoolId = pool, Volumes = { volumes } },
                     ChangeReply.Parser
                 )
             ).Epoch
         );
 
-    public async ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation) =>
+    public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation) =>
+        RemoveAsync(pool, snapshot, [], cancellation);
+
+    public async ValueTask RemoveAsync(
+        long pool,
+        ulong snapshot,
+        IReadOnlyCollection<ulong> volumes,
+        CancellationToken cancellation
+    ) =>
         await cluster.CommandAsync(
             "PoolSnapshotRemove",
-            new PoolSnapshotRemoveRequest { PoolId = pool, Snapshots = { snapshot } },
+            new PoolSnapshotRemoveRequest
+            {
+                PoolId = pool,
+                Snapshots = { snapshot },
+                Volumes = { volumes },
+            },
             ChangeReply.Parser
         );
 

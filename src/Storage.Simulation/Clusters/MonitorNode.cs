@@ -129,6 +129,10 @@ internal sealed class MonitorNode : SimulatedNode
             RetainedEntries = 10,
             RaftAppendBytes = Cluster.Scenario.RaftAppendBytes,
             SnapshotPartBytes = 1000,
-            Policy = new MonitorPolicy { DownOutInterval = TimeSpan.FromSeconds(7) },
+            Policy = new MonitorPolicy
+            {
+                DownOutInterval = TimeSpan.FromSeconds(7),
+                BarrierVolumes = 1 << (Cluster.Fsid.ToByteArray()[0] % 4),
+            },
         };
 }

@@ -38,17 +38,28 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
         return _authority.CreateAsync(pool, request, cancellation);
     }
 
-    public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation)
+    public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation) =>
+        PublishAsync(pool, [], cancellation);
+
+    public ValueTask<Epoch> PublishAsync(long pool, IReadOnlyCollection<ulong> volumes, CancellationToken cancellation)
     {
         Step();
-        return _authority.PublishAsync(pool, cancellation);
+        return _authority.PublishAsync(pool, volumes, cancellation);
     }
 
-    public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation)
+    public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation) =>
+        RemoveAsync(pool, snapshot, [], cancellation);
+
+    public ValueTask RemoveAsync(
+        long pool,
+        ulong snapshot,
+        IReadOnlyCollection<ulong> volumes,
+        CancellationToken cancellation
+    )
     {
         Step();
         cluster.Snapshots?.NoteRemoved(snapshot);
-        return _authority.RemoveAsync(pool, snapshot, cancellation);
+        return _authority.RemoveAsync(pool, snapshot, volumes, cancellation);
     }
 
     public ValueTask<Epoch> FenceAsync(ulong lockOwner, CancellationToken cancellation)

@@ -23,23 +23,33 @@ public sealed class ClusterAuthority(OsdCluster cluster) : IVolumeAuthority
         return new ValueTask<ulong>(id);
     }
 
-    public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation)
+    public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation) =>
+        PublishAsync(pool, [], cancellation);
+
+    public ValueTask<Epoch> PublishAsync(long pool, IReadOnlyCollection<ulong> volumes, CancellationToken cancellation)
     {
         ThrowIfFailing();
-        cluster.Monitor.EditPool(pool, known => known with { SnapshotBarrier = known.SnapshotBarrier + 1 });
+        cluster.Monitor.EditPool(pool, known => known.MoveBarrier(volumes));
         return new ValueTask<Epoch>(cluster.Monitor.Map.Epoch);
     }
 
-    public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation)
+    public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation) =>
+        RemoveAsync(pool, snapshot, [], cancellation);
+
+    public ValueTask RemoveAsync(
+        long pool,
+        ulong snapshot,
+        IReadOnlyCollection<ulong> volumes,
+        CancellationToken cancellation
+    )
     {
         ThrowIfFailing();
         cluster.Monitor.EditPool(pool, known =>
             known.RemovedSnapshots.Contains(snapshot)
                 ? known
-                : known with
+                : known.MoveBarrier(volumes) with
                 {
                     RemovedSnapshots = known.RemovedSnapshots.Add(snapshot),
-                    SnapshotBarrier = known.SnapshotBarrier + 1,
                 }
         );
         return ValueTask.CompletedTask;

@@ -69,9 +69,12 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
             return true;
         }
 
-        if (operation.SnapshotBarrier < state.Pool.SnapshotBarrier)
+        if (
+            operation.SnapshotBarrier < state.Pool.SnapshotBarrier
+            && operation.SnapshotBarrier < state.Pool.BarrierOf(operation.Object.Name)
+        )
         {
-            // Some snapshot was taken or removed since the sender read its list; it may be one of this object's.
+            // A snapshot that may be one of this object's was taken or removed since the sender read its list.
             host.Reached(RarePath.StaleSnapshotsRefused);
             refusal = ResultCode.StaleSnapshots;
             return false;

@@ -1,0 +1,48 @@
+using System.Globalization;
+
+namespace Storage.Cluster;
+
+/// <summary>
+/// Tells from an object's name which volume it belongs to. Clients of every release name a volume's objects alike, so
+/// OSDs can treat volumes separately without a field in each operation. A volume's id has 16 lower-case hexadecimal
+/// digits; maps and OSDs keep it as a number.
+/// </summary>
+public static class VolumeObjects
+{
+    /// <summary>How the names of data objects begin; the volume's id follows, a dot, and the object's index.</summary>
+    public const string DataPrefix = "volume_data.";
+
+    /// <summary>How the names of object maps begin; the volume's id follows.</summary>
+    public const string MapPrefix = "volume_map.";
+
+    private const int IdLength = 16;
+
+    /// <summary>Reads a volume's id; false if the text is none.</summary>
+    public static bool TryParseId(ReadOnlySpan<char> id, out ulong volume)
+    {
+        volume = 0;
+        return id.Length == IdLength
+            && !id.ContainsAnyInRange('A', 'F')
+            && ulong.TryParse(id, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out volume);
+    }
+
+    /// <summary>The id that <see cref="TryParseId"/> reads as this number.</summary>
+    public static string IdOf(ulong volume) => volume.ToString("x16", CultureInfo.InvariantCulture);
+
+    /// <summary>Finds the volume of a data object; false for any other object.</summary>
+    public static bool TryParseData(string objectName, out ulong volume)
+    {
+        volume = 0;
+        return objectName.Length > DataPrefix.Length + IdLength
+            && objectName.StartsWith(DataPrefix, StringComparison.Ordinal)
+            && TryParseId(objectName.AsSpan(DataPrefix.Length, IdLength), out volume);
+    }
+
+    /// <summary>Finds the volume of a data object or an object map; false for any other object.</summary>
+    public static bool TryParse(string objectName, out ulong volume) =>
+        TryParseData(objectName, out volume)
+        || (
+            objectName.StartsWith(MapPrefix, StringComparison.Ordinal)
+            && TryParseId(objectName.AsSpan(MapPrefix.Length), out volume)
+        );
+}
