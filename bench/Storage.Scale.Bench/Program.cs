@@ -11,6 +11,13 @@ using Storage.Scale.Bench;
 //
 //     scale-bench [--osds 10000] [--pgs 262144] [--export FILE]     (FILE: the CRUSH map's text form, for crushtool
 // --test beside it)
+//     scale-bench volumes DATA STORAGE [--count 10000]             (see ManyVolumes; bench/volumes runs it)
+if (args is ["volumes", string data, string program, ..])
+{
+    await ManyVolumes.RunAsync(data, program, Option("--count", 10_000));
+    return;
+}
+
 int osds = Option("--osds", 10_000);
 int groups = Option("--pgs", 262_144);
 const int HostsPerRack = 10,

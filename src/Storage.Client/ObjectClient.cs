@@ -188,10 +188,12 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         var operation = new ObjectOperation();
         operation.Add(
             OperationCode.ListStored,
-            query.Last | (query.Measure ? OperationStep.MeasuresStored : 0),
+            query.Last
+                | (query.Measure ? OperationStep.MeasuresStored : 0)
+                | (query.Sums is null ? 0 : VolumeSums.Flag),
             query.LookAt,
             writer.WrittenSpan,
-            Encoding.UTF8.GetBytes(query.Prefix)
+            query.Sums?.Encode() ?? Encoding.UTF8.GetBytes(query.Prefix)
         );
         PendingOperation pending = Prepare(pool, operation, default, cancellation);
         pending.NameLength = 0;

@@ -187,7 +187,10 @@ public readonly struct OperationResult : IDisposable, IEquatable<OperationResult
             objects[i] = new StoredObject(ObjectId.Decode(ref reader), reader.ReadInt64(), reader.ReadInt64());
         }
 
-        return new StoredPage(objects, lookedAt, reader.ReadBoolean() ? ObjectId.Decode(ref reader) : null);
+        return new StoredPage(objects, lookedAt, reader.ReadBoolean() ? ObjectId.Decode(ref reader) : null)
+        {
+            Sums = reader.Remaining > 0 ? VolumeSums.Decode(ref reader) : null,
+        };
     }
 
     /// <summary>Reads a ListSnapshots step's answer.</summary>

@@ -13,7 +13,11 @@ namespace Storage.Client;
 /// own.</param>
 /// <param name="Measure">Whether to say how large the objects are, which costs more. Without, objects are listed too
 /// that were removed and of which only clones are left.</param>
-internal readonly record struct StoredQuery(ObjectId From, uint Last, string Prefix, int LookAt, bool Measure);
+internal readonly record struct StoredQuery(ObjectId From, uint Last, string Prefix, int LookAt, bool Measure)
+{
+    /// <summary>Asks for the counters that the first PG keeps of these volumes, in place of its objects.</summary>
+    public VolumeRange? Sums { get; init; }
+}
 
 /// <summary>An object that a pool stores: a live one, or a clone that is kept for snapshots.</summary>
 /// <param name="Id">Its id; a clone has its number there.</param>
@@ -28,7 +32,11 @@ internal readonly record struct StoredObject(ObjectId Id, long Bytes, long OwnBy
 /// missing that was there before and still is, in whatever version.</param>
 /// <param name="LookedAt">How many there were of any name.</param>
 /// <param name="Next">Where the next stretch begins; null behind the last one.</param>
-internal sealed record StoredPage(IReadOnlyList<StoredObject> Objects, int LookedAt, ObjectId? Next);
+internal sealed record StoredPage(IReadOnlyList<StoredObject> Objects, int LookedAt, ObjectId? Next)
+{
+    /// <summary>The counters that were asked for; null if the PG has none yet.</summary>
+    public VolumeSums? Sums { get; init; }
+}
 
 /// <summary>Goes through all that a pool stores.</summary>
 internal static class StoredObjectExtensions

@@ -232,17 +232,13 @@ public sealed class ClusterVolumeProvider : IVolumeProvider
         {
             if (VolumeName.MayHoldVolumes(pool) && MayRead(pool))
             {
-                foreach (VolumeName name in await _store.ListAsync(pool.Name, cancellation))
-                {
-                    // Who lists exports opens each, and a mirror's copy would be refused.
-                    if (
-                        !hasMirrors
-                        || await _store.GetAsync(name, cancellation).OrNullAsync() is { Mirror.IsCopy: false }
-                    )
-                    {
-                        names.Add(name.ToString());
-                    }
-                }
+                // Who lists exports opens each, and a mirror's copy would be refused.
+                IEnumerable<VolumeName> volumes = hasMirrors
+                    ? (await _store.Listing.ReadAsync(pool.Name, "", cancellation))
+                        .Where(volume => volume.Info is { Mirror.IsCopy: false })
+                        .Select(volume => volume.Name)
+                    : await _store.ListAsync(pool.Name, cancellation);
+                names.AddRange(volumes.Select(name => name.ToString()));
             }
         }
 

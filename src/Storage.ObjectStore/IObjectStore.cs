@@ -106,19 +106,16 @@ public interface IObjectStore
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>
     /// <param name="newer">For a clone: what the object was next. Null for a live object.</param>
+    /// <param name="offset">First byte of interest, 0 and up. Every block that the range touches counts.</param>
+    /// <param name="length">Bytes of interest.</param>
     /// <returns>Its size; nothing if it does not exist.</returns>
-    StoredSize Measure(CollectionId collection, ObjectId id, ObjectId? newer)
-    {
-        var extents = new List<DataExtent>();
-        ListExtents(collection, id, 0, long.MaxValue, extents);
-        long bytes = 0;
-        foreach (DataExtent extent in extents)
-        {
-            bytes += (extent.Length + StoreLimits.BlockSize - 1) / StoreLimits.BlockSize * StoreLimits.BlockSize;
-        }
-
-        return new StoredSize(bytes, bytes);
-    }
+    StoredSize Measure(
+        CollectionId collection,
+        ObjectId id,
+        ObjectId? newer,
+        long offset = 0,
+        long length = long.MaxValue
+    );
 
     /// <summary>Lists the ranges in which an object may differ from an older one that it shares blocks with.</summary>
     /// <param name="collection">The collection.</param>

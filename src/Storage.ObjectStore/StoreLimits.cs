@@ -25,4 +25,14 @@ public static class StoreLimits
         length > 0 && offset + length >= size
             ? ((offset + length + BlockSize - 1) / BlockSize * BlockSize) - offset
             : length;
+
+    /// <summary>The blocks that a range of bytes touches, half-open, as far as they are among an object's first
+    /// <paramref name="blocks"/>.</summary>
+    internal static (long First, long End) BlocksOf(long offset, long length, long blocks) =>
+        length <= 0 || offset / BlockSize >= blocks
+            ? default
+            : (
+                offset / BlockSize,
+                (offset + Math.Min(length, (blocks * BlockSize) - offset) + BlockSize - 1) / BlockSize
+            );
 }

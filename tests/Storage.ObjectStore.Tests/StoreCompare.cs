@@ -58,6 +58,7 @@ internal static class StoreCompare
                 var extents = new List<DataExtent>();
                 store.ListExtents(collection, id, 100, 700_000, extents);
                 text.AppendLine("  " + string.Join(' ', extents.Select(e => $"{e.Offset}+{e.Length}")));
+                text.AppendLine($"  {store.Measure(collection, id, null, 4097, 300_000).Bytes} bytes in blocks");
                 foreach ((string name, ReadOnlyMemory<byte> value) in store.GetAttributes(collection, id))
                 {
                     text.AppendLine($"  {name}={Convert.ToHexString(value.Span)}");

@@ -87,8 +87,13 @@ internal sealed class VolumeGateway
             await begun;
             await registration.EnterAsync();
         }
-        catch
+        catch (Exception e)
         {
+            if (e is VolumeException)
+            {
+                await registration.UnlistAsync();
+            }
+
             presence.End();
             throw;
         }
@@ -110,23 +115,10 @@ internal sealed class VolumeGateway
     {
         var left = new List<(VolumeName, VolumeOpener)>();
         IReadOnlyList<GatewayLife> lives = await GatewayLife.ListAsync(_client, pool, Name, cancellation);
-        if (lives.All(life => life.Instance == Instance))
+        ulong[] earlier = [.. lives.Select(life => life.Instance).Where(life => life != Instance)];
+        IReadOnlyList<VolumeInfo> volumes = await OpenedIn(pool).ReadEarlierAsync(poolName, earlier, cancellation);
+        foreach (VolumeInfo info in earlier.Length == 0 ? [] : volumes)
         {
-            return left;
-        }
-
-        foreach (VolumeName name in await _store.ListAsync(poolName, cancellation))
-        {
-            VolumeInfo info;
-            try
-            {
-                info = await _store.GetAsync(name, cancellation);
-            }
-            catch (VolumeException)
-            {
-                continue; // removed meanwhile, or of a later build: nothing that this gateway had open
-            }
-
             foreach (
                 VolumeOpener opener in info.Openers.All.Where(other =>
                     other.Gateway == Name && other.Instance != Instance
@@ -136,7 +128,7 @@ internal sealed class VolumeGateway
                 string? snapshot = info.Snapshots.All.FirstOrDefault(shown => shown.Id == opener.Snapshot)?.Name;
                 if (opener.Snapshot == 0 || snapshot is not null)
                 {
-                    left.Add((name with { Snapshot = snapshot }, opener));
+                    left.Add((info.Name with { Snapshot = snapshot }, opener));
                 }
             }
         }
@@ -155,6 +147,9 @@ internal sealed class VolumeGateway
 
     /// <summary>Who keeps the guarantees of a pool in which a volume was entered.</summary>
     internal GuaranteeKeeper KeeperOf(long pool) => _keepers[pool];
+
+    /// <summary>The list of what this gateway has open in a pool.</summary>
+    internal OpenedVolumes OpenedIn(long pool) => new(_store, pool, Name, Instance);
 
     internal void Warn(string text) => Warning?.Invoke(text);
 

@@ -100,13 +100,29 @@ internal sealed class VolumeRegistration
         Volume.Session = 0;
         Change();
         await _work;
+        await UnlistAsync();
         _gateway.Forget(this, Volume.Info.PoolId);
+    }
+
+    /// <summary>Takes the volume out of the gateway's list, after its entry has left the header or never came
+    /// there.</summary>
+    internal async ValueTask UnlistAsync()
+    {
+        try
+        {
+            await _gateway.OpenedIn(Volume.Info.PoolId).RemoveAsync(Session, Volume.Info);
+        }
+        catch (Exception e) when (e is ObjectDisposedException or OperationCanceledException)
+        {
+            // The client was closed. The gateway's next life removes the entry.
+        }
     }
 
     internal async ValueTask EnterAsync()
     {
         VolumeOpeners before;
         int entered;
+        await _gateway.OpenedIn(Volume.Info.PoolId).AddAsync(Session, Volume.Info);
         while (true)
         {
             VolumeHead head = await _gateway.Store.Openers.WaitForCommandAsync(_steps, Volume.Info.Name, default);
@@ -154,6 +170,7 @@ internal sealed class VolumeRegistration
     /// <summary>The gateway has shown that it is alive: time to say whether it writes.</summary>
     internal void OnBeaten()
     {
+        Volume.FollowBarrier(); // also while its guest is idle
         if (!_writes && Volume.Lock is { Tenure: > 0 })
         {
             _writes = true;

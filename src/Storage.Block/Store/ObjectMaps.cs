@@ -30,7 +30,8 @@ internal sealed class ObjectMaps(VolumeStore store)
 
         async ValueTask CompletePoolAsync(PoolInfo pool)
         {
-            foreach (VolumeName name in await store.ListAsync(pool.Name, cancellation))
+            IReadOnlyList<ListedVolume> volumes = await store.Listing.ReadAsync(pool.Name, "", cancellation);
+            foreach ((VolumeName name, _, _) in volumes.Where(volume => volume.Info?.Map != ObjectMapState.Whole))
             {
                 await round.TryAsync($"volume {name} has no object map yet", () => CompleteOneAsync(name));
             }
@@ -82,10 +83,7 @@ internal sealed class ObjectMaps(VolumeStore store)
 
         // Whoever has the volume open marks what it changes from here on: OSDs refuse those who have not read the
         // header since. What was there before is found by looking.
-        ClusterMap map = await store.Client.WaitForMapAsync(
-            await store.Authority.PublishAsync(info.PoolId, cancellation),
-            cancellation
-        );
+        ClusterMap map = await store.MoveBarrierAsync([info], cancellation);
         await store.ReachGroupsAsync(info, map, cancellation);
         Volume volume = await store.OpenAsync(name, null, cancellation);
         await foreach (

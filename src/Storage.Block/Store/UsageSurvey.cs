@@ -9,9 +9,10 @@ namespace Storage.Block;
 internal sealed class UsageSurvey(VolumeStore store)
 {
     private const int ObjectsAskedAtOnce = 64;
+    private const int VolumesAskedAlone = 8; // each costs an operation in every PG
 
-    /// <summary>Finds out what volumes take. Time goes by what is stored in the pool, not by the volumes'
-    /// sizes.</summary>
+    /// <summary>Finds out what volumes take. The PGs' counters tell it. Until an upgrade is finished there are
+    /// none, and the time goes by what is stored in the pool.</summary>
     /// <param name="pool">The pool's name.</param>
     /// <param name="names">The volumes, of this pool; null for all of them, and for data that belongs to none.</param>
     /// <param name="cancellation">Gives up.</param>
@@ -24,32 +25,24 @@ internal sealed class UsageSurvey(VolumeStore store)
     )
     {
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        var volumes = new List<VolumeInfo>();
-        foreach (VolumeName name in names ?? await store.ListAsync(pool, cancellation))
-        {
-            try
-            {
-                volumes.Add(await store.GetAsync(name with { Snapshot = null }, cancellation));
-            }
-            catch (VolumeException exception)
-                when (names is null && exception.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
-            {
-                // Removed since it was listed, or all but its name is.
-            }
-            catch (MalformedDataException) when (names is null)
-            {
-                // Its header is damaged, or of a later release. Its data is shown by its id, as that of no volume.
-            }
-        }
 
-        Dictionary<string, Count> counts = names is null
-            ? (await ListUsageAsync(info.Id, VolumeInfo.DataPrefix, long.MaxValue, cancellation))!
+        // If a header is damaged, or of a later release, the volume's data is shown by its id, as that of no volume.
+        List<VolumeInfo> volumes = names is null
+            ? [.. (await store.Listing.ReadAsync(pool, "", cancellation)).Select(one => one.Info).OfType<VolumeInfo>()]
+            : await VolumeListing.EachAsync(names, name =>
+                store.GetAsync(name with { Snapshot = null }, cancellation).AsTask()
+            );
+
+        Dictionary<ulong, Count> counts =
+            store.Client.Map is { Level: >= FormatLevel.VolumeUsage }
+                ? await ReadCountersAsync(info, names is null ? null : volumes, cancellation)
+            : names is null ? (await ListUsageAsync(info.Id, VolumeInfo.DataPrefix, long.MaxValue, cancellation))!
             : await AskUsageAsync(info.Id, volumes, cancellation);
 
         var usages = new List<VolumeUsage>();
         foreach (VolumeInfo volume in volumes)
         {
-            counts.Remove(volume.Id, out Count? count);
+            counts.Remove(NumberOf(volume), out Count? count);
             usages.Add((count ?? new Count()).ToUsage(volume.Id, volume));
         }
 
@@ -57,16 +50,36 @@ internal sealed class UsageSurvey(VolumeStore store)
         {
             usages.AddRange(
                 counts
-                    .OrderBy(entry => entry.Key, StringComparer.Ordinal)
-                    .Select(entry => entry.Value.ToUsage(entry.Key, null))
+                    .OrderBy(entry => entry.Key)
+                    .Select(entry => entry.Value.ToUsage(VolumeObjects.IdOf(entry.Key), null))
             );
         }
 
         return usages;
     }
 
-    // Of some volumes, in whichever way is faster.
-    private async ValueTask<Dictionary<string, Count>> AskUsageAsync(
+    // Of some volumes, or of all if null.
+    private async ValueTask<Dictionary<ulong, Count>> ReadCountersAsync(
+        PoolInfo pool,
+        List<VolumeInfo>? volumes,
+        CancellationToken cancellation
+    )
+    {
+        var counts = new Dictionary<ulong, Count>();
+        var reader = new UsageReader(store.Client, pool, sum => Add(counts, sum));
+        IEnumerable<VolumeRange> ranges = volumes is null or { Count: > VolumesAskedAlone }
+            ? [VolumeRange.All]
+            : volumes.Select(NumberOf).Distinct().Select(volume => new VolumeRange(volume, volume));
+        foreach (VolumeRange range in ranges)
+        {
+            await reader.ReadAsync(range, cancellation);
+        }
+
+        return counts;
+    }
+
+    // Of some volumes without counters, in whichever way is faster.
+    private async ValueTask<Dictionary<ulong, Count>> AskUsageAsync(
         long pool,
         List<VolumeInfo> volumes,
         CancellationToken cancellation
@@ -94,8 +107,8 @@ internal sealed class UsageSurvey(VolumeStore store)
             return listed;
         }
 
-        var counts = new Dictionary<string, Count>(StringComparer.Ordinal);
-        var underWay = new Queue<(string Id, Task<StoredObject[]> Found)>();
+        var counts = new Dictionary<ulong, Count>();
+        var underWay = new Queue<Task<StoredObject[]>>();
         foreach ((VolumeInfo volume, ObjectIndexes marked) in objects)
         {
             for (
@@ -104,29 +117,20 @@ internal sealed class UsageSurvey(VolumeStore store)
                 index = marked.Next(index + 1, long.MaxValue)
             )
             {
-                underWay.Enqueue((volume.Id, AskUsageAsync(pool, volume.DataObject(index), cancellation)));
+                underWay.Enqueue(AskUsageAsync(pool, volume.DataObject(index), cancellation));
                 if (underWay.Count == ObjectsAskedAtOnce)
                 {
-                    await TakeAsync();
+                    Add(counts, await underWay.Dequeue());
                 }
             }
         }
 
         while (underWay.Count > 0)
         {
-            await TakeAsync();
+            Add(counts, await underWay.Dequeue());
         }
 
         return counts;
-
-        async ValueTask TakeAsync()
-        {
-            (string id, Task<StoredObject[]> asked) = underWay.Dequeue();
-            foreach (StoredObject found in await asked)
-            {
-                CountOf(counts, id).Add(in found);
-            }
-        }
     }
 
     // One object and what is kept of it for snapshots.
@@ -149,29 +153,21 @@ internal sealed class UsageSurvey(VolumeStore store)
     }
 
     // By listing the pool; null if asking objects one by one is cheaper.
-    private async ValueTask<Dictionary<string, Count>?> ListUsageAsync(
+    private async ValueTask<Dictionary<ulong, Count>?> ListUsageAsync(
         long pool,
         string prefix,
         long operations,
         CancellationToken cancellation
     )
     {
-        var counts = new Dictionary<string, Count>(StringComparer.Ordinal);
+        var counts = new Dictionary<ulong, Count>();
         double share = 0;
         long lookedAt = 0;
         await foreach (
             StoredStretch stretch in store.Client.EnumerateStoredAsync(pool, prefix, measure: true, cancellation)
         )
         {
-            foreach (StoredObject found in stretch.Objects)
-            {
-                if (found.Id.Name.Length > VolumeInfo.DataPrefix.Length + VolumeStore.IdLength)
-                {
-                    CountOf(counts, found.Id.Name.Substring(VolumeInfo.DataPrefix.Length, VolumeStore.IdLength))
-                        .Add(in found);
-                }
-            }
-
+            Add(counts, stretch.Objects);
             share += stretch.Share;
             lookedAt += stretch.LookedAt;
             if (VolumeContent.IsTooMuch(share, lookedAt, operations))
@@ -183,14 +179,27 @@ internal sealed class UsageSurvey(VolumeStore store)
         return counts;
     }
 
-    private static Count CountOf(Dictionary<string, Count> counts, string volumeId)
+    private static ulong NumberOf(VolumeInfo volume) =>
+        VolumeObjects.TryParseId(volume.Id, out ulong number)
+            ? number
+            : throw new MalformedDataException($"volume {volume.Name} has the id '{volume.Id}', which is no number");
+
+    private static void Add(Dictionary<ulong, Count> counts, IEnumerable<StoredObject> listed)
     {
-        if (!counts.TryGetValue(volumeId, out Count? count))
+        foreach (VolumeSum sum in UsageReader.SumsOf(listed))
         {
-            counts.Add(volumeId, count = new Count());
+            Add(counts, sum);
+        }
+    }
+
+    private static void Add(Dictionary<ulong, Count> counts, VolumeSum sum)
+    {
+        if (!counts.TryGetValue(sum.Volume, out Count? count))
+        {
+            counts.Add(sum.Volume, count = new Count());
         }
 
-        return count;
+        count.Add(in sum);
     }
 
     private sealed class Count
@@ -199,16 +208,16 @@ internal sealed class UsageSurvey(VolumeStore store)
         private long _bytes;
         private long _objects;
 
-        public void Add(in StoredObject found)
+        public void Add(in VolumeSum sum)
         {
-            if (found.Id.Snapshot == ObjectId.NoSnapshot)
+            if (sum.Snapshot == ObjectId.NoSnapshot)
             {
-                _objects++;
-                _bytes += found.Bytes;
+                _objects += sum.Objects;
+                _bytes += sum.Bytes;
             }
             else
             {
-                _clones[found.Id.Snapshot] = _clones.GetValueOrDefault(found.Id.Snapshot) + found.OwnBytes;
+                _clones[sum.Snapshot] = _clones.GetValueOrDefault(sum.Snapshot) + sum.Bytes;
             }
         }
 

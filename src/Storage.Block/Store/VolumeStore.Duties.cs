@@ -19,6 +19,8 @@ public sealed partial class VolumeStore
 
     internal VolumeImport Import => field ??= new(this);
 
+    internal VolumeListing Listing => field ??= new(this);
+
     internal ObjectMaps Maps => field ??= new(this);
 
     internal VolumeMetadata Metadata => field ??= new(this);

@@ -152,56 +152,53 @@ internal static class VolumeCommands
         return new Verb("ls", "The volumes of a pool.", "storage volume ls", "storage volume ls fast --json")
         {
             pool,
-        }.Does((run, cancellation) => RunAsync(run, cancellation, async volumes =>
-                {
-                    var infos = new List<VolumeInfo>();
-                    int damaged = 0;
-                    foreach (
-                        VolumeName name in await ListAsync(volumes, run.Get(pool), cancellation).ConfigureAwait(false)
+        }.Does(
+            async (run, cancellation) =>
+            {
+                (string poolName, string prefix) = SplitPlace(run.Get(pool));
+                IReadOnlyList<ListedVolume> listed = await RunOnLoopAsync(run, cancellation, volumes =>
+                        volumes.Listing.ReadAsync(poolName, prefix, cancellation).AsTask()
                     )
+                    .ConfigureAwait(false);
+                var infos = new List<VolumeInfo>();
+                int damaged = 0;
+                foreach ((VolumeName name, VolumeInfo? info, string? damage) in listed)
+                {
+                    if (damage is not null)
                     {
-                        try
-                        {
-                            infos.Add(await volumes.GetAsync(name, cancellation).ConfigureAwait(false));
-                        }
-                        catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
-                        {
-                            // Removed since it was listed.
-                        }
-                        catch (VolumeException e) when (e.Problem == VolumeProblem.Removing)
-                        {
-                            infos.Add(
-                                new VolumeInfo(name, "", 0, 0, VolumeInfo.DefaultObjectOrder, 0, IsRemoving: true)
-                            ); // only the name is left
-                        }
-                        catch (MalformedDataException e)
-                        {
-                            Warn(e.Message);
-                            damaged++;
-                        }
+                        Warn(damage);
+                        damaged++;
+                        continue;
                     }
 
-                    if (run.Json)
-                    {
-                        Console.Out.WriteLine(
-                            MessageJson.Write(writer =>
-                            {
-                                writer.WriteStartArray();
-                                infos.ForEach(info => Write(writer, info));
-                                writer.WriteEndArray();
-                            })
-                        );
-                    }
-                    else
-                    {
-                        run.Out.Write(Show(infos));
-                    }
+                    // Without a header only the name is left.
+                    infos.Add(
+                        info ?? new VolumeInfo(name, "", 0, 0, VolumeInfo.DefaultObjectOrder, 0, IsRemoving: true)
+                    );
+                }
 
-                    if (damaged > 0)
-                    {
-                        throw new OperatorException($"{damaged} volumes are not listed: their headers cannot be read.");
-                    }
-                }));
+                if (run.Json)
+                {
+                    Console.Out.WriteLine(
+                        MessageJson.Write(writer =>
+                        {
+                            writer.WriteStartArray();
+                            infos.ForEach(info => Write(writer, info));
+                            writer.WriteEndArray();
+                        })
+                    );
+                }
+                else
+                {
+                    run.Out.Write(Show(infos));
+                }
+
+                if (damaged > 0)
+                {
+                    throw new OperatorException($"{damaged} volumes are not listed: their headers cannot be read.");
+                }
+            }
+        );
     }
 
     private static Table Show(List<VolumeInfo> infos)
@@ -232,10 +229,12 @@ internal static class VolumeCommands
         CancellationToken cancellation
     )
     {
-        string[] parts = place.Split('/', 2);
-        string prefix = parts.Length == 1 ? "" : parts[1] + "/";
-        return await volumes.ListBeginningWithAsync(parts[0], prefix, cancellation).ConfigureAwait(false);
+        (string pool, string prefix) = SplitPlace(place);
+        return await volumes.ListBeginningWithAsync(pool, prefix, cancellation).ConfigureAwait(false);
     }
+
+    private static (string Pool, string Prefix) SplitPlace(string place) =>
+        place.Split('/', 2) is [string pool, string inside] ? (pool, inside + "/") : (place, "");
 
     private static Verb Info()
     {

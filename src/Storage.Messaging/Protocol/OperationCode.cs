@@ -126,7 +126,7 @@ public enum OperationCode : byte
     /// size; without, removed objects of which clones are kept are listed as well. Answer (inline): count i32, objects
     /// looked at i32, then per object: ObjectId, stored bytes i64, and those of them that it does not share with what
     /// the object was next i64; at last whether the pool goes on (bool) and the cursor to go on from, which may lie in
-    /// another PG.</summary>
+    /// another PG. With bit 33 of Offset the answer has the PG's counters instead (<see cref="VolumeSums"/>).</summary>
     ListStored = 51,
 
     /// <summary>Answer (inline) like ListExtents: the ranges within [Offset, Offset+Length), in whole 4 KiB blocks, in

@@ -250,8 +250,13 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
         _parts.Layout.ListExtents(collection, id, offset, length, extents);
 
     /// <inheritdoc/>
-    public StoredSize Measure(CollectionId collection, ObjectId id, ObjectId? newer) =>
-        _parts.Layout.Measure(collection, id, newer);
+    public StoredSize Measure(
+        CollectionId collection,
+        ObjectId id,
+        ObjectId? newer,
+        long offset = 0,
+        long length = long.MaxValue
+    ) => _parts.Layout.Measure(collection, id, newer, offset, length);
 
     /// <inheritdoc/>
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes) =>

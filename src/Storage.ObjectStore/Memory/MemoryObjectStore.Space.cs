@@ -35,6 +35,37 @@ public sealed partial class MemoryObjectStore
         return new SpaceUse(blocks * StoreLimits.BlockSize, blocks * StoreLimits.BlockSize);
     }
 
+    /// <inheritdoc/>
+    public StoredSize Measure(
+        CollectionId collection,
+        ObjectId id,
+        ObjectId? newer,
+        long offset = 0,
+        long length = long.MaxValue
+    )
+    {
+        if (Find(collection, id) is not { } found)
+        {
+            return default;
+        }
+
+        MemoryObject? other = newer is null ? null : Find(collection, newer);
+        (long first, long end) = StoreLimits.BlocksOf(offset, length, (found.Size / StoreLimits.BlockSize) + 1);
+        long blocks = 0,
+            own = 0;
+        for (int i = found.Blocks.LowerBound(first); i < found.Blocks.Count && found.Blocks.KeyAt(i) < end; i++)
+        {
+            bool isShared =
+                other is not null
+                && other.Blocks.TryGet(found.Blocks.KeyAt(i), out MemoryBlock same)
+                && ReferenceEquals(same, found.Blocks.ValueAt(i));
+            blocks++;
+            own += isShared ? 0 : 1;
+        }
+
+        return new StoredSize(blocks * StoreLimits.BlockSize, own * StoreLimits.BlockSize);
+    }
+
     private static SpaceUse Count(MemoryCollection collection)
     {
         long blocks = 0;

@@ -20,6 +20,7 @@ internal sealed partial class PlacementGroup
         var group = new PlacementGroup(host, id, map, new PgInfo { IsComplete = complete }, history);
         group._store.Transaction.CreateCollection(group.State.Collection);
         group._store.Transaction.Touch(group.State.Collection, GroupStore.MetaObject);
+        group._recount.OnCreated(group._store.Transaction);
         group._store.PersistHistory();
         group._store.PersistInfo();
         group._store.SubmitMeta();
@@ -79,6 +80,7 @@ internal sealed partial class PlacementGroup
         }
 
         _log.Load();
+        _store.Usage.Load();
         _receipts.LoadDoubt();
         _receiver.DropParts();
     }

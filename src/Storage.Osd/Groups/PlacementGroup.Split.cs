@@ -16,6 +16,7 @@ internal sealed partial class PlacementGroup
     private void Split(List<uint> seeds, int countBefore, GroupPhase phaseBefore, bool wasBackfilling)
     {
         NoteSplit(phaseBefore, wasBackfilling);
+        _recount.BeforeSplit();
         _receiver.DropParts();
 
         int bitsBefore = PgSplit.BitsOf(_state.Id.Seed, countBefore);

@@ -55,6 +55,7 @@ internal sealed partial class PlacementGroup
     private readonly StoreReads _reads;
     private readonly ReceiptBook _receipts;
     private readonly ObjectCounts _counts;
+    private readonly UsageRecount _recount;
     private readonly SnapshotClones _snapshots;
     private readonly SnapshotTrimming _trimming;
     private readonly ScrubFindings _findings;
@@ -91,6 +92,7 @@ internal sealed partial class PlacementGroup
         _faults = new ObjectFaults(host, _state, _store);
         _snapshots = new SnapshotClones(host, _state, _store);
         _counts = new ObjectCounts(host, _state, _store, _snapshots);
+        _recount = new UsageRecount(host, _state, _store.Usage);
         _replication = new Replication(host, _state, _store, _log, _counts, this);
         _receipts = new ReceiptBook(host, _state);
         _findings = new ScrubFindings(host, _state, _store, _faults, _receipts);
@@ -272,6 +274,7 @@ internal sealed partial class PlacementGroup
     /// <summary>Comes several times a second.</summary>
     public void Tick()
     {
+        _recount.Tick();
         if (_state.IsPrimary)
         {
             _peering.Tick();

@@ -336,7 +336,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 if (!record.Compared.TryGetValue(osd.Id, out var compared) || compared != state)
                 {
                     record.Compared[osd.Id] = state;
-                    if (group.FindContradiction() is { } contradiction)
+                    if ((group.FindContradiction() ?? group.Usage.FindWrongCount()) is { } contradiction)
                     {
                         throw Broken(id, $"{osd.Name} contradicts itself: {contradiction}");
                     }

@@ -61,7 +61,11 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
 
         if (cluster.Scenario.Guests > 0)
         {
-            Task[] gateways = [remover.Do(() => remover.Workload!.RemoveListedAsync("volume_gateway."))];
+            Task[] gateways =
+            [
+                remover.Do(() => remover.Workload!.RemoveListedAsync("volume_gateway.")),
+                remover.Do(() => remover.Workload!.RemoveListedAsync("volume_opened.")),
+            ];
             clock.AwaitAll(gateways, TimeSpan.FromSeconds(30), "gateways' signs of life are not removed");
         }
 

@@ -104,8 +104,13 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
     public void ListExtents(CollectionId collection, ObjectId id, long offset, long length, List<DataExtent> extents) =>
         _inner.ListExtents(collection, id, offset, length, extents);
 
-    public StoredSize Measure(CollectionId collection, ObjectId id, ObjectId? newer) =>
-        ((IObjectStore)_inner).Measure(collection, id, newer);
+    public StoredSize Measure(
+        CollectionId collection,
+        ObjectId id,
+        ObjectId? newer,
+        long offset = 0,
+        long length = long.MaxValue
+    ) => _inner.Measure(collection, id, newer, offset, length);
 
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes) =>
         ((IObjectStore)_inner).ListChanges(collection, id, older, changes);

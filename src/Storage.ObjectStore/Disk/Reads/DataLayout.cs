@@ -46,7 +46,7 @@ internal sealed class DataLayout(OnodeCache objects)
     }
 
     /// <inheritdoc cref="IObjectStore.Measure"/>
-    public StoredSize Measure(CollectionId collection, ObjectId id, ObjectId? newer)
+    public StoredSize Measure(CollectionId collection, ObjectId id, ObjectId? newer, long offset, long length)
     {
         if (objects.Find(collection, id) is not { } onode)
         {
@@ -56,18 +56,24 @@ internal sealed class DataLayout(OnodeCache objects)
         Onode? other = newer is null ? null : objects.Find(collection, newer);
         long blocks = 0,
             own = 0;
-        for (int i = 0; i < OnodeCache.ChunkCount(onode); i++)
+        (long first, long end) = StoreLimits.BlocksOf(
+            offset,
+            length,
+            (long)OnodeCache.ChunkCount(onode) * Chunk.Blocks
+        );
+        for (int i = (int)(first / Chunk.Blocks); (long)i * Chunk.Blocks < end; i++)
         {
             if (objects.GetChunk(onode, i, create: false) is not { } chunk)
             {
                 continue;
             }
 
+            long start = (long)i * Chunk.Blocks;
             Chunk? shared =
                 other is not null && i < OnodeCache.ChunkCount(other)
                     ? objects.GetChunk(other, i, create: false)
                     : null;
-            for (int block = 0; block < Chunk.Blocks; block++)
+            for (int block = (int)Math.Max(0, first - start); block < Math.Min(Chunk.Blocks, end - start); block++)
             {
                 if (BlockMaps.HasBlock(chunk, block))
                 {

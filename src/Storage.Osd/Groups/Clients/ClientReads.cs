@@ -48,7 +48,7 @@ internal sealed class ClientReads
         _replication = replication;
         _waits = waits;
         _spares = host.Pools.Reads;
-        _listing = new StoredListing(host, state, snapshots);
+        _listing = new StoredListing(host, state, snapshots, store.Usage);
         _changes = new SnapshotChanges(host, state, snapshots);
     }
 

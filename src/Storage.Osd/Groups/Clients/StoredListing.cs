@@ -15,7 +15,13 @@ namespace Storage.Osd;
 /// <param name="host">For the store.</param>
 /// <param name="state">The group's.</param>
 /// <param name="snapshots">Tells which clones an object has.</param>
-internal sealed class StoredListing(IGroupEnvironment host, GroupState state, SnapshotClones snapshots)
+/// <param name="usage">What volumes take.</param>
+internal sealed class StoredListing(
+    IGroupEnvironment host,
+    GroupState state,
+    SnapshotClones snapshots,
+    UsageCounters usage
+)
 {
     private const int MostLookedAt = 4096;
     private const int MostMeasured = 256; // their block maps are read, perhaps from the disk
@@ -28,6 +34,11 @@ internal sealed class StoredListing(IGroupEnvironment host, GroupState state, Sn
         if (step.Length < 1 || step.Key.IsEmpty || MetadataReads.ReadCursor(step.Key) is not { } from)
         {
             return ResultCode.Invalid;
+        }
+
+        if ((step.Offset & VolumeSums.Flag) != 0)
+        {
+            return ListSums(in step, reply);
         }
 
         bool measures = (step.Offset & OperationStep.MeasuresStored) != 0;
@@ -77,6 +88,28 @@ internal sealed class StoredListing(IGroupEnvironment host, GroupState state, Sn
         reply.PatchInt32(start + 4, lookedAt);
         reply.PatchInt32(start - 4, reply.Length - start);
         _listed.Clear();
+        return ResultCode.Ok;
+    }
+
+    private ResultCode ListSums(in OperationStep step, WireWriter reply)
+    {
+        if (VolumeRange.Decode(step.Value) is not { } volumes)
+        {
+            return ResultCode.Invalid;
+        }
+
+        int start = MetadataReads.BeginInline(reply);
+        reply.WriteInt32(0);
+        reply.WriteInt32(0);
+        ObjectId? next = FirstBehind();
+        reply.WriteBoolean(next is not null);
+        next?.Encode(reply);
+        if (usage.State.IsCounted)
+        {
+            usage.Current.List(volumes, (int)Math.Min(step.Length, MostLookedAt)).Encode(reply);
+        }
+
+        reply.PatchInt32(start - 4, reply.Length - start);
         return ResultCode.Ok;
     }
 

@@ -16,6 +16,9 @@ internal sealed partial class PlacementGroup
     /// <inheritdoc cref="DiskComparison.FindContradiction"/>
     public string? FindContradiction() => Disk.FindContradiction();
 
+    /// <summary>What volumes take in this copy.</summary>
+    public UsageCounters Usage => _store.Usage;
+
     /// <inheritdoc cref="DiskComparison.FindForgotten"/>
     public string? FindForgotten(Epoch oldestMap) => Disk.FindForgotten(oldestMap, _intervalChanged);
 

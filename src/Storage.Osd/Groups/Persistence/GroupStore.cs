@@ -41,6 +41,9 @@ internal sealed class GroupStore(
     /// <summary>Objects' content, and what members store of it.</summary>
     public IObjectBackend Objects { get; } = objects;
 
+    /// <summary>What volumes take in this copy.</summary>
+    public UsageCounters Usage { get; } = new(host, state);
+
     /// <summary>What the next submission carries out. Not to be kept beyond that: it is another group's then.</summary>
     public Transaction Transaction => _open ??= _pools.TakeTransaction();
 
@@ -67,7 +70,9 @@ internal sealed class GroupStore(
     {
         ulong token = NextToken(kind, peer, version, subject);
         Transaction transaction = Transaction;
+        Usage.BeforeSubmit(transaction);
         bool applied = host.Submit(completion, transaction, token);
+        Usage.AfterSubmit(applied);
         if (!applied)
         {
             (_refused ??= []).Add(token); // what stands in the queue for it must not be taken for a commit

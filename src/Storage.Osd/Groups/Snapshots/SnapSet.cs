@@ -1,5 +1,7 @@
+using System.Buffers.Binary;
 using Storage.Cluster;
 using Storage.Invariants;
+using Storage.ObjectStore;
 using Storage.Wire;
 
 namespace Storage.Osd;
@@ -37,6 +39,51 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
 
     /// <summary>The clones, oldest first. None has an id above <see cref="Sequence"/>.</summary>
     public SnapClone[] Clones => clones;
+
+    /// <summary>The number of the version that follows a clone: of the next clone, or of the live object.</summary>
+    /// <param name="index">The clone's place in <see cref="Clones"/>.</param>
+    public ulong VersionAfter(int index) => index + 1 < clones.Length ? clones[index + 1].Id : ObjectId.NoSnapshot;
+
+    /// <summary>A live object's set, as <see cref="DecodeOrEmpty"/> reads it.</summary>
+    public static SnapSet ReadOrEmpty(IObjectStore store, CollectionId collection, ObjectId head) =>
+        store.TryGetAttribute(collection, head, Attribute, out ReadOnlyMemory<byte> packed)
+            ? DecodeOrEmpty(packed.Span)
+            : Empty;
+
+    /// <summary>Reads a set for counting. A damaged one counts as empty: scrub reports it, and counting must not stop
+    /// the transaction that repairs it.</summary>
+    public static SnapSet DecodeOrEmpty(ReadOnlySpan<byte> packed)
+    {
+        try
+        {
+            return packed.IsEmpty ? Empty : Decode(packed);
+        }
+        catch (MalformedDataException)
+        {
+            return Empty;
+        }
+    }
+
+    /// <summary>Finds the newest clone's number, or 0, without allocating.</summary>
+    /// <returns>False for a tombstone's set, and for one that is cut short.</returns>
+    public static bool TryPeekNewestClone(ReadOnlySpan<byte> packed, out ulong clone)
+    {
+        clone = 0;
+        if (packed.Length < CountOffset + 4 || (packed[1] & TombstoneFlag) != 0)
+        {
+            return packed.IsEmpty;
+        }
+
+        // Each clone has its number, its size, and a list of snapshots.
+        long at = CountOffset + 4;
+        while (at + 20 <= packed.Length)
+        {
+            clone = BinaryPrimitives.ReadUInt64LittleEndian(packed[(int)at..]);
+            at += 20 + (8L * BinaryPrimitives.ReadUInt32LittleEndian(packed[((int)at + 16)..]));
+        }
+
+        return at == packed.Length;
+    }
 
     /// <summary>Which object shows a snapshot.</summary>
     /// <param name="snapshot">The snapshot's id.</param>
@@ -167,7 +214,7 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
 
         return new SnapHead(
             packed,
-            System.Buffers.Binary.BinaryPrimitives.ReadUInt64LittleEndian(span[SequenceOffset..]),
+            BinaryPrimitives.ReadUInt64LittleEndian(span[SequenceOffset..]),
             (span[1] & TombstoneFlag) != 0
         );
     }
