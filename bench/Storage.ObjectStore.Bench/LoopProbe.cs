@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Runtime.InteropServices;
 using Storage.Reactor;
 
@@ -15,6 +16,10 @@ internal static partial class LoopProbe
     private static TimeSpan s_longest;
     private static TimeSpan s_longestOwn;
     private static TaskCompletionSource? s_pass;
+    private static TimeSpan s_longestCollection;
+    private static long s_periods;
+    private static long s_stalls;
+    private static int s_fullCollections;
 
     public static void Start(ReactorLoop loop) => Arm(loop);
 
@@ -27,6 +32,18 @@ internal static partial class LoopProbe
         (TimeSpan late, TimeSpan own) = (s_longest, s_longestOwn);
         s_longest = s_longestOwn = default;
         return (late, own);
+    }
+
+    /// <summary>Says how often the loop has stalled since the last call, and what garbage had to do with it.</summary>
+    public static string TakeCollections()
+    {
+        string text = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{s_stalls} of {s_periods} timers were over 5 ms late; garbage collections stopped the loop for up to "
+                + $"{s_longestCollection.TotalMilliseconds:F1} ms; {GC.CollectionCount(2) - s_fullCollections} full ones"
+        );
+        (s_longestCollection, s_periods, s_stalls, s_fullCollections) = (default, 0, 0, GC.CollectionCount(2));
+        return text;
     }
 
     private static void Arm(ReactorLoop loop)
@@ -42,6 +59,10 @@ internal static partial class LoopProbe
                 // The collector may run on this thread.
                 TimeSpan own = ThreadTime() - worked - (GC.GetTotalPauseDuration() - collected) - s_period;
                 s_longest = late > s_longest ? late : s_longest;
+                TimeSpan collecting = GC.GetTotalPauseDuration() - collected;
+                s_longestCollection = collecting > s_longestCollection ? collecting : s_longestCollection;
+                s_periods++;
+                s_stalls += late > 5 * s_period ? 1 : 0;
                 s_longestOwn = own > s_longestOwn ? own : s_longestOwn;
                 Arm(loop);
                 TaskCompletionSource? pass = s_pass;

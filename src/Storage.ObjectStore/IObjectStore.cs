@@ -22,6 +22,9 @@ public interface IObjectStore
     /// <summary>Space: what is used, and how much the disk holds.</summary>
     StoreUsage Usage { get; }
 
+    /// <summary>Brings metadata into memory beforehand, so that a call which needs it does not stop the loop.</summary>
+    IMetadataFetcher Fetcher { get; }
+
     /// <summary>What the data of a collection takes: in whole blocks, without holes, and once where objects share it.
     /// Metadata is not in it.</summary>
     /// <param name="collection">The collection.</param>

@@ -133,6 +133,7 @@ public sealed partial class OsdDaemon
         Add(_state.Counters.StatisticsErrors, "counts of objects and bytes that scrub found wrong");
         Add(_removals.Count, "copies being removed");
         Add(_clients.Held, "operations that wait for a map");
+        Add(_inbox.Fetching.Count, "PGs with messages that wait for metadata");
         Add(_inbox.Held, "messages that wait for a map");
         Add(_operations.Count, "operations under way");
         Add(_work.RunningCost, "background work under way");

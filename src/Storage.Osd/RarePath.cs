@@ -273,6 +273,12 @@ public enum RarePath
 
     /// <summary>An object of which no copy was whole was put together from several.</summary>
     ObjectMended,
+
+    /// <summary>A client's operation waited for metadata that was not in memory.</summary>
+    OperationWaitedForFetch,
+
+    /// <summary>A message of another OSD waited for metadata that was not in memory.</summary>
+    MessageWaitedForFetch,
 }
 
 /// <summary>Counts of <see cref="RarePath"/>.</summary>

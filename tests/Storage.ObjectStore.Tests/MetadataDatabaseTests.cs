@@ -32,6 +32,8 @@ public sealed class MetadataDatabaseTests : IDisposable
                 "level0_file_num_compaction_trigger=8",
                 "cache_index_and_filter_blocks=true",
                 "pin_l0_filter_and_index_blocks_in_cache=true",
+                "index_type=kTwoLevelIndexSearch",
+                "partition_filters=true",
                 "filter_policy=bloomfilter",
                 "format_version=5", // else releases with RocksDB 7.8 could not read what is written
             }.Except(inForce)

@@ -118,7 +118,15 @@ internal static class LargeBench
         async Task<double> RateAsync(string name, long objects, bool writes, TimeSpan duration)
         {
             var load = new RandomBlockLoad(store, contents, objects, settings.Depth, writes);
+            (long fetches, long blocking) = (store.Fetcher.Fetches, store.Fetcher.BlockingReads);
             await load.RunAsync(name, duration, 4096);
+            Console.WriteLine(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"  {store.Fetcher.Fetches - fetches} fetches, {store.Fetcher.BlockingReads - blocking} reads that "
+                        + $"blocked the loop; {LoopProbe.TakeCollections()}"
+                )
+            );
             return load.Rate;
         }
 

@@ -7,7 +7,7 @@ namespace Storage.ObjectStore.Bench;
 
 /// <summary>A load on a <see cref="LargeStore"/> that goes through a known number of objects and shows how far it
 /// is.</summary>
-internal abstract class PassLoad(DiskObjectStore store, long count) : Load(store, depth: 256)
+internal abstract class PassLoad(DiskObjectStore store, long count) : FetchingLoad(store, depth: 128)
 {
     /// <summary>As long as the version that an OSD keeps with every object.</summary>
     protected static readonly byte[] Version = [.. Enumerable.Range(1, 12).Select(static i => (byte)i)];
@@ -29,25 +29,25 @@ internal abstract class PassLoad(DiskObjectStore store, long count) : Load(store
             );
         }
 
-        Transaction.Clear();
-        Build(Started - 1);
-        Store.Submit(Transaction, this, (ulong)slot);
+        Build(Started - 1, TransactionOf(slot));
+        Submit(slot);
     }
 
     /// <summary>Adds the steps for one object to the transaction.</summary>
     /// <param name="index">From 0 up to the count.</param>
-    protected abstract void Build(long index);
+    /// <param name="transaction">An empty transaction.</param>
+    protected abstract void Build(long index, Transaction transaction);
 }
 
 /// <summary>Writes every object once, whole.</summary>
 internal sealed class FillLoad(DiskObjectStore store, LargeStore contents) : PassLoad(store, contents.Objects)
 {
-    protected override void Build(long index)
+    protected override void Build(long index, Transaction transaction)
     {
         ObjectId id = LargeStore.IdOf(index);
         CollectionId collection = LargeStore.CollectionOf(id.Hash);
-        Transaction.Write(collection, id, 0, MadeUpDevice.Data.Slice(0, contents.ObjectBytes));
-        Transaction.SetAttribute(collection, id, "v", Version);
+        transaction.Write(collection, id, 0, MadeUpDevice.Data.Slice(0, contents.ObjectBytes));
+        transaction.SetAttribute(collection, id, "v", Version);
     }
 }
 
@@ -57,7 +57,7 @@ internal sealed class ShareLoad(DiskObjectStore store, LargeStore contents, long
     private static readonly ObjectId s_snapshotIndex = new("", 0, 1);
     private readonly Random _random = new(contents.Snapshots);
 
-    protected override void Build(long index)
+    protected override void Build(long index, Transaction transaction)
     {
         long clone = contents.Clones + index;
         ObjectId id = LargeStore.IdOf(clone % contents.Objects);
@@ -70,19 +70,19 @@ internal sealed class ShareLoad(DiskObjectStore store, LargeStore contents, long
         System.Buffers.Binary.BinaryPrimitives.WriteUInt64BigEndian(key.Reserve(8), cloneId.Snapshot);
         id.Encode(key);
 
-        Transaction.Clone(collection, id, cloneId);
-        Transaction.RemoveAttribute(collection, cloneId, "s");
-        Transaction.Write(collection, id, offset, MadeUpDevice.Data.Slice(0, 4096));
-        Transaction.SetAttribute(collection, id, "s", snapshotSet);
-        Transaction.SetAttribute(collection, id, "v", Version);
-        Transaction.SetOmap(collection, s_snapshotIndex, key.ToArray(), ReadOnlyMemory<byte>.Empty);
+        transaction.Clone(collection, id, cloneId);
+        transaction.RemoveAttribute(collection, cloneId, "s");
+        transaction.Write(collection, id, offset, MadeUpDevice.Data.Slice(0, 4096));
+        transaction.SetAttribute(collection, id, "s", snapshotSet);
+        transaction.SetAttribute(collection, id, "v", Version);
+        transaction.SetOmap(collection, s_snapshotIndex, key.ToArray(), ReadOnlyMemory<byte>.Empty);
     }
 }
 
 /// <summary>Reads or writes random blocks of the first objects. A write has a version and a log entry beside it, as in
 /// an OSD.</summary>
 internal sealed class RandomBlockLoad(DiskObjectStore store, LargeStore contents, long objects, int depth, bool writes)
-    : Load(store, depth)
+    : FetchingLoad(store, depth)
 {
     private const int LogLength = 3000;
 
@@ -101,20 +101,20 @@ internal sealed class RandomBlockLoad(DiskObjectStore store, LargeStore contents
         long offset = _random.Next(contents.ObjectBytes / 4096) * 4096L;
         if (!writes)
         {
-            Store.Read(collection, id, offset, 4096, this, (ulong)slot);
+            Read(slot, collection, id, offset);
             return;
         }
 
         _random.NextBytes(_version);
-        Transaction.Clear();
-        Transaction.Write(collection, id, offset, MadeUpDevice.Data.Slice(0, 4096));
-        Transaction.SetAttribute(collection, id, "v", _version);
-        Transaction.AppendLog(collection, _logEntry);
+        Transaction transaction = TransactionOf(slot);
+        transaction.Write(collection, id, offset, MadeUpDevice.Data.Slice(0, 4096));
+        transaction.SetAttribute(collection, id, "v", _version);
+        transaction.AppendLog(collection, _logEntry);
         if (Store.GetLog(collection) is var log && log.Next - log.First > LogLength + 100)
         {
-            Transaction.TrimLog(collection, log.Next - LogLength);
+            transaction.TrimLog(collection, log.Next - LogLength);
         }
 
-        Store.Submit(Transaction, this, (ulong)slot);
+        Submit(slot);
     }
 }

@@ -274,6 +274,9 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     public StoreUsage Usage => _parts.Figures.Usage;
 
     /// <inheritdoc/>
+    public IMetadataFetcher Fetcher => _parts.Fetcher;
+
+    /// <inheritdoc/>
     public SpaceUse GetUse(CollectionId collection) => _parts.Figures.GetUse(collection);
 
     /// <inheritdoc/>

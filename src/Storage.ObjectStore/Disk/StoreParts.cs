@@ -40,7 +40,7 @@ internal sealed class StoreParts : IDisposable
         var periods = new ReadPeriods();
         Health = new StoreHealth(OnFailed);
         _databaseThread = new DatabaseThread(options.InlineCheckpoints);
-        Memory = new MemoryBudget(loop, database, Cache, Health, options, super.RingLength, () => Objects!.Bytes);
+        Memory = new MemoryBudget(loop, database, Cache, Health, options, super.RingLength, () => Objects!);
         _dirty = new DirtyState(changed: () => Checkpointer!.Schedule());
 
         // Space.
@@ -95,7 +95,9 @@ internal sealed class StoreParts : IDisposable
         // What is where.
         Overlays = new Overlays(References, _writeBack);
         Ledger = new SpaceLedger(Space, Freed, Overlays, References, SpaceParts.Changes);
-        Objects = new OnodeCache(database, Memory, new ChunkLoader(Overlays, _dirty, Pool, _mounted));
+        var pressure = new DirtyMetadataLimit(loop, Memory, _dirty, Health, () => Checkpointer!.Request());
+        Objects = new OnodeCache(database, Memory, new ChunkLoader(Overlays, _dirty, Pool, _mounted), pressure);
+        Fetcher = new MetadataFetcher(database, Objects, _dirty, new FetchThreads(loop, options.InlineCheckpoints), pressure);
         var compressed = new CompressedBlocks(Objects, References, Space, Overlays, Ledger, _dirty);
         _maps = new BlockMaps(Objects, References, Space, Overlays, compressed, _dirty, _writeBack);
         _installer = new BlockInstaller(Overlays, Ledger, References, Space, _dirty, Cache, Pool);
@@ -241,6 +243,8 @@ internal sealed class StoreParts : IDisposable
 
     public OnodeCache Objects { get; }
 
+    public MetadataFetcher Fetcher { get; }
+
     public CollectionLogs Logs { get; }
 
     public OmapReader Omaps { get; }
@@ -286,6 +290,8 @@ internal sealed class StoreParts : IDisposable
         {
             throw new IOException("the checkpoint after mounting failed", Health.Failure);
         }
+
+        Fetcher.OnMounted();
     }
 
     /// <inheritdoc cref="DiskObjectStore.CloseAsync"/>
@@ -335,6 +341,7 @@ internal sealed class StoreParts : IDisposable
         _mounted.End();
         _databaseThread.Stop();
         SpaceParts.Stop();
+        Fetcher.Threads.Stop();
         CollectionLogs.Abandon(Objects.Collections.Values);
         _snapshot.Dispose();
         Database.Dispose();

@@ -325,6 +325,9 @@ public sealed class MemoryStoreOptions
     /// <summary>Longest time a read takes.</summary>
     public TimeSpan ReadLatencyMax { get; init; }
 
+    /// <summary>Share of fetches of metadata that have to wait as long as a read, from 0 to 1.</summary>
+    public double MissShare { get; init; }
+
     /// <summary>Share of the capacity from which writes of data are refused.</summary>
     public double FullRatio { get; init; } = StoreLimits.FullRatio;
 

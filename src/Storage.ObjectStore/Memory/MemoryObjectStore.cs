@@ -39,6 +39,7 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
         _disk = disk;
         _options = options ?? new MemoryStoreOptions();
         _check = new TransactionCheck(this);
+        Fetcher = new SimulatedMisses(_options.MissShare, random, CompleteAfterRead);
         for (int i = 0; i < disk.Collections.Count; i++)
         {
             disk.Collections.ValueAt(i).CountedAt = -1; // a crash may have taken changes back
@@ -57,6 +58,9 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
             LimitBytes =
                 _disk.CapacityBytes == long.MaxValue ? long.MaxValue : (long)(_disk.CapacityBytes * _options.FullRatio),
         };
+
+    /// <inheritdoc/>
+    public IMetadataFetcher Fetcher { get; }
 
     /// <summary>Called for each transaction as it becomes durable, in order, before its completion: by the disk itself,
     /// whatever its user is told.</summary>
@@ -235,6 +239,19 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
             pending.Completion?.OnCommitted(pending.Token);
         }
     }
+
+    private void CompleteAfterRead(FetchWait wait) =>
+        _loop.Schedule(
+            Draw(_options.ReadLatencyMin, _options.ReadLatencyMax),
+            _ =>
+            {
+                if (!_stopped)
+                {
+                    wait.Complete();
+                }
+            },
+            null
+        );
 
     private TimeSpan Draw(TimeSpan min, TimeSpan max) =>
         (max <= min ? min : min + TimeSpan.FromTicks(_random.NextInt64((max - min).Ticks + 1))) * _disk.Slowness;

@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+using Storage.Wire;
 using static Storage.ObjectStore.Metadata.RocksLibrary;
 
 namespace Storage.ObjectStore.Metadata;
@@ -11,9 +13,15 @@ internal sealed unsafe class MetadataDatabase : IDisposable
 {
     private const int FileFormat = 5; // the newest that RocksDB 7.8 reads, which earlier releases have
     private const int FilesToCompact = 8; // one comes with every checkpoint; a compaction writes nearly all there is
+    private const int BlockCacheTier = 1; // a read ends as "incomplete" where it would go to a file
+    private const int PartitionedIndex = 2;
+    private const int BlockReadCount = 2; // of the counters that RocksDB keeps for each thread
+    private const int LongestWalk = 2 << 20; // bytes: a longer one might push its own beginning out of the cache
+
     private readonly string _path;
     private readonly nint _cache;
     private readonly nint _readOptions;
+    private readonly nint _cachedReadOptions;
     private readonly nint _writeOptions;
     private readonly nint _flushOptions;
     private nint _db;
@@ -32,6 +40,8 @@ internal sealed unsafe class MetadataDatabase : IDisposable
 
         Check(error, $"cannot open the metadata database {path}");
         _readOptions = Api.rocksdb_readoptions_create();
+        _cachedReadOptions = Api.rocksdb_readoptions_create();
+        Api.rocksdb_readoptions_set_read_tier(_cachedReadOptions, BlockCacheTier);
         _writeOptions = Api.rocksdb_writeoptions_create();
         Api.rocksdb_writeoptions_disable_WAL(_writeOptions, 1);
         _flushOptions = Api.rocksdb_flushoptions_create();
@@ -62,6 +72,103 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         byte[]? result = value == 0 ? null : new ReadOnlySpan<byte>((byte*)value, checked((int)length)).ToArray();
         Api.rocksdb_pinnableslice_destroy(slice);
         return result;
+    }
+
+    /// <summary>Blocks that the calling thread has read from the files of any database, not from its cache.</summary>
+    public static long BlocksReadByThisThread
+    {
+        get
+        {
+            nint counters = Api.rocksdb_perfcontext_create();
+            ulong blocks = Api.rocksdb_perfcontext_metric(counters, BlockReadCount);
+            Api.rocksdb_perfcontext_destroy(counters);
+            return (long)blocks;
+        }
+    }
+
+    /// <summary>Reads one value without allocating. Any thread.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="value">The value is appended here, if there is one; null to drop it.</param>
+    /// <param name="cachedOnly">Never read a file.</param>
+    /// <returns>False if the answer is not in the cache, and files may not be read.</returns>
+    public bool Read(ReadOnlySpan<byte> key, WireWriter? value, bool cachedOnly)
+    {
+        nint options = cachedOnly ? _cachedReadOptions : _readOptions;
+        nint slice,
+            error;
+        fixed (byte* k = key)
+        {
+            slice = Api.rocksdb_get_pinned(_db, options, k, (nuint)key.Length, out error);
+        }
+
+        if (slice != 0)
+        {
+            nint bytes = Api.rocksdb_pinnableslice_value(slice, out nuint length);
+            value?.WriteRaw(new ReadOnlySpan<byte>((byte*)bytes, checked((int)length)));
+            Api.rocksdb_pinnableslice_destroy(slice);
+        }
+
+        return IsComplete(error, cachedOnly);
+    }
+
+    /// <summary>Passes the keys that a later read will pass, which brings them into the cache. Any thread.</summary>
+    /// <param name="key">Where to begin.</param>
+    /// <param name="walk">Which keys.</param>
+    /// <param name="cachedOnly">Never read a file: only find out whether all is in the cache.</param>
+    /// <returns>False if something is not in the cache, and files may not be read.</returns>
+    public bool Walk(ReadOnlySpan<byte> key, KeyWalk walk, bool cachedOnly)
+    {
+        if (walk == KeyWalk.Lookup)
+        {
+            return Read(key, null, cachedOnly);
+        }
+
+        nint at = Api.rocksdb_create_iterator(_db, cachedOnly ? _cachedReadOptions : _readOptions);
+        fixed (byte* k = key)
+        {
+            if (walk == KeyWalk.Previous)
+            {
+                Api.rocksdb_iter_seek_for_prev(at, k, (nuint)key.Length);
+            }
+            else
+            {
+                Api.rocksdb_iter_seek(at, k, (nuint)key.Length);
+            }
+        }
+
+        long bytes = 0;
+        for (int left = walk.Entries; left > 0 && bytes < LongestWalk && Api.rocksdb_iter_valid(at) != 0; left--)
+        {
+            nint found = Api.rocksdb_iter_key(at, out nuint keyLength);
+            if (!new ReadOnlySpan<byte>((byte*)found, (int)keyLength).StartsWith(key[..walk.PrefixLength]))
+            {
+                break;
+            }
+
+            Api.rocksdb_iter_value(at, out nuint valueLength);
+            bytes += (long)(keyLength + valueLength);
+            Api.rocksdb_iter_next(at);
+        }
+
+        Api.rocksdb_iter_get_error(at, out nint error);
+        Api.rocksdb_iter_destroy(at);
+        return IsComplete(error, cachedOnly);
+    }
+
+    private static bool IsComplete(nint error, bool cachedOnly)
+    {
+        if (
+            error != 0
+            && cachedOnly
+            && MemoryMarshal.CreateReadOnlySpanFromNullTerminated((byte*)error).StartsWith("Result incomplete"u8)
+        )
+        {
+            Api.rocksdb_free(error);
+            return false;
+        }
+
+        Check(error, "metadata read");
+        return true;
     }
 
     private static long LengthOf(FileInfo file)
@@ -100,6 +207,7 @@ internal sealed unsafe class MetadataDatabase : IDisposable
             Api.rocksdb_close(_db);
             _db = 0;
             Api.rocksdb_readoptions_destroy(_readOptions);
+            Api.rocksdb_readoptions_destroy(_cachedReadOptions);
             Api.rocksdb_writeoptions_destroy(_writeOptions);
             Api.rocksdb_flushoptions_destroy(_flushOptions);
             Api.rocksdb_cache_destroy(_cache);
@@ -115,6 +223,7 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         Api.rocksdb_options_set_atomic_flush(options, 1);
         Api.rocksdb_options_set_compression(options, RocksDbSharp.Compression.No);
         Api.rocksdb_options_set_max_open_files(options, 512);
+        Api.rocksdb_options_set_target_file_size_multiplier(options, 2); // so that all files of 200 GiB stay open
         Api.rocksdb_options_set_keep_log_file_num(options, 4);
         Api.rocksdb_options_set_stats_dump_period_sec(options, 0);
         Api.rocksdb_options_set_disable_auto_compactions(options, compaction ? 0 : 1);
@@ -137,6 +246,12 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         Api.rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
         Api.rocksdb_block_based_options_set_filter_policy(table, Api.rocksdb_filterpolicy_create_bloom_full(10));
         Api.rocksdb_block_based_options_set_format_version(table, FileFormat);
+
+        // A file's index and filter take about 1 MB. Where the cache cannot hold those of all files, a lookup reads
+        // only the 4 KiB of each that it needs.
+        Api.rocksdb_block_based_options_set_index_type(table, PartitionedIndex);
+        Api.rocksdb_block_based_options_set_partition_filters(table, 1);
+        Api.rocksdb_block_based_options_set_pin_top_level_index_and_filter(table, 1);
         Api.rocksdb_options_set_block_based_table_factory(options, table);
         Api.rocksdb_block_based_options_destroy(table);
         return options;

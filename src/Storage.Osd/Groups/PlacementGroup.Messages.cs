@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.ObjectStore;
 using Storage.Osd.Protocol;
 using Storage.Reactor;
 using Storage.Wire;
@@ -9,6 +10,39 @@ namespace Storage.Osd;
 // Messages, commits and slots go to whose they are.
 internal sealed partial class PlacementGroup
 {
+    private Action<ClientOperation, ObjectId>? _reroute;
+
+    /// <summary>Handles a message, unless metadata has to be fetched for it first.</summary>
+    /// <param name="from">The sender.</param>
+    /// <param name="type">The message's type.</param>
+    /// <param name="reader">Its body, behind the header.</param>
+    /// <param name="data">Its data.</param>
+    /// <param name="wait">Counts the fetches; null to handle the message in any case.</param>
+    /// <returns>False if the wait is pending; nothing has changed then.</returns>
+    public bool TryHandleMessage(OsdId from, MessageType type, WireReader reader, BufferSegment data, FetchWait? wait)
+    {
+        if (type == OsdMessageType.ReplicaWrite)
+        {
+            return _replicaWrites.TryHandle(from, ref reader, data, wait); // decodes its transaction only once
+        }
+
+        if (wait is not null)
+        {
+            _messageFetches.Fetch(type, reader, data, wait);
+            if (wait.IsPending)
+            {
+                return false;
+            }
+        }
+
+        HandleMessage(from, type, ref reader, data);
+        return true;
+    }
+
+    /// <summary>Starts to fetch for a message that waits behind others.</summary>
+    public void ReadAhead(MessageType type, WireReader reader, BufferSegment data) =>
+        _messageFetches.Fetch(type, reader, data, FetchWait.None);
+
     /// <summary>A message from another OSD about this PG, sent in this interval.</summary>
     public void HandleMessage(OsdId from, MessageType type, ref WireReader reader, BufferSegment data)
     {
@@ -33,7 +67,7 @@ internal sealed partial class PlacementGroup
                 _peering.HandleActivateReply(from, ref reader);
                 break;
             case OsdMessageType.ReplicaWrite:
-                _replicaWrites.Handle(from, ref reader, data);
+                _replicaWrites.TryHandle(from, ref reader, data, wait: null);
                 break;
             case OsdMessageType.ReplicaWriteReply:
                 _replication.HandleReply(from, ref reader);
@@ -246,6 +280,12 @@ internal sealed partial class PlacementGroup
         if (!_store.Objects.IsSameForAll || !_near.MayAnswer(operation))
         {
             return false;
+        }
+
+        // After its wait, the read comes in anew: a write or a map may have come meanwhile.
+        if (_operationFetches.TryBegin(operation, _reroute ??= (waited, _) => _host.Reroute(waited)))
+        {
+            return true;
         }
 
         _host.Reached(RarePath.ReadNear);

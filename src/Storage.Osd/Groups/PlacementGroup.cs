@@ -76,6 +76,8 @@ internal sealed partial class PlacementGroup
     private readonly TargetSlots _targetSlots;
     private readonly Replication _replication;
     private readonly ReplicaWrites _replicaWrites;
+    private readonly MessageFetches _messageFetches;
+    private readonly OperationFetches _operationFetches;
     private readonly OperationQueue _operations;
     private readonly ClientWrites _clientWrites;
     private readonly ClientReads _clientReads;
@@ -138,7 +140,9 @@ internal sealed partial class PlacementGroup
         _survivors = new Survivors(host, _state);
         _peeringMember = new PeeringMember(host, _state, _store, _faults, _merger, _lease, _receipts);
         _peering = new Peering(host, _state, _store, _merger, _survivors, _peeringMember, _lease, _findings, this);
-        _operations = new OperationQueue(host, _state, _snapshots, _scrubber, _recovery, gate, _lease, CarryOut)
+        _messageFetches = new MessageFetches(host, _state, _replicaWrites);
+        _operationFetches = new OperationFetches(host, _state, _snapshots);
+        _operations = new OperationQueue(host, _state, _snapshots, _scrubber, _recovery, gate, _lease, _operationFetches, CarryOut)
         {
             PrimarySince = history.SameIntervalSince,
         };

@@ -50,6 +50,7 @@ internal sealed class CopyRemovals(OsdState state, BackgroundWork work)
     {
         private readonly List<ObjectId> _objects = [];
         private readonly Transaction _transaction = new();
+        private FetchRounds? _fetches;
 
         public WorkOwner Work { get; } = new();
 
@@ -58,6 +59,12 @@ internal sealed class CopyRemovals(OsdState state, BackgroundWork work)
         protected internal override bool Run()
         {
             var collection = new CollectionId(group);
+            _fetches ??= new FetchRounds(QueueNextTurn);
+            if (!_fetches.TryPass(collection, FetchObjects))
+            {
+                return false;
+            }
+
             _objects.Clear();
             bool more = state.Store.ListObjects(collection, null, state.Options.RemovalObjects, _objects);
             foreach (ObjectId id in _objects)
@@ -80,7 +87,12 @@ internal sealed class CopyRemovals(OsdState state, BackgroundWork work)
             return IsOver;
         }
 
-        void IStoreCompletion.OnCommitted(ulong token)
+        void IStoreCompletion.OnCommitted(ulong token) => QueueNextTurn();
+
+        private void FetchObjects(CollectionId collection, FetchWait wait) =>
+            state.Store.FetchListedObjects(collection, null, state.Options.RemovalObjects, DataUse.Change, wait);
+
+        private void QueueNextTurn()
         {
             if (!IsOver && state.IsRunning)
             {

@@ -20,9 +20,13 @@ internal sealed class GroupInbox(
 
     private List<HeldMessage> _held = [];
     private long _heldBytes;
+    private FetchingMessages? _fetching;
 
     /// <summary>Messages that wait for a map.</summary>
     public int Held => _held.Count;
+
+    /// <summary>Messages that wait for metadata.</summary>
+    public FetchingMessages Fetching => _fetching ??= new FetchingMessages(state, Take);
 
     /// <summary>Takes a message in.</summary>
     public void Take(IConnection connection, MessageType type, ReadOnlySpan<byte> body, BufferSegment data)
@@ -55,7 +59,7 @@ internal sealed class GroupInbox(
         PlacementGroup? group = groups.Find(header.Group) ?? TakeForUnknown(from, in header, type, reader);
         if (group is not null && group.Accepts(from, in header, type))
         {
-            group.HandleMessage(from, type, ref reader, data);
+            Fetching.Deliver(group, connection, type, body, reader, data);
         }
     }
 
@@ -88,7 +92,7 @@ internal sealed class GroupInbox(
         }
     }
 
-    /// <summary>Forgets what waits for a map: the daemon ends.</summary>
+    /// <summary>Forgets what waits: the daemon ends.</summary>
     public void DropHeld()
     {
         foreach (HeldMessage held in _held)
@@ -96,6 +100,7 @@ internal sealed class GroupInbox(
             held.Data.Buffer?.Release();
         }
 
+        _fetching?.Drop();
         _held.Clear();
         _heldBytes = 0;
     }

@@ -21,6 +21,10 @@ internal static class OsdMetricList
         page.Histogram("storage_osd_queue_seconds", "Waits for a PG or an object").Add(counted.QueueLatency);
         page.Histogram("storage_osd_commit_seconds", "Until this disk has a transaction").Add(counted.CommitLatency);
         page.Gauge("storage_osd_queue_operations", "Operations under way").Add(operations.Count);
+        page.Counter("storage_osd_metadata_fetches_total", "Reads of metadata that other threads did for the loop")
+            .Add(state.Store.Fetcher.Fetches);
+        page.Counter("storage_osd_metadata_blocking_reads_total", "Blocks of metadata whose read stopped the loop")
+            .Add(state.Store.Fetcher.BlockingReads);
         page.Gauge("storage_osd_hosted_pgs", "PGs on this disk").Add(groups);
         page.Counter("storage_osd_recovery_bytes_total", "Data copied for recovery and backfill")
             .Add(counted.RecoveryBytes);

@@ -348,8 +348,11 @@ internal sealed class OsdNode : SimulatedNode
             _isFormatted = true;
         }
 
+        // In some lives all metadata is cached, in some a little is not, and in some much.
+        Random random = Cluster.NextRandom();
         var options = new MemoryStoreOptions
         {
+            MissShare = Cluster.Scenario.DisksVary ? random.GetItems<double>([0, 0.03, 0.25], 1)[0] : 0,
             CommitLatencyMin = _commitLatency.Min,
             CommitLatencyMax = _commitLatency.Max,
             ReadLatencyMin = TimeSpan.FromMilliseconds(0.05),
@@ -357,7 +360,7 @@ internal sealed class OsdNode : SimulatedNode
             Pool = Cluster.Buffers,
             FreedAfter = Cluster.Scenario.FreedAfter,
         };
-        Store = new NodeStore(loop, new MemoryObjectStore(loop, Cluster.NextRandom(), Disk, options), Durable);
+        Store = new NodeStore(loop, new MemoryObjectStore(loop, random, Disk, options), Durable);
         IsFailing = false;
         _daemon = OsdProcess.Start(this, loop, transport, instance, logger);
     }

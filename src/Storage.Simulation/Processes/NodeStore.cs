@@ -45,6 +45,8 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
 
     public StoreUsage Usage => _inner.Usage;
 
+    public IMetadataFetcher Fetcher => _inner.Fetcher;
+
     public SpaceUse GetUse(CollectionId collection) => _inner.GetUse(collection);
 
     public SpaceUse GetGrowth(CollectionId collection, ObjectId id, long offset, long length) =>

@@ -14,11 +14,11 @@ internal sealed unsafe partial class DataCache : IDisposable
     private const int BlockSize = StoreLimits.BlockSize;
     private const int SlabBytes = 4 << 20;
     private const int SlabBlocks = SlabBytes / BlockSize;
-    private const int MostSlabsFreedAtOnce = 8;
+    private const int LongestSweep = 16 * SlabBlocks;
     private readonly List<nint> _slabs = [];
-    private readonly Dictionary<long, int> _index = [];
-    private readonly Stack<int> _free = new();
-    private Slot[] _slots = [];
+    private readonly ShardedMap<long, int> _index = new();
+    private readonly List<int> _free = [];
+    private readonly List<Slot[]> _slots = []; // of each slab
     private int _hand;
 
     /// <summary>Bytes it may take; shrinking happens in steps, by <see cref="Trim"/>.</summary>
@@ -41,8 +41,8 @@ internal sealed unsafe partial class DataCache : IDisposable
     {
         if (_index.TryGetValue(unit, out int slot))
         {
-            Invariant.Holds(_slots[slot].Checksum == checksum); // whoever changes a unit removes it here
-            _slots[slot].Referenced = true;
+            Invariant.Holds(SlotAt(slot).Checksum == checksum); // whoever changes a unit removes it here
+            SlotAt(slot).Referenced = true;
             if (Crc32C.CopyBlock(Block(slot), destination) == checksum)
             {
                 Hits++;
@@ -65,11 +65,11 @@ internal sealed unsafe partial class DataCache : IDisposable
             }
 
             _index.Add(unit, slot);
-            _slots[slot].Unit = unit;
-            _slots[slot].Referenced = false;
+            SlotAt(slot).Unit = unit;
+            SlotAt(slot).Referenced = false;
         }
 
-        _slots[slot].Checksum = checksum;
+        SlotAt(slot).Checksum = checksum;
         block.CopyTo(Block(slot));
     }
 
@@ -110,37 +110,35 @@ internal sealed unsafe partial class DataCache : IDisposable
     {
         if (_index.Count > 0 && _index.Remove(unit, out int slot))
         {
-            _slots[slot].Unit = 0;
-            _free.Push(slot);
+            SlotAt(slot).Unit = 0;
+            _free.Add(slot);
         }
     }
 
-    /// <summary>Gives memory beyond the budget back, a bounded part of it per call.</summary>
-    public void Trim()
+    /// <summary>Gives one slab back if it takes more than its budget.</summary>
+    /// <returns>True if it still takes more.</returns>
+    public bool Trim()
     {
-        for (int i = 0; i < MostSlabsFreedAtOnce && Bytes > Budget && _slabs.Count > 0; i++)
+        if (Bytes <= Budget || _slabs.Count == 0)
         {
-            int first = (_slabs.Count - 1) * SlabBlocks;
-            for (int slot = first; slot < first + SlabBlocks; slot++)
-            {
-                if (_slots[slot].Unit != 0)
-                {
-                    _index.Remove(_slots[slot].Unit);
-                    _slots[slot].Unit = 0;
-                }
-            }
+            return false;
+        }
 
-            _ = Unmap(_slabs[^1], SlabBytes);
-            _slabs.RemoveAt(_slabs.Count - 1);
-            int[] kept = _free.Where(slot => slot < first).ToArray();
-            _free.Clear();
-            foreach (int slot in kept)
+        foreach (Slot slot in _slots[^1])
+        {
+            if (slot.Unit != 0)
             {
-                _free.Push(slot);
+                _index.Remove(slot.Unit);
             }
         }
 
-        _hand = 0;
+        _ = Unmap(_slabs[^1], SlabBytes);
+        _slabs.RemoveAt(_slabs.Count - 1);
+        _slots.RemoveAt(_slots.Count - 1);
+        int slots = _slabs.Count * SlabBlocks;
+        _free.RemoveAll(slot => slot >= slots);
+        _hand = _hand < slots ? _hand : 0;
+        return Bytes > Budget;
     }
 
     public void Dispose()
@@ -151,35 +149,34 @@ internal sealed unsafe partial class DataCache : IDisposable
         }
 
         _slabs.Clear();
+        _slots.Clear();
         _index.Clear();
         _free.Clear();
     }
 
     private bool TryTakeSlot(out int slot)
     {
-        if (_free.TryPop(out slot))
+        if (_free.Count > 0 || (!IsFull && TryAddSlab()))
         {
+            slot = _free[^1];
+            _free.RemoveAt(_free.Count - 1);
             return true;
         }
 
-        if (!IsFull && TryAddSlab())
-        {
-            slot = _free.Pop();
-            return true;
-        }
-
+        // If all blocks that the hand passes were used again, this one is not taken in.
+        slot = 0;
         int slots = _slabs.Count * SlabBlocks;
-        for (int looked = 0; looked < 2 * slots; looked++)
+        for (int looked = 0; looked < Math.Min(2 * slots, LongestSweep); looked++)
         {
             int candidate = _hand;
             _hand = (_hand + 1) % slots;
-            if (_slots[candidate].Referenced)
+            if (SlotAt(candidate).Referenced)
             {
-                _slots[candidate].Referenced = false;
+                SlotAt(candidate).Referenced = false;
                 continue;
             }
 
-            _index.Remove(_slots[candidate].Unit);
+            _index.Remove(SlotAt(candidate).Unit);
             slot = candidate;
             return true;
         }
@@ -200,19 +197,16 @@ internal sealed unsafe partial class DataCache : IDisposable
         HugePages.Prefer(slab, SlabBytes);
         int first = _slabs.Count * SlabBlocks;
         _slabs.Add(slab);
-        if (_slots.Length < first + SlabBlocks)
-        {
-            Array.Resize(ref _slots, Math.Max(first + SlabBlocks, _slots.Length * 2));
-        }
-
+        _slots.Add(new Slot[SlabBlocks]);
         for (int i = SlabBlocks - 1; i >= 0; i--)
         {
-            _slots[first + i] = default;
-            _free.Push(first + i);
+            _free.Add(first + i);
         }
 
         return true;
     }
+
+    private ref Slot SlotAt(int slot) => ref _slots[slot / SlabBlocks][slot % SlabBlocks];
 
     private Span<byte> Block(int slot) =>
         new((byte*)_slabs[slot / SlabBlocks] + (long)(slot % SlabBlocks) * BlockSize, BlockSize);

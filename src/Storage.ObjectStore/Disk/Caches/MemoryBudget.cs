@@ -10,8 +10,11 @@ internal sealed class MemoryBudget
 {
     private const long GrowthPerLook = 64 << 20;
     private const long MostIdleBuffers = 16 << 20;
+    private const long DatabaseShrinkPerLook = 16 << 20; // the loop frees those blocks, within about 2 ms
+    private const long CachedPerCollection = 2 << 20;
     private const int LooksUntilUnneeded = 5;
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_shrinkPause = TimeSpan.FromMilliseconds(1);
     private static readonly TimeSpan s_trimPause = TimeSpan.FromSeconds(15);
     private readonly IEventLoop _loop;
     private readonly MetadataDatabase _database;
@@ -19,12 +22,14 @@ internal sealed class MemoryBudget
     private readonly StoreHealth _health;
     private readonly DiskStoreOptions _options;
     private readonly long _ringLength;
-    private readonly Func<long> _metadataBytes;
+    private readonly Func<OnodeCache> _objects;
     private ILoopTimer? _timer;
     private MemoryAccount.Member? _memory;
     private long _target;
     private TimeSpan _lastTrim;
     private int _looksAtIdleBuffers;
+    private long _cachedSinceCollection;
+    private bool _isShrinking;
 
     /// <summary>Sizes the caches as the options say.</summary>
     /// <param name="loop">The store's loop.</param>
@@ -33,7 +38,7 @@ internal sealed class MemoryBudget
     /// <param name="health">Ends the looks once the store is closed.</param>
     /// <param name="options">The first sizes, and the target.</param>
     /// <param name="ringLength">Bytes of the journal ring.</param>
-    /// <param name="metadataBytes">Tells what objects' metadata takes.</param>
+    /// <param name="objects">Gives the cache of objects' metadata, which is made later.</param>
     public MemoryBudget(
         IEventLoop loop,
         MetadataDatabase database,
@@ -41,11 +46,11 @@ internal sealed class MemoryBudget
         StoreHealth health,
         DiskStoreOptions options,
         long ringLength,
-        Func<long> metadataBytes
+        Func<OnodeCache> objects
     )
     {
         (_loop, _database, _cache, _health) = (loop, database, cache, health);
-        (_options, _ringLength, _metadataBytes) = (options, ringLength, metadataBytes);
+        (_options, _ringLength, _objects) = (options, ringLength, objects);
         MetadataBudget = options.MetadataCacheBytes;
         cache.Budget = options.DataCacheBytes;
         TargetBytes = options.MemoryTargetBytes;
@@ -85,6 +90,21 @@ internal sealed class MemoryBudget
     public long JournalLimit =>
         _target == 0 ? _ringLength : Math.Min(_ringLength, Math.Max(3L * BufferPool.LargestBuffer, _target / 4));
 
+    /// <summary>
+    /// Counts metadata that has come into the cache. The garbage collector stops all threads for as long as it takes
+    /// to move the young objects that survive, and everything in a cache survives. Left alone, it would run after tens
+    /// of megabytes, for tens of milliseconds; so it is run after every few.
+    /// </summary>
+    public void OnCached(int bytes)
+    {
+        _cachedSinceCollection += bytes;
+        if (_cachedSinceCollection >= CachedPerCollection && _target > 0)
+        {
+            _cachedSinceCollection = 0;
+            GC.Collect(1, GCCollectionMode.Forced, blocking: false); // a full one that it causes runs in the background
+        }
+    }
+
     /// <summary>The store is closed: its share is the others'.</summary>
     public void Stop()
     {
@@ -108,12 +128,16 @@ internal sealed class MemoryBudget
         MemorySplit split = _memory!.Divide(
             _target,
             resident,
-            new MemorySplit(_metadataBytes(), _database.CacheUsage, _cache.Bytes)
+            new MemorySplit(_objects().Bytes, _database.CacheUsage, _cache.Bytes)
         );
         MetadataBudget = split.Metadata;
-        _database.SetCacheCapacity(split.Database);
+        _database.SetCacheCapacity(Math.Max(split.Database, _database.CacheUsage - DatabaseShrinkPerLook));
         _cache.Budget = Math.Min(split.Data, _cache.Bytes + GrowthPerLook);
-        _cache.Trim();
+        if (!_isShrinking)
+        {
+            Shrink();
+        }
+
         GiveIdleBuffersToCache();
         long target = _memory.ProcessTarget;
         if (resident > target + target / 50 && _memory.IsFirst && _loop.Now - _lastTrim > s_trimPause)
@@ -125,6 +149,16 @@ internal sealed class MemoryBudget
         }
 
         Arm();
+    }
+
+    // In slices, between which the loop serves others.
+    private void Shrink()
+    {
+        _isShrinking = !_health.IsClosed && (_cache.Trim() || _objects().Shrink());
+        if (_isShrinking)
+        {
+            _loop.Schedule(s_shrinkPause, static state => ((MemoryBudget)state!).Shrink(), this);
+        }
     }
 
     // What a burst of writes has left would else keep blocks out of the cache for good.

@@ -51,6 +51,9 @@ internal sealed class Onode(DiskCollection collection, ObjectId id) : ILinked<On
     /// <summary>Looked up again since it came into the cache, or since it came by for eviction.</summary>
     public bool WasUsed { get; set; }
 
+    /// <summary>Bytes of its record when it was read from the database; they count against the cache.</summary>
+    public int RecordBytes { get; init; }
+
     // Order in which the cache's entries come by for eviction.
     public Onode? Previous { get; set; }
 

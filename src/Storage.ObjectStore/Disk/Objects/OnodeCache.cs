@@ -11,14 +11,20 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="database">Has all that is not here.</param>
 /// <param name="memory">Says how much may be here.</param>
 /// <param name="loader">Reads block maps.</param>
-internal sealed class OnodeCache(MetadataDatabase database, MemoryBudget memory, ChunkLoader loader) : IStoreView
+/// <param name="pressure">Learns of what only a checkpoint can take out of memory.</param>
+internal sealed class OnodeCache(MetadataDatabase database, MemoryBudget memory, ChunkLoader loader, DirtyMetadataLimit pressure) : IStoreView
 {
     private const int OnodeBytes = 1200; // with attributes, name and its places in tables, as measured
     private const int ChunkBytes = 800;
+    private const int LooksPerEntry = 16;
+    private const int LooksPerShrink = 512;
+    private const long LeastForCheckpoint = 16 << 20; // a smaller cache is not worth a checkpoint of its own
     private readonly Dictionary<CollectionId, DiskCollection> _collections = [];
     private readonly LinkedItems<Onode> _recent = new(); // in the order in which they come by for eviction
     private readonly WireWriter _key = new();
+    private readonly WireWriter _value = new(512);
     private DiskCollection? _lastCollection;
+    private long _recordBytes;
     private long _chunks;
 
     /// <summary>Every collection, with those that were removed.</summary>
@@ -28,7 +34,7 @@ internal sealed class OnodeCache(MetadataDatabase database, MemoryBudget memory,
     public bool HasShards { get; private set; }
 
     /// <summary>Bytes that it takes in memory, as estimated.</summary>
-    public long Bytes => _recent.Count * (long)OnodeBytes + _chunks * ChunkBytes;
+    public long Bytes => (_recent.Count * (long)OnodeBytes) + _recordBytes + (_chunks * ChunkBytes);
 
     /// <summary>The collection of that name, made if there never was one; it need not exist.</summary>
     public DiskCollection GetCollection(CollectionId id)
@@ -87,50 +93,94 @@ internal sealed class OnodeCache(MetadataDatabase database, MemoryBudget memory,
     /// <summary>The name's entry in the cache, read from the database if it was not there.</summary>
     public Onode Load(DiskCollection collection, ObjectId id)
     {
+        if (FindCached(collection, id) is { } cached)
+        {
+            return cached;
+        }
+
+        MetadataKeys.WriteObject(_key, collection.Id, id);
+        return Add(collection, id, ReadValue());
+    }
+
+    /// <summary>The name's entry if it is in the cache.</summary>
+    public static Onode? FindCached(DiskCollection collection, ObjectId id)
+    {
         if (collection.Onodes.TryGetValue(id, out Onode? onode))
         {
             onode.WasUsed = true;
-            return onode;
-        }
-
-        onode = new Onode(collection, id);
-        MetadataKeys.WriteObject(_key, collection.Id, id);
-        if (database.Get(_key.WrittenSpan) is { } value)
-        {
-            OnodeFormat.Read(value, onode);
-        }
-
-        collection.Onodes.Add(id, onode);
-        _recent.Add(onode);
-        if (Bytes > memory.MetadataBudget)
-        {
-            Evict();
         }
 
         return onode;
     }
 
+    /// <summary>Enters a name that is not in the cache.</summary>
+    /// <param name="collection">The collection.</param>
+    /// <param name="id">The name.</param>
+    /// <param name="record">What the database has under it now; empty for nothing.</param>
+    public Onode Add(DiskCollection collection, ObjectId id, ReadOnlySpan<byte> record)
+    {
+        var onode = new Onode(collection, id) { RecordBytes = record.Length };
+        if (record.IsEmpty)
+        {
+            pressure.Add(OnodeBytes); // as a rule, the object is about to be made
+        }
+        else
+        {
+            OnodeFormat.Read(record, onode);
+        }
+
+        collection.Onodes.Add(id, onode);
+        _recent.Add(onode);
+        _recordBytes += record.Length;
+        memory.OnCached(OnodeBytes + record.Length);
+        Evict(LooksPerEntry);
+        return onode;
+    }
+
+    /// <summary>Evicts some entries if the cache is above its budget. Not while a transaction is applied.</summary>
+    /// <returns>True if that has helped, and more should go.</returns>
+    public bool Shrink() => Evict(LooksPerShrink) && Bytes > memory.MetadataBudget;
+
     // Looks at a few only; those that cannot go yet, or were used since they last came by, come by again. So what the
     // running transaction holds stays: it was used just now, and a round is longer than all that one step of it looks
     // up.
-    private void Evict()
+    private bool Evict(int looks)
     {
-        for (int i = 0; i < 16 && Bytes > memory.MetadataBudget && _recent.Count > 64; i++)
+        int looked = 0,
+            pinned = 0;
+        for (; looked < looks && Bytes > memory.MetadataBudget && _recent.Count > 64; looked++)
         {
             Onode victim = _recent.First!;
             _recent.Remove(victim);
             if (victim.IsEvictable && !victim.WasUsed)
             {
-                victim.Collection.Onodes.Remove(victim.Id);
-                foreach (Chunk? chunk in victim.Chunks)
-                {
-                    _chunks -= chunk is null ? 0 : 1;
-                }
+                Forget(victim);
             }
             else
             {
+                pinned += victim.IsEvictable ? 0 : 1;
                 victim.WasUsed = false;
                 _recent.Add(victim);
+            }
+        }
+
+        if (pinned == looks && Bytes > Math.Max(LeastForCheckpoint, memory.MetadataBudget / 8 * 9))
+        {
+            pressure.RequestCheckpoint();
+        }
+
+        return pinned < looked;
+    }
+
+    private void Forget(Onode onode)
+    {
+        onode.Collection.Onodes.Remove(onode.Id);
+        _recordBytes -= onode.RecordBytes;
+        foreach (Chunk? chunk in onode.Chunks)
+        {
+            if (chunk is not null)
+            {
+                Drop(chunk); // a read under way must not take it for the object's present map
             }
         }
     }
@@ -144,11 +194,32 @@ internal sealed class OnodeCache(MetadataDatabase database, MemoryBudget memory,
             return known;
         }
 
-        if (index >= onode.PersistedChunks && !create)
+        if (index < onode.PersistedChunks)
+        {
+            MetadataKeys.WriteChunk(_key, onode.Number, index);
+            return AddChunk(onode, index, ReadValue());
+        }
+
+        if (!create)
         {
             return null;
         }
 
+        pressure.Add(2 * ChunkBytes); // a clone keeps its source's chunks in memory as well
+        return AddChunk(onode, index, default);
+    }
+
+    /// <summary>True if the database may have a chunk that is not in memory.</summary>
+    public static bool Lacks(Onode onode, int index) =>
+        index < onode.PersistedChunks && (index >= onode.Chunks.Length || onode.Chunks[index] is null);
+
+    /// <summary>Enters a chunk that is not in memory.</summary>
+    /// <param name="onode">The object.</param>
+    /// <param name="index">Which chunk.</param>
+    /// <param name="record">What the database has of it now; empty for nothing.</param>
+    public Chunk AddChunk(Onode onode, int index, ReadOnlySpan<byte> record)
+    {
+        Chunk?[] chunks = onode.Chunks;
         if (index >= chunks.Length)
         {
             Array.Resize(ref chunks, Math.Max(index + 1, Math.Min(chunks.Length * 2, index + 64)));
@@ -158,16 +229,20 @@ internal sealed class OnodeCache(MetadataDatabase database, MemoryBudget memory,
         var chunk = new Chunk(onode, index);
         chunks[index] = chunk;
         _chunks++;
-        if (index < onode.PersistedChunks)
+        if (!record.IsEmpty)
         {
-            MetadataKeys.WriteChunk(_key, onode.Number, index);
-            if (database.Get(_key.WrittenSpan) is { } value)
-            {
-                loader.Load(chunk, value);
-            }
+            loader.Load(chunk, record);
         }
 
+        memory.OnCached(ChunkBytes);
         return chunk;
+    }
+
+    private ReadOnlySpan<byte> ReadValue()
+    {
+        _value.Clear();
+        database.Read(_key.WrittenSpan, _value, cachedOnly: false);
+        return _value.WrittenSpan;
     }
 
     /// <summary>Chunks below this index may be there.</summary>

@@ -9,6 +9,7 @@ namespace Storage.ObjectStore.Disk;
 internal static class OnodeFormat
 {
     private const byte Version = 1;
+    private const int ChunksAt = 26;
 
     public static void Write(WireWriter writer, Onode onode)
     {
@@ -29,6 +30,12 @@ internal static class OnodeFormat
 
     public static ulong ReadNumber(ReadOnlySpan<byte> value) =>
         System.Buffers.Binary.BinaryPrimitives.ReadUInt64LittleEndian(value[1..]);
+
+    /// <summary>Where a record says that the object's block map is; zeroes if it is empty, or no such record.</summary>
+    public static (ulong Number, int Chunks) PeekBlockMap(ReadOnlySpan<byte> value) =>
+        value.Length >= ChunksAt + sizeof(int) && value[0] == Version
+            ? (ReadNumber(value), System.Buffers.Binary.BinaryPrimitives.ReadInt32LittleEndian(value[ChunksAt..]))
+            : default;
 
     public static void Read(ReadOnlySpan<byte> value, Onode onode)
     {

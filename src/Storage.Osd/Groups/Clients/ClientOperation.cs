@@ -63,6 +63,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
     /// <summary>How long it has waited until it was carried out.</summary>
     public TimeSpan Queued { get; set; }
 
+    /// <summary>How often it has waited for what it needs to be fetched.</summary>
+    public int FetchRounds { get; set; }
+
     /// <summary>See <see cref="OperationTrace.Durable"/>; null unless it is traced.</summary>
     public List<(OsdId Osd, TimeSpan At)>? Durable { get; private set; }
 
@@ -103,6 +106,7 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
         StepCount = request.StepCount;
         Arrived = now;
         Queued = TimeSpan.Zero;
+        FetchRounds = 0;
         Durable = (Flags & OperationFlags.Trace) == 0 ? null : [];
         if (_steps.Length < request.Steps.Length)
         {

@@ -16,7 +16,9 @@ internal sealed class OperationQueue : IOperationWaits
     private readonly Recovery _recovery;
     private readonly WriteGate _gate;
     private readonly ReadLease _lease;
+    private readonly OperationFetches _fetches;
     private readonly Action<ClientOperation> _carryOut;
+    private readonly Action<ClientOperation, ObjectId> _fetched;
 
     private readonly Queue<ClientOperation> _forActive = new();
     private readonly Dictionary<ObjectId, Queue<ClientOperation>> _forObject = [];
@@ -33,6 +35,7 @@ internal sealed class OperationQueue : IOperationWaits
         Recovery recovery,
         WriteGate gate,
         ReadLease lease,
+        OperationFetches fetches,
         Action<ClientOperation> carryOut
     )
     {
@@ -43,7 +46,9 @@ internal sealed class OperationQueue : IOperationWaits
         _recovery = recovery;
         _gate = gate;
         _lease = lease;
+        _fetches = fetches;
         _carryOut = carryOut;
+        _fetched = (_, id) => RetryObject(id);
     }
 
     /// <summary>While this OSD is the primary: no other one was in any map since this one.</summary>
@@ -92,6 +97,12 @@ internal sealed class OperationQueue : IOperationWaits
             // no effect any more.
             _host.Drop(operation);
         }
+        else if (_forObject.TryGetValue(operation.Object, out Queue<ClientOperation>? queue))
+        {
+            // Behind those that came before, also while clients are paused: those go to the group's queue later.
+            queue.Enqueue(operation);
+            _fetches.ReadAhead(operation);
+        }
         else if (!_state.CanServe)
         {
             _host.Reached(
@@ -100,10 +111,6 @@ internal sealed class OperationQueue : IOperationWaits
                     : RarePath.WaitedForActive
             );
             _forActive.Enqueue(operation);
-        }
-        else if (_forObject.TryGetValue(operation.Object, out Queue<ClientOperation>? queue))
-        {
-            queue.Enqueue(operation); // behind those that came before
         }
         else
         {
@@ -125,6 +132,14 @@ internal sealed class OperationQueue : IOperationWaits
         }
 
         bool ready = operation.IsWrite ? _gate.IsOpen(operation.Object) : !_state.Missing.ContainsKey(operation.Object);
+
+        // Without a lease, earlier operations on the object may wait for that, and this one must get behind them.
+        if (ready && _lease.IsHeld && _fetches.TryBegin(operation, _fetched))
+        {
+            LineUp(operation, operation.Object);
+            return;
+        }
+
         ObjectId wanted = operation.Object;
         if (ready && !operation.IsWrite)
         {
@@ -385,6 +400,7 @@ internal sealed class OperationQueue : IOperationWaits
             {
                 return _forSpace.Contains(id)
                     ? "waits for room that its nearly full disk gets back with its next checkpoint"
+                    : queue.Peek().FetchRounds > 0 && _gate.IsOpen(id) ? $"waits for the disk to read the metadata of {id}"
                     : $"waits for the recovery of {id}";
             }
         }

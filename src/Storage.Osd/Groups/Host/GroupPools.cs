@@ -12,6 +12,8 @@ namespace Storage.Osd;
 internal sealed class GroupPools
 {
     private readonly Spares<Transaction> _transactions = new();
+    private readonly Spares<OperationWait> _waits = new();
+    private OperationWait? _idleWait;
 
     public Spares<InFlightWrite> Writes { get; } = new();
 
@@ -30,6 +32,17 @@ internal sealed class GroupPools
 
     /// <summary>The data of a write, until it is sent to all members.</summary>
     public List<BufferSegment> Pieces { get; } = [];
+
+    /// <summary>Counts the fetches of the next operation, which as a rule needs none.</summary>
+    public OperationWait IdleWait => _idleWait ??= _waits.Take() ?? new OperationWait(_waits);
+
+    /// <summary>Takes <see cref="IdleWait"/> for an operation that has to wait.</summary>
+    public OperationWait TakeIdleWait()
+    {
+        OperationWait wait = IdleWait;
+        _idleWait = null;
+        return wait;
+    }
 
     /// <summary>An empty one.</summary>
     public Transaction TakeTransaction()

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.ObjectStore;
 
 namespace Storage.Osd;
 
@@ -13,6 +14,8 @@ namespace Storage.Osd;
 internal sealed class ObjectCounts(IGroupEnvironment host, GroupState state, GroupStore store, SnapshotClones snapshots)
 {
     private const int Batch = 1024;
+
+    private readonly FetchRounds _fetches = new(static () => { }); // the next tick tries again
 
     // Objects up to here are in the new count; null while none is under way.
     private ObjectId? _countedTo;
@@ -43,6 +46,11 @@ internal sealed class ObjectCounts(IGroupEnvironment host, GroupState state, Gro
         {
             _countedTo = GroupStore.MetaObject;
             _objects = _bytes = 0;
+        }
+
+        if (!_fetches.TryPass(_countedTo, FetchBatch))
+        {
+            return;
         }
 
         // An object and its clones are counted together: a write changes both.
@@ -84,6 +92,9 @@ internal sealed class ObjectCounts(IGroupEnvironment host, GroupState state, Gro
         store.SubmitMeta();
         host.StateChanged();
     }
+
+    private void FetchBatch(ObjectId first, FetchWait wait) =>
+        host.Store.Fetcher.FetchListing(state.Collection, first, Batch, wait);
 
     /// <summary>A write changed an object that may be counted already.</summary>
     public void OnWrite(ObjectId id, long objects, long bytes)

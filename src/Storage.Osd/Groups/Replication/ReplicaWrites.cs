@@ -45,13 +45,64 @@ internal sealed class ReplicaWrites(
         Transaction Transaction
     );
 
-    public void Handle(OsdId from, ref WireReader reader, BufferSegment data)
+    /// <summary>Takes a write of the primary, unless metadata has to be fetched for it first.</summary>
+    /// <returns>False if <paramref name="wait"/> is pending; nothing has changed then.</returns>
+    public bool TryHandle(OsdId from, ref WireReader reader, BufferSegment data, FetchWait? wait)
     {
         if (from != state.Primary || !state.IsReplicaActive)
         {
-            return;
+            return true;
         }
 
+        StalledWrite write = Decode(from, ref reader, data, out PgVersion committed);
+        if (wait is not null)
+        {
+            Fetch(in write, wait);
+            if (wait.IsPending)
+            {
+                _pools.Return(write.Transaction);
+                return false;
+            }
+        }
+
+        host.AccountClient(data.Length);
+        if (!IsNext(in write))
+        {
+            _pools.Return(write.Transaction);
+            HandleRepeated(from, write.Entry.Version);
+            return true;
+        }
+
+        near.OnCommitted(committed);
+        if (_stalled.Count > 0 || !TryApply(in write))
+        {
+            host.Reached(RarePath.ReplicaWriteStalled);
+            _stalled.Enqueue(write);
+        }
+
+        return true;
+    }
+
+    /// <summary>Starts to fetch the metadata that a write needs, and changes nothing.</summary>
+    public void Fetch(ref WireReader reader, BufferSegment data, FetchWait wait)
+    {
+        StalledWrite write = Decode(OsdId.None, ref reader, data, out _);
+        Fetch(in write, wait);
+        _pools.Return(write.Transaction);
+    }
+
+    private void Fetch(in StalledWrite write, FetchWait wait)
+    {
+        IMetadataFetcher fetcher = host.Store.Fetcher;
+        fetcher.FetchSteps(write.Transaction.Steps, wait);
+        if (write.Entry.Clones.Length > 0)
+        {
+            fetcher.FetchForOmapChange(state.Collection, SnapshotIndex.Object, wait);
+        }
+    }
+
+    private StalledWrite Decode(OsdId from, ref WireReader reader, BufferSegment data, out PgVersion committed)
+    {
         bool withData = reader.ReadBoolean();
         var counts = new PgVersionAndCounts(reader.ReadPgVersion(), reader.ReadInt64(), reader.ReadInt64());
         PgLogEntry entry = PgLogEntry.Decode(ref reader);
@@ -60,31 +111,6 @@ internal sealed class ReplicaWrites(
         for (int i = 0; i < count; i++)
         {
             behind[i] = reader.ReadUInt64();
-        }
-
-        host.AccountClient(data.Length);
-        if (entry.Version <= state.Info.LastUpdate)
-        {
-            // Sent again. What is applied may not be durable yet, so the answer follows an empty transaction.
-            host.Reached(RarePath.ReplicaWriteRepeated);
-            store.SubmitMeta(CommitKind.ReplicaWrite, from, entry.Version);
-            return;
-        }
-
-        if (
-            entry.Version.Number
-            != (_stalled.Count > 0 ? _stalled.Last().Entry.Version.Number : state.Info.LastUpdate.Number) + 1
-        )
-        {
-            foreach (StalledWrite stalled in _stalled)
-            {
-                if (stalled.Entry.Version == entry.Version)
-                {
-                    return;
-                }
-            }
-
-            throw new MalformedDataException($"pg {state.Id}: write {entry.Version} follows {state.Info.LastUpdate}");
         }
 
         Transaction transaction = _pools.TakeTransaction();
@@ -107,16 +133,26 @@ internal sealed class ReplicaWrites(
             }
         }
 
-        if (reader.Remaining > 0)
-        {
-            near.OnCommitted(reader.ReadPgVersion());
-        }
+        committed = reader.Remaining > 0 ? reader.ReadPgVersion() : PgVersion.Zero;
+        return new StalledWrite(from, state.Interval, entry, withData, behind, counts, transaction);
+    }
 
-        var write = new StalledWrite(from, state.Interval, entry, withData, behind, counts, transaction);
-        if (_stalled.Count > 0 || !TryApply(in write))
+    private bool IsNext(in StalledWrite write) =>
+        write.Entry.Version > state.Info.LastUpdate
+        && write.Entry.Version.Number
+            == (_stalled.Count > 0 ? _stalled.Last().Entry.Version.Number : state.Info.LastUpdate.Number) + 1;
+
+    private void HandleRepeated(OsdId from, PgVersion version)
+    {
+        if (version <= state.Info.LastUpdate)
         {
-            host.Reached(RarePath.ReplicaWriteStalled);
-            _stalled.Enqueue(write);
+            // What is applied may not be durable yet, so the answer follows an empty transaction.
+            host.Reached(RarePath.ReplicaWriteRepeated);
+            store.SubmitMeta(CommitKind.ReplicaWrite, from, version);
+        }
+        else if (!_stalled.Any(stalled => stalled.Entry.Version == version))
+        {
+            throw new MalformedDataException($"pg {state.Id}: write {version} follows {state.Info.LastUpdate}");
         }
     }
 

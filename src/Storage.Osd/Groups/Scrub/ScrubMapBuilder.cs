@@ -72,6 +72,8 @@ internal sealed class ScrubMapBuilder(
 
         public ObjectId Object => Entry.Object;
 
+        public FetchRounds Fetches => field ??= new FetchRounds(() => builder.OnFetched(this));
+
         public void OnRead(int index, ReadStatus status, BufferSegment data) => builder.OnRead(this, status, data);
     }
 
@@ -95,6 +97,10 @@ internal sealed class ScrubMapBuilder(
             host.Cancel(turn);
         }
     }
+
+    /// <summary>Fetches what <see cref="ListRange"/> reads for a range of the usual length.</summary>
+    public static void FetchRange(IGroupEnvironment host, GroupState state, ObjectId? after, FetchWait wait) =>
+        host.Store.FetchListedObjects(state.Collection, after, (host.Options.ScrubChunkObjects * 4) + 2, null, wait);
 
     /// <summary>Objects after a cursor, up to an end if one is given, all clones of a name together; not many more than
     /// asked for.</summary>
@@ -168,7 +174,7 @@ internal sealed class ScrubMapBuilder(
     }
 
     // One turn: up to the next piece that costs something, which gets a turn of its own.
-    // Returns false if a read goes on.
+    // Returns false if a read or a fetch goes on.
     private bool Continue(ScrubBuild build)
     {
         bool worked = false;
@@ -180,6 +186,11 @@ internal sealed class ScrubMapBuilder(
                 {
                     Finish(build);
                     return true;
+                }
+
+                if (!build.Fetches.TryPass(build, FetchNextObject))
+                {
+                    return false;
                 }
 
                 BeginObject(build, build.Objects[build.Next++]);
@@ -198,6 +209,11 @@ internal sealed class ScrubMapBuilder(
                 worked = true;
                 if (build.OmapFrom is not null)
                 {
+                    if (!build.Fetches.TryPass(build, FetchOmap))
+                    {
+                        return false;
+                    }
+
                     DigestOmap(build);
                 }
                 else if (!DigestData(build))
@@ -210,6 +226,27 @@ internal sealed class ScrubMapBuilder(
                 build.Entries.Add(build.Entry);
                 build.InObject = false;
             }
+        }
+    }
+
+    private void FetchNextObject(ScrubBuild build, FetchWait wait) =>
+        host.Store.Fetcher.FetchObject(
+            state.Collection,
+            build.Objects[build.Next],
+            0,
+            build.Deep ? long.MaxValue : 0,
+            DataUse.Read,
+            wait
+        );
+
+    private void FetchOmap(ScrubBuild build, FetchWait wait) =>
+        host.Store.Fetcher.FetchOmap(state.Collection, build.Object, build.OmapFrom, OmapEntries + 1, wait);
+
+    private void OnFetched(ScrubBuild build)
+    {
+        if (!state.IsRemoved && ReferenceEquals(_build, build))
+        {
+            QueueNextTurn(build, 0);
         }
     }
 

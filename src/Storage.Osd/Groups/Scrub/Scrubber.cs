@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.ObjectStore;
 using Storage.Osd.Protocol;
 using Storage.Wire;
 
@@ -31,6 +32,7 @@ internal sealed class Scrubber
     private TimeSpan _verifyAt = GroupState.Never;
     private int _failedVerifications;
     private ScrubWish _wish = ScrubWish.None;
+    private FetchRounds? _rangeFetches;
     private ulong _lastSequence;
     private TimeSpan _retryAt = GroupState.Never;
 
@@ -226,6 +228,13 @@ internal sealed class Scrubber
         }
 
         ObjectId? end = scrub.SkipToPlace();
+        _rangeFetches ??= new FetchRounds(() => _events.Wake(TimeSpan.Zero));
+        if (!_rangeFetches.TryPass(scrub.Cursor, (after, wait) => ScrubMapBuilder.FetchRange(_host, _state, after, wait)))
+        {
+            scrub.ResumeAt = _host.Now; // the next tick comes here again
+            return;
+        }
+
         _builder.ListRange(
             scrub.Cursor,
             end,

@@ -27,6 +27,7 @@ internal sealed class SnapshotTrimming(
     private readonly Dictionary<ObjectId, TrimStep> _steps = [];
     private readonly List<ObjectId> _trimmable = [];
     private readonly List<ulong> _dropped = [];
+    private FetchRounds? _indexFetches;
 
     /// <summary>Removed snapshots of which no member holds a clone, found in this interval while the group was
     /// clean.</summary>
@@ -38,8 +39,16 @@ internal sealed class SnapshotTrimming(
     // An object that waits for its turn, or whose trim is not durable everywhere yet.
     private sealed class TrimStep(SnapshotTrimming trimming, ObjectId id) : WorkItem
     {
+        private FetchRounds? _fetches;
+
         protected internal override bool Run()
         {
+            _fetches ??= new FetchRounds(() => trimming.OnFetched(id, this));
+            if (trimming.IsAllowed && !_fetches.TryPass(id, trimming.FetchClones))
+            {
+                return false;
+            }
+
             if (trimming.IsAllowed && trimming.TryTrim(id))
             {
                 return false;
@@ -91,6 +100,12 @@ internal sealed class SnapshotTrimming(
 
         foreach (ulong snapshot in Left.Ids())
         {
+            _indexFetches ??= new FetchRounds(Continue);
+            if (!_indexFetches.TryPass(snapshot, FetchIndex))
+            {
+                return;
+            }
+
             _trimmable.Clear();
             SnapshotIndex.List(
                 host.Store,
@@ -122,6 +137,41 @@ internal sealed class SnapshotTrimming(
                     host.Schedule(state.Work, step, WorkClass.Trim, 0);
                 }
             }
+        }
+    }
+
+    private void FetchIndex(ulong snapshot, FetchWait wait)
+    {
+        Span<byte> prefix = stackalloc byte[sizeof(ulong)];
+        System.Buffers.Binary.BinaryPrimitives.WriteUInt64BigEndian(prefix, snapshot);
+        int entries = host.Options.TrimObjectsPerGroup + _steps.Count;
+        host.Store.Fetcher.FetchOmap(state.Collection, SnapshotIndex.Object, prefix, entries, wait);
+    }
+
+    private void FetchClones(ObjectId id, FetchWait wait)
+    {
+        host.Store.Fetcher.FetchAttributes(state.Collection, id, wait);
+        if (wait.IsPending)
+        {
+            return;
+        }
+
+        _dropped.Clear();
+        snapshots.Peek(id).ToSet().Trim(state.Pool.RemovedSnapshots, _dropped);
+        foreach (ulong clone in _dropped)
+        {
+            host.Store.Fetcher.FetchWhole(state.Collection, id.WithSnapshot(clone), DataUse.Change, wait);
+        }
+
+        host.Store.Fetcher.FetchForOmapChange(state.Collection, SnapshotIndex.Object, wait);
+    }
+
+    private void OnFetched(ObjectId id, TrimStep step)
+    {
+        if (ReferenceEquals(_steps.GetValueOrDefault(id), step)) // else the interval is over
+        {
+            host.Finish(step);
+            host.Schedule(state.Work, step, WorkClass.Trim, 0);
         }
     }
 

@@ -87,6 +87,12 @@ internal sealed class ObjectSender(
 
         public readonly List<DataExtent> Kept = [];
 
+        /// <summary>The version that the target has, until the ranges that go out have been listed.</summary>
+        public PgVersion? Held;
+
+        public FetchRounds Fetches => field ??= new FetchRounds(() => sender.OnFetched(this));
+
+
         public bool Cancelled;
         public bool First = true;
         public bool LastSent;
@@ -194,7 +200,7 @@ internal sealed class ObjectSender(
         Cancel(target, id);
         var sending = new Sending(this, ++_lastSending, target, id, version, answers);
         Invariant.Holds(host.Store.TryStat(state.Collection, id, out sending.Size));
-        ListContent(sending, held);
+        sending.Held = held;
         _sending.Add((target, id), sending);
         return sending;
     }
@@ -256,8 +262,37 @@ internal sealed class ObjectSender(
         host.Schedule(state.Work, sending.Turn, sending.Class, (int)Math.Min(sending.Size, PieceBytes));
     }
 
+    private void FetchPiece(Sending sending, FetchWait wait)
+    {
+        host.Store.Fetcher.FetchWhole(state.Collection, sending.Object, DataUse.Read, wait);
+        if (sending.OmapFrom is { } from)
+        {
+            host.Store.Fetcher.FetchOmap(state.Collection, sending.Object, from, MostOmapEntries + 1, wait);
+        }
+    }
+
+    private void OnFetched(Sending sending)
+    {
+        if (!sending.Cancelled && !state.IsRemoved)
+        {
+            ReadPiece(sending);
+        }
+    }
+
     private void ReadPiece(Sending sending)
     {
+        sending.PendingReads = 1; // also while it waits for metadata, an answer that comes twice starts no other piece
+        if (!sending.Fetches.TryPass(sending, FetchPiece))
+        {
+            return;
+        }
+
+        if (sending.Held is { } held)
+        {
+            sending.Held = null;
+            ListContent(sending, held);
+        }
+
         sending.Piece.Clear();
         sending.Data.Clear();
         sending.Status = ReadStatus.Ok;
@@ -277,7 +312,6 @@ internal sealed class ObjectSender(
             }
         }
 
-        sending.PendingReads = 1;
         for (int i = 0; i < sending.Piece.Count; i++)
         {
             sending.PendingReads++;

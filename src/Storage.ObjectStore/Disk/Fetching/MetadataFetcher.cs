@@ -1,0 +1,205 @@
+using Storage.Cluster;
+using Storage.ObjectStore.Metadata;
+using Storage.Reactor;
+using Storage.Wire;
+
+namespace Storage.ObjectStore.Disk;
+
+/// <summary>
+/// The fetcher of a <see cref="DiskObjectStore"/>. What the <see cref="OnodeCache"/> lacks is first looked for in the
+/// database's own cache, which never blocks, and is read by other threads only if it is not there either. Omap entries
+/// and listings have no cache but the database's, so fetching them only fills that one. Loop only.
+/// </summary>
+/// <param name="database">Has all metadata as of the last checkpoint.</param>
+/// <param name="objects">Gets objects and their block maps.</param>
+/// <param name="dirty">Tells when a checkpoint begins.</param>
+/// <param name="threads">Read the database.</param>
+/// <param name="pressure">Makes changes wait while too much metadata waits for a checkpoint.</param>
+internal sealed class MetadataFetcher(
+    MetadataDatabase database,
+    OnodeCache objects,
+    DirtyState dirty,
+    FetchThreads threads,
+    DirtyMetadataLimit pressure
+) : IMetadataFetcher
+{
+    private const long ChunkBytes = Chunk.Blocks * StoreLimits.BlockSize;
+    private const int OmapPrefixLength = 9;
+
+    private readonly Spares<ObjectFetch> _spares = new();
+    private readonly WireWriter _key = new();
+    private readonly WireWriter _value = new(512);
+    private ObjectFetch? _newest;
+    private long _readsNotBlocking;
+
+    public long Fetches { get; private set; }
+
+    public long BlockingReads => MetadataDatabase.BlocksReadByThisThread - _readsNotBlocking;
+
+    /// <summary>The threads, which have to be stopped before the database is closed.</summary>
+    public FetchThreads Threads => threads;
+
+    /// <summary>The store is mounted: what the loop reads from now on keeps others waiting.</summary>
+    public void OnMounted()
+    {
+        _readsNotBlocking = MetadataDatabase.BlocksReadByThisThread;
+        pressure.IsMounted = true;
+    }
+
+    /// <summary>Empties the database's cache, and gives it a size; for tests.</summary>
+    public void EmptyDatabaseCache(long bytes)
+    {
+        database.SetCacheCapacity(0);
+        database.SetCacheCapacity(bytes);
+    }
+
+    public void FetchObject(CollectionId collection, ObjectId id, long offset, long length, DataUse use, FetchWait wait)
+    {
+        if (use != DataUse.Read && pressure.IsExceeded)
+        {
+            pressure.Await(wait);
+        }
+
+        offset = Math.Clamp(offset, 0, StoreLimits.LargestObject);
+        length = Math.Clamp(length, 0, StoreLimits.LargestObject);
+        int first = (int)(offset / ChunkBytes);
+        int end = length == 0 ? first : (int)((offset + length + ChunkBytes - 1) / ChunkBytes);
+        if (FindOrFetch(collection, id, first, end, wait) is { } onode)
+        {
+            FetchChunks(onode, first, Math.Min(end, onode.PersistedChunks), wait);
+        }
+    }
+
+    public void FetchOmap(CollectionId collection, ObjectId id, ReadOnlySpan<byte> key, int entries, FetchWait wait)
+    {
+        if (FindOrFetch(collection, id, 0, 0, wait) is { OmapPersisted: true } onode)
+        {
+            MetadataKeys.WriteOmap(_key, onode.OmapNumber, key);
+            Warm(entries > 0 ? KeyWalk.Listing(OmapPrefixLength, entries) : KeyWalk.Lookup, wait);
+        }
+    }
+
+    // OmapWriter looks for the last stored key once, to know which removals need no tombstone.
+    public void FetchForOmapChange(CollectionId collection, ObjectId id, FetchWait wait)
+    {
+        if (FindOrFetch(collection, id, 0, 0, wait) is { OmapPersisted: true } onode && onode.Omap?.LastPersisted is null)
+        {
+            MetadataKeys.WriteOmap(_key, onode.OmapNumber + 1, default);
+            Warm(KeyWalk.Previous, wait);
+        }
+    }
+
+    public void FetchListing(CollectionId collection, ObjectId? first, int limit, FetchWait wait)
+    {
+        MetadataKeys.WriteObjects(_key, collection);
+        int prefixLength = _key.Length;
+        if (first is not null)
+        {
+            MetadataKeys.WriteObject(_key, collection, first);
+        }
+
+        Warm(KeyWalk.Listing(prefixLength, limit), wait);
+    }
+
+    /// <summary>The cached entry of a name. Null if there is no such collection, or if the entry is being fetched,
+    /// together with some chunks.</summary>
+    private Onode? FindOrFetch(CollectionId collectionId, ObjectId id, int firstChunk, int endChunk, FetchWait wait)
+    {
+        if (objects.FindCollection(collectionId) is not { } collection)
+        {
+            return null;
+        }
+
+        if (OnodeCache.FindCached(collection, id) is { } cached)
+        {
+            return cached;
+        }
+
+        if (_newest?.Covers(collection, id, firstChunk, endChunk, wait) == true)
+        {
+            return null; // the step before has asked for it
+        }
+
+        MetadataKeys.WriteObject(_key, collectionId, id);
+        if (TryReadCached())
+        {
+            return objects.Add(collection, id, _value.WrittenSpan);
+        }
+
+        StartObjectFetch(collection, id, 0, firstChunk, endChunk, wait);
+        return null;
+    }
+
+    private void FetchChunks(Onode onode, int first, int end, FetchWait wait)
+    {
+        for (int index = first; index < end; index++)
+        {
+            if (!OnodeCache.Lacks(onode, index))
+            {
+                continue;
+            }
+
+            if (_newest?.Covers(onode.Collection, onode.Id, index, end, wait) == true)
+            {
+                return;
+            }
+
+            MetadataKeys.WriteChunk(_key, onode.Number, index);
+            if (!TryReadCached())
+            {
+                StartObjectFetch(onode.Collection, onode.Id, onode.Number, index, end, wait);
+                return;
+            }
+
+            objects.AddChunk(onode, index, _value.WrittenSpan);
+        }
+    }
+
+    private bool TryReadCached()
+    {
+        _value.Clear();
+        return database.Read(_key.WrittenSpan, _value, cachedOnly: true);
+    }
+
+    private void StartObjectFetch(DiskCollection collection, ObjectId id, ulong number, int first, int end, FetchWait wait)
+    {
+        _newest = _spares.Take() ?? new ObjectFetch(database, objects, dirty, _spares);
+        _newest.Begin(collection, id, number, first, end, wait);
+        Start(_newest, wait);
+    }
+
+    private void Warm(KeyWalk walk, FetchWait wait)
+    {
+        if (!database.Walk(_key.WrittenSpan, walk, cachedOnly: true))
+        {
+            Start(new CacheWarming(database, _key.ToArray(), walk, wait), wait);
+        }
+    }
+
+    private void Start(IFetchJob job, FetchWait wait)
+    {
+        Fetches++;
+        wait.Add();
+        long before = threads.IsInline ? MetadataDatabase.BlocksReadByThisThread : 0;
+        threads.Run(job);
+        _readsNotBlocking += threads.IsInline ? MetadataDatabase.BlocksReadByThisThread - before : 0;
+    }
+
+    /// <summary>Reads keys only for the database's cache to have them.</summary>
+    private sealed class CacheWarming(MetadataDatabase database, byte[] key, KeyWalk walk, FetchWait wait) : IFetchJob
+    {
+        public void Read()
+        {
+            try
+            {
+                database.Walk(key, walk, cachedOnly: false);
+            }
+            catch (IOException)
+            {
+                // The call that needs these keys reads them again on the loop, and fails there.
+            }
+        }
+
+        public void Finish() => wait.Complete();
+    }
+}
