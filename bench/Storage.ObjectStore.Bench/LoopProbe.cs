@@ -40,7 +40,7 @@ internal static partial class LoopProbe
         string text = string.Create(
             CultureInfo.InvariantCulture,
             $"{s_stalls} of {s_periods} timers were over 5 ms late; garbage collections stopped the loop for up to "
-                + $"{s_longestCollection.TotalMilliseconds:F1} ms; {GC.CollectionCount(2) - s_fullCollections} full ones"
+                + $"{s_longestCollection.TotalMilliseconds:F1} ms; {GC.CollectionCount(2) - s_fullCollections} full"
         );
         (s_longestCollection, s_periods, s_stalls, s_fullCollections) = (default, 0, 0, GC.CollectionCount(2));
         return text;

@@ -50,6 +50,34 @@ public sealed class FetchTests
     }
 
     [Fact]
+    public void AMountFetchesWhatItsJournalNeedsWithManyThreads()
+    {
+        using var kit = new StoreKit(threads: true);
+        Fill(kit);
+        DiskObjectStore store = kit.Open();
+        var commits = new CommitLog();
+        var transaction = new Transaction();
+        for (int i = 0; i < Objects; i += 20)
+        {
+            Write(kit, transaction, Id(i), Far + 1, Content(i)[..10]);
+            store.Submit(transaction, commits, 0);
+            transaction.Clear();
+        }
+
+        Assert.True(kit.RunUntil(() => commits.Committed.Count == Objects / 20));
+        store.Abandon();
+        store = Open(kit, kit.Options with { InlineCheckpoints = false });
+        Assert.True(store.Fetcher.Fetches > 0);
+        for (int i = 0; i < Objects; i += 20)
+        {
+            byte[] expected = [Content(i)[0], .. Content(i)[..10], .. Content(i)[11..]];
+            Assert.Equal(expected, kit.Read(store, s_collection, Id(i), Far, 4096).Data);
+        }
+
+        store.Abandon();
+    }
+
+    [Fact]
     public void ACallWithoutAFetchIsAnsweredAndCountedAsBlocking()
     {
         using var kit = new StoreKit();
@@ -144,7 +172,9 @@ public sealed class FetchTests
         DiskObjectStore store = Open(kit, kit.Options);
         var wait = new FetchRounds(() => Assert.Fail("the store is closed"));
         long[] extremes = [long.MinValue, -1, 0, 1, int.MaxValue, long.MaxValue];
-        foreach ((long offset, long length) in extremes.SelectMany(offset => extremes.Select(length => (offset, length))))
+        foreach (
+            (long offset, long length) in extremes.SelectMany(offset => extremes.Select(length => (offset, length)))
+        )
         {
             store.Fetcher.FetchObject(s_collection, Id(5), offset, length, DataUse.Change, wait);
             store.Fetcher.FetchObject(new CollectionId(new PgId(9, 9)), Id(5), offset, length, DataUse.Read, wait);

@@ -97,7 +97,15 @@ internal sealed class StoreParts : IDisposable
         Ledger = new SpaceLedger(Space, Freed, Overlays, References, SpaceParts.Changes);
         var pressure = new DirtyMetadataLimit(loop, Memory, _dirty, Health, () => Checkpointer!.Request());
         Objects = new OnodeCache(database, Memory, new ChunkLoader(Overlays, _dirty, Pool, _mounted), pressure);
-        Fetcher = new MetadataFetcher(database, Objects, _dirty, new FetchThreads(loop, options.InlineCheckpoints), pressure);
+        Fetcher = new MetadataFetcher(
+            database,
+            Objects,
+            SpaceParts,
+            _dirty,
+            Health,
+            new FetchThreads(loop, options.InlineCheckpoints),
+            pressure
+        );
         var compressed = new CompressedBlocks(Objects, References, Space, Overlays, Ledger, _dirty);
         _maps = new BlockMaps(Objects, References, Space, Overlays, compressed, _dirty, _writeBack);
         _installer = new BlockInstaller(Overlays, Ledger, References, Space, _dirty, Cache, Pool);
@@ -279,8 +287,8 @@ internal sealed class StoreParts : IDisposable
             Database,
             Pool,
             _mounted,
-            new MetadataLoader(Database, Objects, Logs, SpaceParts, References, Options),
-            new JournalReplay(Journal, _steps, Space),
+            new MetadataLoader(Database, Objects, Fetcher, Logs, SpaceParts, References, Options),
+            new JournalReplay(Journal, _steps, Space, Fetcher),
             Journal,
             Numbers
         );

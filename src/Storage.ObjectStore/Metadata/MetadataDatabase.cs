@@ -47,11 +47,6 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         _flushOptions = Api.rocksdb_flushoptions_create();
     }
 
-    /// <summary>What the file system has left for the database. As much as it takes does not count: a compaction writes
-    /// nearly all of it anew before the old files go. Blocking.</summary>
-    public long RoomBytes =>
-        Math.Max(0, new DriveInfo(_path).AvailableFreeSpace - new DirectoryInfo(_path).EnumerateFiles().Sum(LengthOf));
-
     /// <summary>Reads one value; null if there is none.</summary>
     public byte[]? Get(ReadOnlySpan<byte> key)
     {
@@ -169,18 +164,6 @@ internal sealed unsafe class MetadataDatabase : IDisposable
 
         Check(error, "metadata read");
         return true;
-    }
-
-    private static long LengthOf(FileInfo file)
-    {
-        try
-        {
-            return file.Length;
-        }
-        catch (FileNotFoundException)
-        {
-            return 0; // a compaction was done with it meanwhile
-        }
     }
 
     /// <summary>Bytes the block cache holds.</summary>

@@ -142,7 +142,17 @@ internal sealed partial class PlacementGroup
         _peering = new Peering(host, _state, _store, _merger, _survivors, _peeringMember, _lease, _findings, this);
         _messageFetches = new MessageFetches(host, _state, _replicaWrites);
         _operationFetches = new OperationFetches(host, _state, _snapshots);
-        _operations = new OperationQueue(host, _state, _snapshots, _scrubber, _recovery, gate, _lease, _operationFetches, CarryOut)
+        _operations = new OperationQueue(
+            host,
+            _state,
+            _snapshots,
+            _scrubber,
+            _recovery,
+            gate,
+            _lease,
+            _operationFetches,
+            CarryOut
+        )
         {
             PrimarySince = history.SameIntervalSince,
         };

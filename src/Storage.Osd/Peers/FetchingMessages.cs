@@ -27,7 +27,12 @@ internal sealed class FetchingMessages(OsdState state, FetchingMessages.Receiver
     private long _bytes;
 
     /// <summary>Takes a whole message in.</summary>
-    public delegate void Receiver(IConnection connection, MessageType type, ReadOnlySpan<byte> body, BufferSegment data);
+    public delegate void Receiver(
+        IConnection connection,
+        MessageType type,
+        ReadOnlySpan<byte> body,
+        BufferSegment data
+    );
 
     /// <summary>PGs and connections that have waiting messages.</summary>
     public int Count => _lines.Count;

@@ -31,7 +31,7 @@ internal sealed class DirtyMetadataLimit(
     private long _bytes; // pinned since the checkpoint of that generation began
     private long _requestedIn;
 
-    /// <summary>True if so much has changed during a checkpoint that further changes should wait for the next.</summary>
+    /// <summary>True if so much has changed during a checkpoint that more changes should wait for the next.</summary>
     public bool IsExceeded => _generation == dirty.Generation && _bytes > 2 * Limit;
 
     // A checkpoint needs about as much again, for the copies that it hands to the database.

@@ -29,6 +29,7 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     private readonly object _lock = new();
     private readonly Queue<IFetchJob> _jobs = new();
     private readonly List<Thread> _threads = [];
+    private readonly object _doneLock = new();
     private List<IFetchJob> _done = [];
     private List<IFetchJob> _finishing = []; // the loop's alone
     private int _awake; // threads that work, or have been woken
@@ -41,9 +42,19 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     /// <summary>How long a job takes that is read inline.</summary>
     public TimeSpan InlineDelay { get; set; }
 
+    /// <summary>True while the caller waits with <see cref="BlockForSome"/>, and not through the loop.</summary>
+    public bool IsAwaited { get; set; }
+
     /// <summary>Starts a job. Called on the loop.</summary>
     public void Run(IFetchJob job)
     {
+        if (inline && IsAwaited)
+        {
+            job.Read();
+            _done.Add(job);
+            return;
+        }
+
         if (inline)
         {
             job.Read();
@@ -56,6 +67,20 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
             _jobs.Enqueue(job);
             WakeIfNeeded();
         }
+    }
+
+    /// <summary>Blocks until a job has been read, and finishes those that have. One must be under way.</summary>
+    public void BlockForSome()
+    {
+        lock (_doneLock)
+        {
+            while (_done.Count == 0)
+            {
+                Monitor.Wait(_doneLock);
+            }
+        }
+
+        FinishDone();
     }
 
     /// <summary>Drops the jobs that have not begun, and blocks until the others have been read.</summary>
@@ -92,18 +117,18 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
 
     private void Work()
     {
-        while (Take() is { } job)
+        long ticks = 0;
+        while (Take(ticks) is { } job)
         {
             long started = Stopwatch.GetTimestamp();
             job.Read();
-            long ticks = Stopwatch.GetTimestamp() - started;
+            ticks = Stopwatch.GetTimestamp() - started;
             bool isFirst;
-            lock (_lock)
+            lock (_doneLock)
             {
-                // One read that the scheduler has interrupted must not count as much as many slow ones.
-                _meanTicks += (Math.Min(ticks, 4 * s_slowTicks) - _meanTicks) / 4;
                 isFirst = _done.Count == 0;
                 _done.Add(job);
+                Monitor.Pulse(_doneLock);
             }
 
             if (isFirst)
@@ -113,10 +138,12 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
         }
     }
 
-    private IFetchJob? Take()
+    private IFetchJob? Take(long ticksOfLastJob)
     {
         lock (_lock)
         {
+            // One read that the scheduler has interrupted must not count as much as many slow ones.
+            _meanTicks += (Math.Min(ticksOfLastJob, 4 * s_slowTicks) - _meanTicks) / 4;
             while (!_isStopped)
             {
                 if (_jobs.TryDequeue(out IFetchJob? job))
@@ -135,7 +162,7 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
 
     private void FinishDone()
     {
-        lock (_lock)
+        lock (_doneLock)
         {
             (_done, _finishing) = (_finishing, _done);
         }

@@ -12,13 +12,17 @@ namespace Storage.ObjectStore.Disk;
 /// </summary>
 /// <param name="database">Has all metadata as of the last checkpoint.</param>
 /// <param name="objects">Gets objects and their block maps.</param>
+/// <param name="space">Gets the counts of references that changes need.</param>
 /// <param name="dirty">Tells when a checkpoint begins.</param>
+/// <param name="health">Learns of a damaged record.</param>
 /// <param name="threads">Read the database.</param>
 /// <param name="pressure">Makes changes wait while too much metadata waits for a checkpoint.</param>
 internal sealed class MetadataFetcher(
     MetadataDatabase database,
     OnodeCache objects,
+    SpaceParts space,
     DirtyState dirty,
+    StoreHealth health,
     FetchThreads threads,
     DirtyMetadataLimit pressure
 ) : IMetadataFetcher
@@ -46,6 +50,24 @@ internal sealed class MetadataFetcher(
         pressure.IsMounted = true;
     }
 
+    /// <summary>Fetches with all threads, and blocks until they are done. For a mount: the loop must not turn while
+    /// the journal is half replayed, since a checkpoint might begin.</summary>
+    /// <param name="fetch">Asks for what is needed; called once for each round.</param>
+    public void FetchNow(Action<FetchWait> fetch)
+    {
+        var rounds = new FetchRounds(static () => { });
+        threads.IsAwaited = true;
+        while (!rounds.TryPass(fetch, static (ask, wait) => ask(wait)))
+        {
+            while (rounds.IsPending)
+            {
+                threads.BlockForSome();
+            }
+        }
+
+        threads.IsAwaited = false;
+    }
+
     /// <summary>Empties the database's cache, and gives it a size; for tests.</summary>
     public void EmptyDatabaseCache(long bytes)
     {
@@ -64,9 +86,16 @@ internal sealed class MetadataFetcher(
         length = Math.Clamp(length, 0, StoreLimits.LargestObject);
         int first = (int)(offset / ChunkBytes);
         int end = length == 0 ? first : (int)((offset + length + ChunkBytes - 1) / ChunkBytes);
-        if (FindOrFetch(collection, id, first, end, wait) is { } onode)
+        if (FindOrFetch(collection, id, first, end, wait) is not { } onode)
         {
-            FetchChunks(onode, first, Math.Min(end, onode.PersistedChunks), wait);
+            return;
+        }
+
+        FetchChunks(onode, first, Math.Min(end, onode.PersistedChunks), wait);
+        if (use != DataUse.Read && length > 0)
+        {
+            long endBlock = ((offset + length - 1) / StoreLimits.BlockSize) + 1;
+            FetchReferences(onode, offset / StoreLimits.BlockSize, endBlock, use == DataUse.Share, wait);
         }
     }
 
@@ -82,7 +111,10 @@ internal sealed class MetadataFetcher(
     // OmapWriter looks for the last stored key once, to know which removals need no tombstone.
     public void FetchForOmapChange(CollectionId collection, ObjectId id, FetchWait wait)
     {
-        if (FindOrFetch(collection, id, 0, 0, wait) is { OmapPersisted: true } onode && onode.Omap?.LastPersisted is null)
+        if (
+            FindOrFetch(collection, id, 0, 0, wait) is { OmapPersisted: true } onode
+            && onode.Omap?.LastPersisted is null
+        )
         {
             MetadataKeys.WriteOmap(_key, onode.OmapNumber + 1, default);
             Warm(KeyWalk.Previous, wait);
@@ -155,15 +187,51 @@ internal sealed class MetadataFetcher(
         }
     }
 
+    /// <summary>Fetches the pages of the space map for those blocks whose chunks are cached.</summary>
+    private void FetchReferences(Onode onode, long block, long endBlock, bool adds, FetchWait wait)
+    {
+        long mostFetches = Fetches + MetadataFetching.MostPerRound;
+        int lastPage = -1;
+        endBlock = Math.Min(endBlock, (long)onode.Chunks.Length * Chunk.Blocks);
+        for (; block < endBlock && Fetches < mostFetches; block++)
+        {
+            if (onode.Chunks[block / Chunk.Blocks] is not { } chunk)
+            {
+                block |= Chunk.Blocks - 1;
+                continue;
+            }
+
+            int index = (int)(block % Chunk.Blocks);
+            long unit = chunk.IsInBlob(index) ? chunk.Blobs![chunk.FindBlob(index)].Blob.Unit : chunk.Units[index];
+            if (unit != 0 && SpacePage.PageOf(unit) != lastPage)
+            {
+                lastPage = SpacePage.PageOf(unit);
+                if (space.Map.NeedsPage(unit, adds))
+                {
+                    // The map takes the page from the database's cache when it needs it.
+                    MetadataKeys.WriteSpace(_key, SpaceRecord.Page, lastPage);
+                    Warm(KeyWalk.Lookup, wait);
+                }
+            }
+        }
+    }
+
     private bool TryReadCached()
     {
         _value.Clear();
         return database.Read(_key.WrittenSpan, _value, cachedOnly: true);
     }
 
-    private void StartObjectFetch(DiskCollection collection, ObjectId id, ulong number, int first, int end, FetchWait wait)
+    private void StartObjectFetch(
+        DiskCollection collection,
+        ObjectId id,
+        ulong number,
+        int first,
+        int end,
+        FetchWait wait
+    )
     {
-        _newest = _spares.Take() ?? new ObjectFetch(database, objects, dirty, _spares);
+        _newest = _spares.Take() ?? new ObjectFetch(database, objects, dirty, health, _spares);
         _newest.Begin(collection, id, number, first, end, wait);
         Start(_newest, wait);
     }

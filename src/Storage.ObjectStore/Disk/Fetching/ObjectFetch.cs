@@ -10,11 +10,13 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="database">Has the records.</param>
 /// <param name="objects">Gets them.</param>
 /// <param name="dirty">Tells whether a checkpoint has begun during the read.</param>
+/// <param name="health">Learns of a damaged record.</param>
 /// <param name="spares">Takes this one back.</param>
 internal sealed class ObjectFetch(
     MetadataDatabase database,
     OnodeCache objects,
     DirtyState dirty,
+    StoreHealth health,
     Spares<ObjectFetch> spares
 ) : IFetchJob
 {
@@ -43,7 +45,14 @@ internal sealed class ObjectFetch(
     /// <param name="firstChunk">The first chunk.</param>
     /// <param name="endChunk">The chunk behind the last.</param>
     /// <param name="wait">Completed at the end.</param>
-    public void Begin(DiskCollection collection, ObjectId id, ulong number, int firstChunk, int endChunk, FetchWait wait)
+    public void Begin(
+        DiskCollection collection,
+        ObjectId id,
+        ulong number,
+        int firstChunk,
+        int endChunk,
+        FetchWait wait
+    )
     {
         (_collection, _id, _number, _wait) = (collection, id, number, wait);
         (_firstChunk, _endChunk) = (firstChunk, Math.Min(endChunk, firstChunk + MostChunks));
@@ -92,7 +101,14 @@ internal sealed class ObjectFetch(
     {
         if (!_hasFailed && _generation == dirty.Generation)
         {
-            Install();
+            try
+            {
+                Install();
+            }
+            catch (MalformedDataException error)
+            {
+                health.Fail(error);
+            }
         }
 
         FetchWait wait = _wait!;

@@ -5,14 +5,34 @@ using Storage.Wire;
 namespace Storage.ObjectStore.Disk;
 
 /// <summary>Applies what the journal has after the last checkpoint once more. Loop only.</summary>
-internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap space)
+internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap space, MetadataFetcher fetcher)
 {
+    private const int TransactionsAhead = 1024;
+
     private readonly List<TransactionStep> _steps = [];
     private readonly WritePlan _plan = new();
 
-    /// <summary>Applies a batch's transactions but for those up to one that the checkpoint has.</summary>
+    /// <summary>Applies the transactions of batches but for those up to one that the checkpoint has. The metadata of
+    /// some at a time is read ahead by many threads.</summary>
     /// <exception cref="MalformedDataException">It is not what a store writes.</exception>
-    public void Replay(JournalBatch batch, ulong applied)
+    public void Replay(List<JournalBatch> batches, ulong applied)
+    {
+        for (int next = 0; next < batches.Count; )
+        {
+            var window = new List<JournalBatch>();
+            for (int transactions = 0; next < batches.Count && transactions < TransactionsAhead; next++)
+            {
+                window.Add(batches[next]);
+                transactions += batches[next].Transactions;
+            }
+
+            fetcher.FetchNow(wait => window.ForEach(batch => Walk(batch, applied, wait)));
+            window.ForEach(batch => Walk(batch, applied, wait: null));
+        }
+    }
+
+    /// <summary>Goes through a batch: with a wait to fetch what it needs, without one to apply it.</summary>
+    private void Walk(JournalBatch batch, ulong applied, FetchWait? wait)
     {
         int at = JournalFormat.HeaderSize;
         for (int i = 0; i < batch.Transactions; i++)
@@ -32,15 +52,23 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
             int dataAt = at + Journal.TransactionHeader + metaLength;
             if (batch.FirstTransaction + (ulong)i > applied)
             {
-                ReplayTransaction(batch, rest.Slice(Journal.TransactionHeader, metaLength), dataAt);
-                journal.OnReplayed(batch.FirstTransaction + (ulong)i);
+                Decode(rest.Slice(Journal.TransactionHeader, metaLength));
+                if (wait is null)
+                {
+                    Apply(batch, dataAt);
+                    journal.OnReplayed(batch.FirstTransaction + (ulong)i);
+                }
+                else
+                {
+                    fetcher.FetchSteps(CollectionsMarshal.AsSpan(_steps), wait);
+                }
             }
 
             at = dataAt + dataLength;
         }
     }
 
-    private void ReplayTransaction(JournalBatch batch, ReadOnlySpan<byte> meta, int dataAt)
+    private void Decode(ReadOnlySpan<byte> meta)
     {
         _plan.Clear();
         _steps.Clear();
@@ -57,6 +85,17 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
         }
 
         reader.ExpectEnd();
+    }
+
+    private void Apply(JournalBatch batch, int dataAt)
+    {
+        foreach (ref readonly DirectRun run in _plan.Runs)
+        {
+            // Space freed after the last checkpoint is not given out before the next: whoever replays finds it free.
+            Invariant.Holds(space.AddReferences(run.Start, run.Count) == run.Count);
+            space.CountUnplaced(run.Count);
+        }
+
         var cursor = new ApplyCursor(batch, dataAt, _plan);
         steps.Run(CollectionsMarshal.AsSpan(_steps), ref cursor);
     }
@@ -98,10 +137,6 @@ internal sealed class JournalReplay(Journal journal, StepRunner steps, SpaceMap 
             _plan.AddRun(in run);
             total += run.Blocks;
             raw += run.Blob is null ? length : 0;
-
-            // Space freed after the last checkpoint is not given out before the next: whoever replays finds it free.
-            Invariant.Holds(space.AddReferences(start, length) == length);
-            space.CountUnplaced(length);
         }
 
         Invariant.Holds(total == blocks);

@@ -10,12 +10,15 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class MetadataLoader(
     MetadataDatabase database,
     OnodeCache objects,
+    MetadataFetcher fetcher,
     CollectionLogs logs,
     SpaceParts space,
     UnitReferences references,
     DiskStoreOptions options
 )
 {
+    private const int ChunksAtOnce = 1024;
+
     /// <summary>Reads it all.</summary>
     /// <exception cref="MalformedDataException">Something of it is damaged.</exception>
     public void Load()
@@ -67,11 +70,27 @@ internal sealed class MetadataLoader(
             space.Map.Free(run.Start, run.Count);
         }
 
-        foreach ((CollectionId collection, ObjectId id, int chunk) in records.ReadOverlaid())
+        foreach ((CollectionId, ObjectId, int)[] chunks in records.ReadOverlaid().Chunk(ChunksAtOnce))
         {
-            objects.GetChunk(objects.Load(objects.GetCollection(collection), id), chunk, create: false);
+            LoadOverlaid(chunks);
         }
 
         return true;
+    }
+
+    private void LoadOverlaid((CollectionId Collection, ObjectId Id, int Index)[] chunks)
+    {
+        const long ChunkBytes = Chunk.Blocks * StoreLimits.BlockSize;
+        fetcher.FetchNow(wait =>
+        {
+            foreach ((CollectionId collection, ObjectId id, int index) in chunks)
+            {
+                fetcher.FetchObject(collection, id, index * ChunkBytes, 1, DataUse.Read, wait);
+            }
+        });
+        foreach ((CollectionId collection, ObjectId id, int index) in chunks)
+        {
+            objects.GetChunk(objects.Load(objects.GetCollection(collection), id), index, create: false);
+        }
     }
 }

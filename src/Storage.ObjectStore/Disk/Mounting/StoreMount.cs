@@ -84,11 +84,7 @@ internal sealed class StoreMount(
 
         journal.Resume(in state, batches);
         loader.Load();
-        foreach (JournalBatch batch in batches)
-        {
-            replay.Replay(batch, state.LastTransaction);
-        }
-
+        replay.Replay(batches, state.LastTransaction);
         found.End();
         journal.BeginEpoch(state.Epoch + 1);
     }

@@ -12,7 +12,12 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="memory">Says how much may be here.</param>
 /// <param name="loader">Reads block maps.</param>
 /// <param name="pressure">Learns of what only a checkpoint can take out of memory.</param>
-internal sealed class OnodeCache(MetadataDatabase database, MemoryBudget memory, ChunkLoader loader, DirtyMetadataLimit pressure) : IStoreView
+internal sealed class OnodeCache(
+    MetadataDatabase database,
+    MemoryBudget memory,
+    ChunkLoader loader,
+    DirtyMetadataLimit pressure
+) : IStoreView
 {
     private const int OnodeBytes = 1200; // with attributes, name and its places in tables, as measured
     private const int ChunkBytes = 800;
@@ -227,13 +232,13 @@ internal sealed class OnodeCache(MetadataDatabase database, MemoryBudget memory,
         }
 
         var chunk = new Chunk(onode, index);
-        chunks[index] = chunk;
-        _chunks++;
         if (!record.IsEmpty)
         {
-            loader.Load(chunk, record);
+            loader.Load(chunk, record); // first: a damaged record must not leave a chunk that reads as holes
         }
 
+        chunks[index] = chunk;
+        _chunks++;
         memory.OnCached(ChunkBytes);
         return chunk;
     }

@@ -96,6 +96,7 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
                 break;
             case OperationCode.Write or OperationCode.Zero or OperationCode.Fill:
                 fetcher.FetchObject(collection, id, step.Offset, step.Length, DataUse.Change, wait);
+                UsageFetches.FetchForWrite(host.Store, collection, id, step.Offset, step.Length, wait);
                 break;
             case OperationCode.Truncate:
                 fetcher.FetchObject(collection, id, step.Offset, long.MaxValue, DataUse.Change, wait);
@@ -198,6 +199,7 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
                 fetcher.FetchOmap(state.Collection, id, default, MetadataFetching.OmapEntriesAhead, wait);
                 fetcher.FetchAttributes(state.Collection, id.WithSnapshot(snapshot), wait);
                 fetcher.FetchForOmapChange(state.Collection, SnapshotIndex.Object, wait);
+                UsageFetches.FetchForClone(host.Store, state.Collection, id, wait);
                 return;
             }
         }

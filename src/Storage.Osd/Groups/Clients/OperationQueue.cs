@@ -399,8 +399,9 @@ internal sealed class OperationQueue : IOperationWaits
             if (queue.Contains(operation))
             {
                 return _forSpace.Contains(id)
-                    ? "waits for room that its nearly full disk gets back with its next checkpoint"
-                    : queue.Peek().FetchRounds > 0 && _gate.IsOpen(id) ? $"waits for the disk to read the metadata of {id}"
+                        ? "waits for room that its nearly full disk gets back with its next checkpoint"
+                    : queue.Peek().FetchRounds > 0 && _gate.IsOpen(id)
+                        ? $"waits for the disk to read the metadata of {id}"
                     : $"waits for the recovery of {id}";
             }
         }

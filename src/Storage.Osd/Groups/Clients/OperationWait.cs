@@ -18,7 +18,11 @@ internal sealed class OperationWait(Spares<OperationWait> spares) : FetchWait
 
     protected override void OnFetched()
     {
-        (ClientOperation operation, ObjectId id, Action<ClientOperation, ObjectId> retry) = (_operation!, _object!, _retry!);
+        (ClientOperation operation, ObjectId id, Action<ClientOperation, ObjectId> retry) = (
+            _operation!,
+            _object!,
+            _retry!
+        );
         (_operation, _object, _retry) = (null, null, null);
         spares.Return(this);
         retry(operation, id);

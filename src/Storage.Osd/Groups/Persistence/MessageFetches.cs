@@ -31,7 +31,13 @@ internal sealed class MessageFetches(IGroupEnvironment host, GroupState state, R
                 store.Fetcher.FetchAttributes(collection, ObjectId.Decode(ref reader), wait);
                 break;
             case OsdMessageType.Scan or OsdMessageType.ScanReply:
-                store.FetchListedObjects(collection, reader.ReadCursor(), host.Options.BackfillBatchObjects + 1, null, wait);
+                store.FetchListedObjects(
+                    collection,
+                    reader.ReadCursor(),
+                    host.Options.BackfillBatchObjects + 1,
+                    null,
+                    wait
+                );
                 break;
             case OsdMessageType.ScrubMapRequest:
                 reader.ReadUInt64();

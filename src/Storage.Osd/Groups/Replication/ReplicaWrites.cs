@@ -98,6 +98,15 @@ internal sealed class ReplicaWrites(
         if (write.Entry.Clones.Length > 0)
         {
             fetcher.FetchForOmapChange(state.Collection, SnapshotIndex.Object, wait);
+            UsageFetches.FetchForClone(host.Store, state.Collection, write.Entry.Object, wait);
+        }
+
+        foreach (ref readonly TransactionStep step in write.Transaction.Steps)
+        {
+            if (step.Code == TransactionCode.Write)
+            {
+                UsageFetches.FetchForWrite(host.Store, state.Collection, step.Object!, step.Offset, step.Length, wait);
+            }
         }
     }
 

@@ -229,7 +229,11 @@ internal sealed class Scrubber
 
         ObjectId? end = scrub.SkipToPlace();
         _rangeFetches ??= new FetchRounds(() => _events.Wake(TimeSpan.Zero));
-        if (!_rangeFetches.TryPass(scrub.Cursor, (after, wait) => ScrubMapBuilder.FetchRange(_host, _state, after, wait)))
+        if (
+            !_rangeFetches.TryPass(scrub.Cursor, (after, wait) =>
+                ScrubMapBuilder.FetchRange(_host, _state, after, wait)
+            )
+        )
         {
             scrub.ResumeAt = _host.Now; // the next tick comes here again
             return;

@@ -92,7 +92,6 @@ internal sealed class ObjectSender(
 
         public FetchRounds Fetches => field ??= new FetchRounds(() => sender.OnFetched(this));
 
-
         public bool Cancelled;
         public bool First = true;
         public bool LastSent;

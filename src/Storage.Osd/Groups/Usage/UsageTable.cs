@@ -91,7 +91,8 @@ internal readonly struct UsageTable(IObjectStore store, CollectionId collection,
         }
     }
 
-    private static void WriteKey(Span<byte> key, ulong volume, ulong clone)
+    /// <summary>Writes the 16 bytes of a counter's key.</summary>
+    public static void WriteKey(Span<byte> key, ulong volume, ulong clone)
     {
         BinaryPrimitives.WriteUInt64BigEndian(key, volume);
         BinaryPrimitives.WriteUInt64BigEndian(key[8..], clone);
