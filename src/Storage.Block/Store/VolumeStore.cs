@@ -389,15 +389,19 @@ public sealed partial class VolumeStore
 
         // Before the header changes: if it were after, a crash in between and a later growth would bring old data back.
         await Objects.TrimAsync(volume, size, cancellation);
-        return await ReplaceHeaderAsync(
-            volume.Info,
-            volume.Info with
-            {
-                Size = size,
-            },
-            volume.Maintenance,
-            cancellation
-        );
+
+        // The data is gone, so this must not be refused. The lock does not keep others from changing the header: they
+        // may clone or remove a snapshot meanwhile.
+        VolumeInfo info = volume.Info;
+        while (!await TryReplaceHeaderAsync(info, info with { Size = size }, cancellation, volume.Maintenance))
+        {
+            info = await RereadAsync(info, cancellation);
+        }
+
+        return info with
+        {
+            Size = size,
+        };
     }
 
     /// <summary>Renames a volume within its pool, in one step.</summary>
