@@ -47,7 +47,9 @@ internal sealed class VolumeChecker(ModelRun run, VolumeSite site)
         await site.TryAsync(command.Line, usual * (0.4 + (0.6 * run.Random.NextDouble())));
         bool isRefused = (await InsistAsync(command)).ExitCode != 0;
         VolumeWorld before = World;
-        await SettleAsync(command.Names, command.Effect(before), isRefused && command.MayBeRefused ? before : null);
+        VolumeWorld? once = command.Effect(before);
+        VolumeWorld? twice = isRefused || once is null ? null : command.Effect(once); // the kill came too late
+        await SettleAsync(command.Names, once, twice, isRefused && command.MayBeRefused ? before : null);
         return !ReferenceEquals(World, before) || !(isRefused && command.MayBeRefused);
     }
 

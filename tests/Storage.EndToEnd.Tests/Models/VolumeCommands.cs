@@ -122,20 +122,22 @@ internal sealed class VolumeCommands(ModelRun run, string folder)
             }
         );
 
-    /// <summary>Adds, replaces or removes a passphrase. The last one is never removed.</summary>
+    /// <summary>Adds, replaces or removes a passphrase. The last one is never removed. As with cryptsetup, a
+    /// passphrase that is added twice has two slots; a removal empties both.</summary>
     public VolumeCommand ChangeKey(string name, VolumeState now)
     {
         string known = run.Pick(now.Head.Passphrases);
         string fresh = NewPassphrase();
-        string verb = now.Head.Passphrases.Count == 1 ? run.Pick("add", "rotate") : run.Pick("rm", "rotate");
+        bool isLast = now.Head.Passphrases.All(one => one == known);
+        string verb = isLast ? run.Pick("add", "rotate") : run.Pick("rm", "rotate");
         return Change(
             $"volume key {verb} {name} --key-file {known}" + (verb == "rm" ? "" : $" --new-key-file {fresh}"),
             name,
             volume =>
             {
                 var keys = volume.Head.Passphrases;
-                keys = verb == "add" ? keys : keys.Remove(known);
-                keys = verb == "rm" || keys.Contains(fresh) ? keys : keys.Add(fresh);
+                keys = verb == "add" ? keys : keys.RemoveAll(one => one == known);
+                keys = verb == "rm" ? keys : keys.Add(fresh);
                 return volume.Head.Passphrases.Contains(known) && !keys.IsEmpty
                     ? volume with
                     {
