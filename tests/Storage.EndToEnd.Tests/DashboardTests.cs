@@ -41,6 +41,9 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         new Random(1).NextBytes(content);
         await browser.FollowAsync("Volumes");
         await browser.PressAsync("Create", $"name '{Markup}'", ("Name", Markup));
+        "QFI"u8.CopyTo(content); // A guest can write any header to its disk.
+        content[3] = 0xfb;
+        await browser.TickAsync("unconverted (raw)");
         await browser.UploadAsync("disk.img", content, ("Or make", "tour"));
         await browser.FollowAsync("tour");
         await browser.PressAsync("Take snapshot", "snapshot tour@one taken", ("Snapshot's name", "one"));

@@ -39,24 +39,55 @@ public sealed class ImageTests(ClusterFixture cluster)
             """
         );
 
-    private async Task RunAsync(string script)
-    {
-        string folder = Directory.CreateDirectory(cluster.TempFile($"images-{Guid.NewGuid():N}")).FullName;
-        string start =
-            "set -eo pipefail; cd \"$1\"; root=$2 data=$3; "
-            + "storage() { \"$root/cluster/storage\" --data \"$data\" \"$@\"; }";
-        (
-            await Tool.RunAsync(
-                "bash",
-                "-c",
-                $"{start}\n{MakeImage}\n{script}",
-                "bash",
-                folder,
-                cluster.Root,
-                cluster.Data
-            )
-        ).Expect();
-    }
+    [Fact]
+    [Trait("Length", "long")]
+    public Task AnExportThatCannotBeginLeavesTheFileAlone() =>
+        RunAsync(
+            """
+            cp raw image; cp raw changes
+            refused storage volume export image-missing image
+            refused storage volume export-diff image-missing@s changes
+            cmp raw image; cmp raw changes
+            """
+        );
+
+    [Fact]
+    [Trait("Length", "long")]
+    public Task AFileThatIsAppendedToGetsTheHolesToo() =>
+        RunAsync(
+            """
+            storage volume import raw image-appended
+            storage volume export image-appended >>out
+            cmp raw out
+            """
+        );
+
+    [FactWith("qemu-img")]
+    [Trait("Length", "long")]
+    public Task AQcow2FileIsConverted() =>
+        RunAsync(
+            """
+            qemu-img convert -O qcow2 raw qcow2
+            storage volume import qcow2 image-converted
+            storage volume export image-converted | cmp - raw
+            """
+        );
+
+    [Fact]
+    [Trait("Length", "long")]
+    public Task AKilledImportTakesItsConverterAlong() =>
+        RunAsync(
+            """
+            printf 'QFI\373\0\0\0\3' >qcow2; head -c 1K /dev/zero >>qcow2
+            printf '#!/bin/sh\necho $$ >pid.new; mv pid.new pid; exec sleep 100\n' >qemu-img; chmod +x qemu-img
+            PATH=$PWD:$PATH "$root/cluster/storage" --data "$data" volume import qcow2 image-killed &
+            until [ -f pid ]; do kill -0 $!; sleep 0.1; done
+            kill -9 $!
+            timeout 30 sh -c 'while grep -qs "^State:.[RSD]" /proc/$(cat pid)/status; do sleep 0.1; done'
+            """
+        );
+
+    private Task RunAsync(string script) => cluster.RunScriptAsync($"{MakeImage}\n{script}");
 
     private sealed class FactWithLoopDevicesAttribute : FactAttribute
     {

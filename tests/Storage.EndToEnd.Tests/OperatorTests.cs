@@ -174,8 +174,9 @@ public sealed class OperatorTests(ClusterFixture cluster)
         await cluster.WholeAsync();
         await OkAsync("osd", "set", "noout");
         await HealthAsync("OSDMAP_FLAGS");
-        await OkAsync("health", "mute", "OSDMAP_FLAGS", "--for", "3s");
+        await OkAsync("health", "mute", "OSDMAP_FLAGS", "--for", "1h");
         await HealthAsync("HEALTH_OK");
+        await OkAsync("health", "mute", "OSDMAP_FLAGS", "--for", "1s");
         await HealthAsync("HEALTH_WARN"); // the mute expires
         await OkAsync("osd", "unset", "noout");
         await RefusedAsync("is no flag", "osd", "set", "nosuch");

@@ -72,6 +72,8 @@ public sealed class Browser(IPlaywright driver, IBrowserContext window, IPage pa
         await SeeAsync(outcome);
     }
 
+    public Task TickAsync(string label) => page.GetByLabel(label).CheckAsync();
+
     public async Task UploadAsync(string name, byte[] content, params (string, string)[] fields)
     {
         await page.Locator("[type=file]")
