@@ -36,10 +36,11 @@ public sealed partial class VolumeStore
         string wanted = NeedSnapshot(name);
         VolumeName volume = name with { Snapshot = null };
         ulong id = 0;
+        VolumeInfo info;
         while (true)
         {
             // A snapshot of a volume that is being shrunk would lack what is gone already.
-            VolumeInfo info = await GetAsync(volume, cancellation);
+            info = await GetAsync(volume, cancellation);
             await Openers.WaitForCommandAsync(new VolumeLockSteps(_client, info), volume, cancellation);
             info = await GetWholeAsync(volume, cancellation);
             if (info.Id != (volumeId ?? info.Id))
@@ -96,7 +97,7 @@ public sealed partial class VolumeStore
             }
         }
 
-        return await PublishAsync(volume, id, cancellation);
+        return await PublishAsync(info, id, cancellation);
     }
 
     internal static void RefuseTooManySnapshots(VolumeInfo info)
@@ -233,6 +234,11 @@ public sealed partial class VolumeStore
         if (info.HasClones)
         {
             operation.Add(OperationCode.AssertNoOmap, key: Encoding.UTF8.GetBytes(VolumeClone.KeysOf(snapshot.Id)));
+        }
+        else
+        {
+            // A first clone may have been made since the header was read; that has changed this attribute.
+            operation.AddAttribute(OperationCode.CompareAttribute, VolumeInfo.HeaderAttribute, info.EncodeHeader());
         }
 
         ResultCode result = await TryRunAsync(
@@ -411,26 +417,25 @@ public sealed partial class VolumeStore
         ?? throw new VolumeException(VolumeProblem.Invalid, $"{name} names no snapshot: write VOLUME@SNAPSHOT");
 
     // From here on OSDs refuse writers who do not know the snapshot; those that were accepted before are in it.
-    private async ValueTask<VolumeInfo> PublishAsync(VolumeName volume, ulong id, CancellationToken cancellation)
+    // It follows the volume's id: a renaming or the trash may take the name away while the snapshot is half taken.
+    private async ValueTask<VolumeInfo> PublishAsync(VolumeInfo info, ulong id, CancellationToken cancellation)
     {
-        VolumeInfo info = await GetWholeAsync(volume, cancellation);
+        info = await RereadAsync(info, cancellation);
+        RefuseUnlessWhole(info);
         await ReachGroupsAsync(info, await MoveBarrierAsync([info], cancellation), cancellation);
-        info = await ChangeHeaderAsync(
-            volume,
-            header =>
-                header.Snapshots.All.FirstOrDefault(snapshot => snapshot.Id == id)
-                    is { State: SnapshotState.Creating } mine
-                    ? header with
-                    {
-                        Snapshots = header.Snapshots.With(mine with { State = SnapshotState.Ready }),
-                    }
-                    : header,
-            cancellation
-        );
+        info = await RereadAsync(info, cancellation);
+        while (info.Snapshots.All.FirstOrDefault(one => one.Id == id) is { State: SnapshotState.Creating } mine)
+        {
+            VolumeInfo ready = info with { Snapshots = info.Snapshots.With(mine with { State = SnapshotState.Ready }) };
+            info = await TryReplaceHeaderAsync(info, ready, cancellation)
+                ? ready
+                : await RereadAsync(info, cancellation);
+        }
+
         VolumeSnapshot taken = info.Snapshots.All.FirstOrDefault(snapshot => snapshot.Id == id)
             ?? throw new VolumeException(
                 VolumeProblem.Conflict,
-                $"the snapshot of volume {volume} was removed while it was being taken"
+                $"the snapshot of volume {info.Name} was removed while it was being taken"
             );
         return AtSnapshot(info, taken.Name);
     }
