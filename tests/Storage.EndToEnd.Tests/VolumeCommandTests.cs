@@ -24,7 +24,8 @@ public sealed class VolumeCommandTests(ClusterFixture cluster)
         trap 'storage pool rm $v --yes-i-really-mean-it' EXIT
         """;
 
-    // The command reads one passphrase from a pipe. It is longer than a pipe holds, so writing it waits for the command.
+    // The command reads one passphrase from a pipe. That is longer than a pipe holds, so writing it waits until the
+    // command has come to read it.
     private const string Prompt = """
         storage volume create $v --size 1MiB --encrypt --key-file a.key
         head -c 100K /dev/urandom >long.key
