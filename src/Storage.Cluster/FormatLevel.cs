@@ -48,6 +48,10 @@ public static class FormatLevel
     /// leave stale. Their indexes may be divided into ranges of keys.</summary>
     public const byte BucketCounters = Gateways;
 
+    /// <summary>An OSD's disk may hold its database in a partition, which older releases would not mount. Monitors keep
+    /// copies off OSDs that share a device.</summary>
+    public const byte WholeDisks = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

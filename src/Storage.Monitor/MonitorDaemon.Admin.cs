@@ -103,6 +103,7 @@ public sealed partial class MonitorDaemon
         new IdentityVerbs(_leader).AddTo(_verbs);
         new JoinVerbs(_leader).AddTo(_verbs);
         new Gateways.GatewayAdminVerbs(_leader).AddTo(_verbs);
+        new Disks.DiskVerbs(_leader).AddTo(_verbs);
         new Sites.StretchVerbs(_leader, _links).AddTo(_verbs);
         AddOrders(_verbs);
         _verbs.Order<LogNoteRequest>("LogNote", Note);

@@ -85,6 +85,7 @@ internal sealed class CoreHarness
         new IdentityVerbs(Leader).AddTo(_verbs);
         new JoinVerbs(Leader).AddTo(_verbs);
         new Gateways.GatewayAdminVerbs(Leader).AddTo(_verbs);
+        new Disks.DiskVerbs(Leader).AddTo(_verbs);
         new Sites.StretchVerbs(Leader, new Sites.Connectivity(1, () => Now)).AddTo(_verbs);
         Leader.Start(Now, "mon.a leads");
         Settle();

@@ -28,6 +28,8 @@ public sealed class HealthTests
             { "CERTIFICATE_EXPIRED", "the certificate of node.a is valid until" },
             { "NETWORK_INSECURE", "nbd on a serves plain text" },
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
+            { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
+            { "PG_SHARED_DEVICE", "pool 'p' has fewer devices than copies for 4 pgs" },
             { "MIRROR_LATE", "late one" },
             { "MIRROR_SPLIT", "split one" },
             { "MIRROR_FAILING", "failing one" },
@@ -234,6 +236,20 @@ public sealed class HealthTests
                     Assert.DoesNotContain(Findings(), found => found.Code == code);
                     var entity = new Entity(node, Capabilities.Parse("node"), ["key"]);
                     _core.Change(draft => draft.Security = draft.Security.With(entity));
+                }
+
+                break;
+            case "FAST_DEVICE_DOWN" or "PG_SHARED_DEVICE":
+                var device = new SharedDeviceInfo { Id = CoreHarness.Uuid(9).ToString(), Fast = true, Name = "NVMe 7" };
+                foreach (int osd in (int[])[1, 2])
+                {
+                    _core.Admin("OsdSetDevice", new OsdSetDeviceRequest { Osd = osd, Device = device });
+                    Assert.DoesNotContain(Findings(), found => found.Code == "FAST_DEVICE_DOWN");
+                }
+
+                if (code == "FAST_DEVICE_DOWN")
+                {
+                    _core.Admin("OsdDown", new OsdIdsRequest { Osds = { 1, 2 } });
                 }
 
                 break;

@@ -14,7 +14,7 @@ public sealed partial class MonitorClusterTests
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
         + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList";
     private const string Volumes = "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd";
-    private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge";
+    private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge OsdMove OsdSetDevice";
     private const string Changes =
         "OsdDown OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
         + "CrushSet ConfigSet BlocklistRemove OsdClearErrors CrushEdit HealthMute HealthUnmute Balance "

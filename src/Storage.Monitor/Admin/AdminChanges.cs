@@ -479,7 +479,7 @@ internal sealed partial class AdminChanges(MapLeader leader, Func<TimeSpan> cloc
         }
     }
 
-    private static Verdict RefuseCrush(MapChange change, Exception e)
+    internal static Verdict RefuseCrush(MapChange change, Exception e)
     {
         // The parameter's name means nothing to an operator.
         string text = e is ArgumentException { ParamName: { } parameter }

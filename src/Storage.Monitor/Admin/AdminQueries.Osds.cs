@@ -113,6 +113,9 @@ internal sealed partial class AdminQueries
                 RecoveryObjects = (ulong)(report?.RecoveryObjects ?? 0),
                 SlowOperations = (uint)(osd.IsUp ? report?.SlowOperations ?? 0 : 0),
                 Device = report?.Device ?? "",
+                SharedDevice = Disks.SharedDevice.Of(map, osd.Id) is { } shared
+                    ? new SharedDeviceInfo { Id = shared.Id.ToString(), Fast = shared.IsFast, Name = shared.Name }
+                    : null,
             };
             foreach ((string type, string name) in leader.Domains.LocationOf(osd.Id))
             {

@@ -213,6 +213,11 @@ public sealed class MapDraft
         }
 
         ClusterMapIncrement increment = Collect();
+        foreach ((PgId group, (OsdId From, OsdId To)[] pairs) in Disks.UpmapRepair.Plan(Base, increment))
+        {
+            increment.UpmapItems[group] = _upmap[group] = pairs;
+        }
+
         if (Base.PgTemp.Count + increment.PgTemp.Count == 0)
         {
             return increment;

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Storage.Cluster;
 using Storage.Crush;
+using Storage.Monitor.Disks;
 
 namespace Storage.Monitor.Core;
 
@@ -27,9 +28,10 @@ internal static class PlacementRoom
     {
         uint[] before = Weights(draft, osd => osd.Weight);
         uint[] after = weightOf is null ? before : Weights(draft, weightOf);
+        Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(draft.Base);
         foreach (PoolInfo pool in draft.Pools)
         {
-            if (Compare(new Site(pool, draft.Crush, before), new Site(pool, crush, after)) is { } shortage)
+            if (Compare(new Site(pool, draft.Crush, before, devices), new Site(pool, crush, after, devices)) is { } shortage)
             {
                 return shortage.Text;
             }
@@ -55,7 +57,8 @@ internal static class PlacementRoom
         }
 
         uint[] weights = Weights(draft, osd => osd.Weight);
-        return Compare(before is null ? null : new Site(before, draft.Crush, weights), new Site(after, crush, weights));
+        Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(draft.Base);
+        return Compare(before is null ? null : new Site(before, draft.Crush, weights, devices), new Site(after, crush, weights, devices));
     }
 
     private static PlacementShortage? Compare(Site? before, Site after)
@@ -120,9 +123,10 @@ internal static class PlacementRoom
     }
 
     // A pool in a hierarchy with weights.
-    private sealed record Site(PoolInfo Pool, CrushMap Crush, uint[] Weights)
+    private sealed record Site(PoolInfo Pool, CrushMap Crush, uint[] Weights, Dictionary<int, SharedDevice> Devices)
     {
         private readonly int[] _chosen = new int[Pool.Size];
+        private CopyChooser? _chooser;
 
         public int Places(uint seed)
         {
@@ -132,7 +136,9 @@ internal static class PlacementRoom
             }
 
             int count = Crush.Map(Pool.RuleId, Pool.PlacementInput(seed), _chosen, Weights);
-            return count - _chosen.AsSpan(0, count).Count(CrushMap.ItemNone);
+            return SharedDevice.IsSharedAmong(_chosen.AsSpan(0, count), Devices)
+                ? (_chooser ??= new CopyChooser(Pool, Crush, Weights, Devices)).CountApart(seed)
+                : count - _chosen.AsSpan(0, count).Count(CrushMap.ItemNone);
         }
     }
 }

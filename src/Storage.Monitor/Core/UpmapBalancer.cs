@@ -220,6 +220,7 @@ public static class UpmapBalancer
         private readonly PoolInfo _pool;
         private readonly Dictionary<int, double> _weights = [];
         private readonly Dictionary<int, int> _domains = [];
+        private readonly Dictionary<Guid, int> _firstOnDevice = [];
 
         public PoolDomains(ClusterMap map, PoolInfo pool, int? site = null)
         {
@@ -331,6 +332,12 @@ public static class UpmapBalancer
             return true;
         }
 
+        // OSDs that share a device are one failure domain.
+        private int FirstOnDevice(ClusterMap map, OsdId osd) =>
+            Disks.SharedDevice.Of(map, osd) is not { } device || _firstOnDevice.TryAdd(device.Id, osd.Value)
+                ? osd.Value
+                : _firstOnDevice[device.Id];
+
         private void Visit(ClusterMap map, int item, uint weight, int domainType, int domain)
         {
             if (item >= 0)
@@ -338,7 +345,7 @@ public static class UpmapBalancer
                 if (weight > 0 && map.FindOsd(new OsdId(item)) is { IsIn: true } osd)
                 {
                     _weights[item] = (double)weight * osd.Weight;
-                    _domains[item] = domainType == 0 ? item : domain;
+                    _domains[item] = domainType == 0 ? FirstOnDevice(map, osd.Id) : domain;
                 }
 
                 return;

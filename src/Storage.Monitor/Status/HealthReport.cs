@@ -17,6 +17,7 @@ public static class HealthReport
     [
         "CERTIFICATE_EXPIRED",
         "CERTIFICATE_EXPIRING",
+        "FAST_DEVICE_DOWN",
         "GATEWAY_DOWN",
         "MIRROR_FAILING",
         "MIRROR_LATE",
@@ -41,6 +42,7 @@ public static class HealthReport
         "PG_DAMAGED",
         "PG_DEGRADED",
         "PG_RECOVERY_FULL",
+        "PG_SHARED_DEVICE",
         "POOL_FULL",
         "POOL_NEARFULL",
         "POOL_NO_REDUNDANCY",
@@ -83,6 +85,7 @@ public static class HealthReport
             osd => GraceOf(osd, state, quorum, policy),
             osd => PlaceOf(osd, domains.Value, statistics)
         );
+        Disks.SharedDeviceHealth.Judge(findings, map);
         Gateways.GatewayHealth.Judge(findings, map);
         SecurityHealth.Judge(findings, map, quorum);
         quorum.Mirrors?.Judge(findings, map);

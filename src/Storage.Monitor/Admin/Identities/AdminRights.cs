@@ -57,7 +57,7 @@ internal static class AdminRights
             or "MonRemove" => rights.IsAdmin,
             "NodeProbe" => rights.Role >= EntityRole.Node
                 && NodeProbeRequest.Parser.ParseFrom(request).Name == who.Name,
-            "OsdCreate" or "OsdOut" or "OsdIn" or "OsdReweight" or "OsdPurge" => operates
+            "OsdCreate" or "OsdOut" or "OsdIn" or "OsdReweight" or "OsdPurge" or "OsdMove" or "OsdSetDevice" => operates
                 || rights.Role >= EntityRole.Node,
             "PoolSnapshotCreate" => Writes(PoolSnapshotCreateRequest.Parser.ParseFrom(request).PoolId),
             "PoolSnapshotPublish" => Writes(PoolSnapshotPublishRequest.Parser.ParseFrom(request).PoolId),

@@ -111,7 +111,13 @@ internal sealed class JoinVerbs(MapLeader leader)
                 : throw new RefusedException(
                     RefusalReason.AlreadyExists,
                     $"a node named {request.Host} has joined already, at {known.Addresses[0]}: give this one "
-                        + $"another name (--name), or if that one is gone run 'storage auth rm {name}'"
+                        + "another name (--name). If that one is gone, or this is it after a new installation, run "
+                        + (
+                            draft.Monitors.Any(monitor => monitor.Name == request.Host)
+                                ? $"'storage mon rm {request.Host}' and "
+                                : ""
+                        )
+                        + $"'storage auth rm {name}' on a node with a monitor, and join again"
                 );
         }
 

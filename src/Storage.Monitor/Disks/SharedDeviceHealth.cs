@@ -1,0 +1,77 @@
+using Storage.Cluster;
+using Storage.Monitor.Status;
+
+namespace Storage.Monitor.Disks;
+
+/// <summary>The health checks of devices that several OSDs share.</summary>
+internal static class SharedDeviceHealth
+{
+    public static void Judge(List<HealthFinding> findings, ClusterMap map)
+    {
+        Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(map);
+        if (devices.Count > 0)
+        {
+            JudgeFastDevices(findings, map, devices);
+            JudgeCopies(findings, map, devices);
+        }
+    }
+
+    // OSDs that were stopped in order count only once they are out: their node may have come back without the device.
+    private static void JudgeFastDevices(
+        List<HealthFinding> findings,
+        ClusterMap map,
+        Dictionary<int, SharedDevice> devices
+    )
+    {
+        var lost = (
+            from osd in map.Osds
+            where devices.GetValueOrDefault(osd.Id.Value) is { IsFast: true } && osd.UpFrom > Epoch.None
+            group osd by devices[osd.Id.Value].Id into users
+            where users.All(osd => !osd.IsUp) && users.Any(osd => !osd.HasStopped || osd.AutoOut)
+            let first = users.First().Id.Value
+            select (
+                Device: devices[first],
+                Host: map.Crush.GetFailureDomain(first, "host") ?? "its node",
+                Osds: string.Join(", ", users.Select(osd => osd.Id))
+            )
+        ).ToArray();
+        HealthReport.Add(
+            findings,
+            "FAST_DEVICE_DOWN",
+            HealthLevel.Warn,
+            $"all OSDs of {HealthReport.Plural(lost.Length, "fast device")} are down: "
+                + string.Join(", ", lost.Take(3).Select(one => one.Osds)),
+            [
+                .. lost.Select(one =>
+                    $"the fast device {one.Device.ShortId} ({one.Device.Name}) on {one.Host} holds the journals and "
+                    + $"databases of {one.Osds}"
+                ),
+            ],
+            "run 'storage node start' on that node. If the device is dead, these OSDs are lost with it: put a new one "
+                + "in, and run 'storage osd replace-fast ID --device /dev/NEW' there"
+        );
+    }
+
+    private static void JudgeCopies(List<HealthFinding> findings, ClusterMap map, Dictionary<int, SharedDevice> devices)
+    {
+        (string Pool, int Groups)[] crowded =
+        [
+            .. from pool in map.Pools
+            let groups = Enumerable
+                .Range(0, pool.PgCount)
+                .Select(seed => map.Locate(new PgId(pool.Id, (uint)seed)).Up)
+                .Count(up => SharedDevice.IsSharedAmong(Array.ConvertAll(up, osd => osd.Value), devices))
+            where groups > 0
+            select (pool.Name, groups),
+        ];
+        HealthReport.Add(
+            findings,
+            "PG_SHARED_DEVICE",
+            HealthLevel.Warn,
+            $"{HealthReport.Plural(crowded.Sum(one => one.Groups), "pg")} with two copies on one device",
+            [.. crowded.Select(one => $"pool '{one.Pool}' has fewer devices than copies for {one.Groups} pgs")],
+            "add an OSD on another device, or lower the pool's size; OSDs that were made with --split, or with the "
+                + "same --fast device, count as one"
+        );
+    }
+}
