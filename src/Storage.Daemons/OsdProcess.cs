@@ -41,7 +41,8 @@ internal sealed class OsdProcess(
         DiskStoreOptions? options = null
     )
     {
-        FolderSpace.Require(folder);
+        OsdDisk.RequireDatabase(folder);
+        FolderSpace.Require(OsdDisk.IsOnDisk(folder) ? Path.Combine(folder, DiskObjectStore.DatabaseName) : folder);
         string path = Path.Combine(folder, DiskObjectStore.BlockFileName);
         IBlockDevice device = BlockDevices.Open(loop, path);
         opened?.Invoke(device);

@@ -4,6 +4,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Daemons;
 using Storage.Daemons.Configuration;
+using Storage.Daemons.Disks;
 using Storage.Daemons.Nodes;
 using Storage.Messaging;
 using Storage.Monitor.Core;
@@ -38,7 +39,7 @@ public sealed class OperatorAdviceTests : IDisposable
         Assert.StartsWith("the old data of osd.3,", Describe(store));
         Assert.StartsWith("an OSD of another cluster", Describe(Guid.NewGuid()));
 
-        string? Describe(Guid id) => OsdChanges.Describe(new DiskFinding("a store") { Store = id }, [], _folder);
+        string? Describe(Guid id) => new DiskAdmission(Guid.NewGuid(), _folder, []).Describe(new SurveyedDisk(new Disk("/dev/x", "0:0"), new DiskFinding("a store", id), null));
     }
 
     [Fact]

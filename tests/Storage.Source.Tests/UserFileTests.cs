@@ -16,6 +16,7 @@ public sealed partial class UserFileTests
         "src/Storage.ObjectStore/",
         "src/Storage.Backup/SessionList.cs",
         "src/Storage.Cli/Images/ScratchFile.cs",
+        "src/Storage.Daemons/Disks/",
         "src/Storage.Daemons/Hosting/",
         "src/Storage.Daemons/Local/",
         "src/Storage.Daemons/Nodes/DaemonAccount.cs",

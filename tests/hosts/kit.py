@@ -46,11 +46,16 @@ def end(process):
 
 class HostsCase(unittest.TestCase):
     hypervisor = []  # a command that QEMU is started through
+    data = None
 
-    def boot(self, *options):
+    def make_folder(self) -> None:
         self.data = pathlib.Path(tempfile.mkdtemp(prefix="storage-hosts-", dir=os.environ.get("SOAK_DIR")))
         if "STORAGE_KEEP" not in os.environ:
             self.addCleanup(shutil.rmtree, self.data)
+
+    def boot(self, *options):
+        if self.data is None:
+            self.make_folder()
         self.addCleanup(self.hosts, "down")
         self.hosts("up", "--osd-size", "1GiB", *options)
 

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Daemons.Disks;
 using Storage.Daemons.Nodes;
 using Storage.Daemons.Web;
 using Storage.Rpc.Admin;
@@ -98,12 +99,14 @@ internal static class NodeCommands
             .Does(
                 async (run, cancellation) =>
                 {
-                    NodeFile node = await new NodeJoin(Read(run), Report).RunAsync(
+                    NodeRequest request = Read(run);
+                    NodeFile node = await new NodeJoin(request, Report).RunAsync(
                         ReadToken(run.Get(token)),
                         run.Get(without),
                         cancellation
                     );
                     OfferDisks();
+                    await OsdActivation.TellOfDisksAsync(ClusterFile.Find(request.Folder), Report, cancellation);
                     run.Print(
                         new JsonObject { ["node"] = node.Name, ["address"] = node.Address },
                         $"node {node.Name} has joined, at {node.Address}"
@@ -212,12 +215,12 @@ internal static class NodeCommands
                 {
                     var daemons = new NodeDaemons(ClusterOf(run).Folder, Report);
                     using IDisposable alone = await daemons.HoldAsync(cancellation);
-                    await daemons.StartAsync(cancellation);
+                    await OsdActivation.StartNodeAsync(daemons, Report, cancellation);
                 }
             ),
             new Verb(
                 "stop",
-                "Stops its daemons in order. Nothing is copied elsewhere for ten minutes.",
+                "Stops its daemons in order, and lets their disks go. Nothing is copied elsewhere for ten minutes.",
                 "storage node stop"
             ).Does((run, cancellation) => new NodeDaemons(ClusterOf(run).Folder, Report).StopAsync(cancellation)),
             new Verb(

@@ -222,6 +222,7 @@ internal static class StoreCommands
         }.Does(
             (run, _) =>
             {
+                Storage.Daemons.Nodes.OsdDisk.GrowPartition(DaemonOptions.Folder(run));
                 (long before, long after) = DiskObjectStore.Grow(
                     DaemonOptions.Folder(run),
                     run.Get(size) is { } text ? Amount.ParseBytes(text) : 0

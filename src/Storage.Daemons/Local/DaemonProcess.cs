@@ -54,6 +54,9 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 
     private string PidFile => Path.Combine(Home, "run", ProcessName + ".pid");
 
+    // On a full file system the pid file stays empty. The target of a link needs no block.
+    private string PidLink => PidFile + ".link";
+
     /// <summary>The process's id while it runs; null if it does not.</summary>
     public int? Pid
     {
@@ -68,6 +71,7 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
             try
             {
                 text = File.ReadAllText(PidFile).Trim();
+                text = text.Length > 0 ? text : new FileInfo(PidLink).LinkTarget ?? "";
             }
             catch (Exception e) when (e is FileNotFoundException or DirectoryNotFoundException)
             {
@@ -167,7 +171,8 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
         // pid file itself: should this process be killed just now, the next one knows the daemon all the same.
         start.ArgumentList.Add("-c");
         const string Detach =
-            """echo $$ >"$0"; echo $$ >&3; exec 3>&-; log=$1; shift; exec setsid -- "$@" </dev/null >>"$log" 2>&1""";
+            """echo $$ 2>/dev/null >"$0" || ln -sfn $$ "$0.link"; echo $$ >&3; exec 3>&-; log=$1; shift; """
+            + """exec setsid -- "$@" </dev/null >>"$log" 2>&1""";
         start.ArgumentList.Add($"""exec 3>&1; exec sh -c '{Detach}' "$@" &""");
         start.ArgumentList.Add("sh");
         start.ArgumentList.Add(PidFile);
@@ -478,6 +483,7 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
         if (Pid is null)
         {
             File.Delete(PidFile); // unless it was started again meanwhile
+            File.Delete(PidLink);
         }
     }
 

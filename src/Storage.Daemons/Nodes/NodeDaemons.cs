@@ -68,6 +68,7 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
         {
             await process.StopAsync(cancellation);
             process.Unit?.Disable();
+            OsdDisk.Detach(process.Folder);
             Cluster.Change(file => file with { Daemons = [.. file.Daemons.Where(daemon => daemon.Name != name)] });
         }
 
@@ -113,12 +114,13 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
 
     /// <summary>Starts those that do not run; one that fails keeps no other from it.</summary>
     /// <exception cref="OperatorException">Some did not start.</exception>
-    public async Task StartAsync(CancellationToken cancellation, params string[] roles)
+    public Task StartAsync(CancellationToken cancellation, params string[] roles) =>
+        StartAsync([.. All.Where(process => roles.Length == 0 || roles.Contains(process.Daemon.Role))], cancellation);
+
+    /// <inheritdoc cref="StartAsync(CancellationToken, string[])"/>
+    public async Task StartAsync(DaemonProcess[] processes, CancellationToken cancellation)
     {
-        DaemonProcess[] due =
-        [
-            .. All.Where(process => process.Pid is null && (roles.Length == 0 || roles.Contains(process.Daemon.Role))),
-        ];
+        DaemonProcess[] due = [.. processes.Where(process => process.Pid is null)];
         if (due.Length > 0 && NodeFile.TryRead(folder) is { } node && ListenAddresses.IsMissing(node.Bind))
         {
             report(
@@ -130,22 +132,29 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
         await DaemonProcess.ForEachAsync(
             due,
             async (process, ending) =>
-                report(
-                    $"{process.Name} {(await process.StartAsync(ending) ? "runs" : "is starting")} at "
-                        + $"{process.Daemon.Address}"
-                ),
+            {
+                // After a power cut each OSD's mount takes some 20 seconds, which they spend side by side.
+                bool isReady = await (
+                    process.Daemon.Role == "osd" ? Task.Run(() => process.StartAsync(ending), ending) : process.StartAsync(ending)
+                );
+                report($"{process.Name} {(isReady ? "runs" : "is starting")} at {process.Daemon.Address}");
+            },
             cancellation
         );
     }
 
-    /// <summary>Stops them, each while what it needs is there.</summary>
+    /// <summary>Stops them, each while what it needs is there. The OSDs' disks may be taken out afterwards.</summary>
     public async Task StopAsync(CancellationToken cancellation, params string[] roles)
     {
         foreach (string role in roles.Length > 0 ? roles : s_order.Reverse())
         {
             await DaemonProcess.ForEachAsync(
                 [.. All.Where(process => process.Daemon.Role == role)],
-                (process, ending) => process.StopAsync(ending),
+                async (process, ending) =>
+                {
+                    await process.StopAsync(ending);
+                    OsdDisk.Detach(process.Folder);
+                },
                 cancellation
             );
         }

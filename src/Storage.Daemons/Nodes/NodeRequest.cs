@@ -84,13 +84,13 @@ internal sealed record NodeRequest(
         // Wrong buckets would show only when the first disk is added.
         _ = CrushPlan
             .Initial()
-            .WithDevice(0, "osd.0", 1, null, [.. OsdChanges.LocationOf(node).Select(pair => (pair.Key, pair.Value))]);
+            .WithDevice(0, "osd.0", 1, null, [.. Disks.NodeOsds.LocationOf(node).Select(pair => (pair.Key, pair.Value))]);
         Directory.CreateDirectory(Folder);
         if (FolderSpace.Left(Folder) is < LeastRoom and var left)
         {
             throw new OperatorException(
                 $"the file system of {Folder} has {Amount.Bytes(left)} left; a node needs at least "
-                    + $"{Amount.Bytes(LeastRoom)} there, for the map and its OSDs' metadata."
+                    + $"{Amount.Bytes(LeastRoom)} there, for the map and the logs."
             );
         }
     }

@@ -44,7 +44,8 @@ internal static class DiskContent
     /// <returns>For example <c>an XFS file system</c>; null if nothing is known to be there.</returns>
     public static string? Describe(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
-        if (start.Length >= StoreLimits.BlockSize && Superblock.HasMagic(start))
+        // A GPT that was written over a store leaves the first 440 bytes alone.
+        if (start.Length >= StoreLimits.BlockSize && Superblock.HasMagic(start) && !HasGpt(start))
         {
             return "an OSD's store";
         }
@@ -68,6 +69,9 @@ internal static class DiskContent
             : HasPartitions(start) ? "a partition table (MBR)"
             : null;
     }
+
+    private static bool HasGpt(ReadOnlySpan<byte> start) =>
+        start[512..].StartsWith("EFI PART"u8) || start[StoreLimits.BlockSize..].StartsWith("EFI PART"u8);
 
     // The first label's array of uberblocks, 1 KiB apart or more.
     private static bool IsZfs(ReadOnlySpan<byte> start)

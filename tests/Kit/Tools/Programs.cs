@@ -25,6 +25,7 @@ internal static class Programs
         ["qemu-system-x86_64"] = "qemu-system-x86",
         ["rclone"] = "rclone",
         ["restic"] = "restic",
+        ["sfdisk"] = "fdisk",
     };
 
     /// <summary>Why a test that needs these programs cannot run here; null if it can, or has to.</summary>

@@ -1,0 +1,309 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Storage.Cli.Admin;
+using Storage.Cli.Commands;
+using Storage.Cli.Daemons;
+using Storage.Daemons.Disks;
+using Storage.Daemons.Nodes;
+using static Storage.Cli.Nodes.NodeOptions;
+
+namespace Storage.Cli.Nodes;
+
+/// <summary>The verbs of <c>osd</c> that deal with a node's disks.</summary>
+internal static class OsdDiskCommands
+{
+    private static readonly Option<bool> s_wipe = new("--wipe") { Description = "What the device holds may be lost." };
+    private static readonly Argument<string> s_osd = new("OSD") { Description = "Its number, as in 7 or osd.7." };
+    private static readonly Option<string?> s_fast = new("--fast")
+    {
+        Description = "An SSD on which each OSD gets a share for its journal and database. Its loss takes them all.",
+        HelpName = "DEVICE",
+    };
+    private static readonly Option<string?> s_databaseSize = new("--db-size")
+    {
+        Description = "Each OSD's database partition; default 4 % of its disk, and at least 4GiB or a quarter of it.",
+        HelpName = "SIZE",
+    };
+
+    public static Verb Add()
+    {
+        Argument<string[]> devices = Devices("Disks, partitions or logical volumes.");
+        var all = new Option<bool>("--all-empty") { Description = "Every whole disk that holds nothing." };
+        var deviceClass = new Option<string?>("--class", "--device-class")
+        {
+            Description = "For CRUSH rules; default hdd if it rotates, else ssd.",
+        };
+        var split = new Option<int>("--split")
+        {
+            Description = $"OSDs on each disk, 1 to {DiskLayout.MostSplits}: an OSD is one thread, a fast NVMe feeds several.",
+            DefaultValueFactory = _ => 1,
+        };
+        return new Verb(
+            "add",
+            "Makes OSDs of this node's disks, and starts them.",
+            "storage osd add /dev/sdb --class ssd",
+            "storage osd add --all-empty",
+            "storage osd add /dev/sdb /dev/sdc --fast /dev/nvme0n1",
+            "storage osd add /dev/nvme1n1 --split 4"
+        )
+        {
+            devices,
+            all,
+            deviceClass,
+            s_fast,
+            split,
+            s_databaseSize,
+            s_wipe,
+        }.Changes(async (run, node) =>
+        {
+            if (run.Get(all) == run.Get(devices).Length > 0 || (run.Get(all) && run.Get(s_wipe)))
+            {
+                throw new OperatorException(
+                    "name devices, or give --all-empty without --wipe; 'storage disk ls' lists them."
+                );
+            }
+
+            string? fast = run.Get(s_fast) is { } named ? Disk.At(named)?.Number : null;
+            string[] paths = run.Get(all)
+                ? [.. DiskCommands.FindEmpty().Where(disk => disk.Number != fast).Select(disk => disk.Path)]
+                : run.Get(devices);
+            var added = new JsonArray();
+            await new OsdAddition(node).AddAsync(paths, WishesOf(run, run.Get(s_fast)), run.Get(split), run.Get(deviceClass), (osd, plan) =>
+            {
+                Report(
+                    $"osd.{osd} runs on {plan.Target.Disk.Path}, {Amount.Bytes(plan.ShareBytes)}"
+                        + (plan.Layout is { } layout ? $"; its database has {Amount.Bytes(layout.DatabaseBytes)}" : "")
+                        + (plan.Fast is null ? "" : $" on {plan.Fast.Disk.Path}")
+                );
+                added.Add(
+                    new JsonObject
+                    {
+                        ["osd"] = osd,
+                        ["device"] = paths.First(path => Disk.At(path)?.Number == plan.Target.Disk.Number),
+                        ["bytes"] = plan.ShareBytes,
+                        ["database_bytes"] = plan.Layout?.DatabaseBytes,
+                        ["fast_device"] = plan.Fast?.Disk.Path,
+                    }
+                );
+            });
+            run.Print(
+                added,
+                added.Count > 0 ? $"{added.Count} OSD(s) added" : "no disk here is empty; see 'storage disk ls'"
+            );
+        });
+    }
+
+    public static Verb Replace()
+    {
+        Option<string> device = Device("The new disk; with --wipe also the OSD's own.");
+        Option<bool> sure = Sure("Also if PGs may need the old disk, or the new one is smaller.");
+        return new Verb(
+            "replace",
+            "Gives an OSD of this node a new disk. Number and weight stay, so no other data moves.",
+            "storage osd replace 7 --device /dev/sdc"
+        )
+        {
+            s_osd,
+            device,
+            s_fast,
+            s_databaseSize,
+            s_wipe,
+            sure,
+        }.Changes(async (run, node) =>
+        {
+            int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+            string path = Path.GetFullPath(run.Get(device)!);
+            int[] all = await new OsdReplacement(node, run.Get(sure)).ReplaceAsync(osd, path, WishesOf(run, run.Get(s_fast)));
+            run.Print(
+                new JsonObject { ["osd"] = osd, ["device"] = path, ["osds"] = new JsonArray([.. all]) },
+                $"{NamesOf(all)} {(all.Length == 1 ? "runs" : "run")} on {path}; 'storage status' shows how it fills"
+            );
+        });
+    }
+
+    public static Verb ReplaceFast()
+    {
+        var old = new Argument<string>("ID")
+        {
+            Description = "The old device, as 'storage health --detail' names it; needed if this node has several.",
+            DefaultValueFactory = _ => "",
+        };
+        Option<string> device = Device("The new fast device.");
+        var refill = new Option<bool>("--refill") { Description = "Read nothing from the old device, though it is there." };
+        Option<bool> sure = Sure("Also if PGs may need these OSDs.");
+        return new Verb(
+            "replace-fast",
+            "Gives all OSDs of a fast device a new one. If the old one is lost, they are filled again from the other "
+                + "copies. May be interrupted and repeated.",
+            "storage osd replace-fast --device /dev/nvme1n1"
+        )
+        {
+            old,
+            device,
+            refill,
+            s_databaseSize,
+            s_wipe,
+            sure,
+        }.Changes(async (run, node) =>
+        {
+            List<(int Osd, bool IsRefilled)> done = await new OsdConversion(node, run.Get(sure)).ReplaceFastAsync(
+                run.Get(old),
+                WishesOf(run, run.Get(device)),
+                run.Get(refill)
+            );
+            run.Print(
+                new JsonArray([.. done.Select(one => new JsonObject { ["osd"] = one.Osd, ["refilled"] = one.IsRefilled })]),
+                done.Count == 0
+                    ? $"no OSD is left to move to {run.Get(device)}"
+                    : $"{run.Get(device)} is the fast device of {NamesOf(done.Select(one => one.Osd))}"
+            );
+        });
+    }
+
+    public static Verb Remove() =>
+        new Verb(
+            "remove",
+            "Moves an OSD's data to the others, then purges it and frees its disk. May be interrupted and repeated.",
+            "storage osd remove 7"
+        )
+        {
+            s_osd,
+        }.Changes(async (run, node) =>
+        {
+            int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+            await new OsdRemoval(node).RemoveAsync(osd);
+            run.Print(new JsonObject { ["osd"] = osd }, $"osd.{osd} is removed");
+        });
+
+    public static Verb Activate()
+    {
+        Argument<string[]> devices = Devices("Disks that hold OSDs of this cluster.");
+        var all = new Option<bool>("--all") { Description = "Every disk here that holds an OSD of this cluster." };
+        Option<bool> sure = Sure("Also if pools cannot place all their copies once the OSDs are on this host.");
+        return new Verb(
+            "activate",
+            "Starts the OSDs of disks with their data, after a new installation or on another node. With only --data "
+                + "and an OSD's folder, it prepares that OSD's disks for its daemon, as the unit storage-disk@ does.",
+            "storage osd activate --all",
+            "storage osd activate /dev/sdb",
+            "storage osd activate --data /var/lib/storage/osd.3"
+        )
+        {
+            devices,
+            all,
+            sure,
+        }.Does(async (run, cancellation) =>
+        {
+            bool isNamed = run.Get(devices).Length > 0;
+            if (!isNamed && !run.Get(all) && run.Data is not null && NodeFile.TryRead(run.Data) is null)
+            {
+                OsdDisk.Grant(DaemonOptions.Folder(run));
+                return;
+            }
+
+            if (isNamed == run.Get(all))
+            {
+                throw new OperatorException("name devices, or give --all; 'storage disk ls' lists them.");
+            }
+
+            await HoldAsync(run, node => ActivateAsync(run, node, run.Get(devices), run.Get(sure)), cancellation);
+        });
+    }
+
+    public static Verb Deactivate()
+    {
+        Option<bool> sure = Sure("Also if PGs cannot do without it.");
+        return new Verb(
+            "deactivate",
+            "Stops an OSD and lets its disk go, so that another node can take it in with its data.",
+            "storage osd deactivate 7"
+        )
+        {
+            s_osd,
+            sure,
+        }.Changes(async (run, node) =>
+        {
+            int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+            string? folder = await new OsdActivation(node).DeactivateAsync(osd, run.Get(sure));
+            run.Print(
+                new JsonObject { ["osd"] = osd, ["folder"] = folder },
+                $"osd.{osd} has stopped; 'storage osd activate --all' starts it on the node that gets its disk"
+                    + (folder is null ? "" : $". Its database is not on the disk: first copy {folder} there, as {node.FolderOf(osd)}")
+            );
+        });
+    }
+
+    public static Verb Convert()
+    {
+        var drain = new Option<bool>("--drain")
+        {
+            Description = "Move its data to other OSDs first, so that no PG lacks a copy meanwhile.",
+        };
+        Option<bool> sure = Sure("Also if PGs may need it meanwhile.");
+        return new Verb(
+            "convert",
+            "Takes the database of an older OSD off the system disk. With --fast only the database is copied; else the "
+                + "OSD's disk is emptied and filled again. May be interrupted and repeated.",
+            "storage osd convert 7",
+            "storage osd convert 7 --fast /dev/nvme0n1"
+        )
+        {
+            s_osd,
+            s_fast,
+            drain,
+            s_databaseSize,
+            s_wipe,
+            sure,
+        }.Changes(async (run, node) =>
+        {
+            int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+            bool isChanged = await new OsdConversion(node, run.Get(sure)).ConvertAsync(osd, WishesOf(run, run.Get(s_fast)), run.Get(drain));
+            run.Print(
+                new JsonObject { ["osd"] = osd, ["changed"] = isChanged },
+                $"osd.{osd} needs nothing of the system disk{(isChanged ? " any more" : "")}"
+            );
+        });
+    }
+
+    private static async Task ActivateAsync(Invocation run, NodeOsds node, string[] devices, bool confirmed)
+    {
+        (List<(int Osd, string Device)> active, List<string> problems) = await new OsdActivation(node).ActivateAsync(devices, confirmed);
+        if (active.Count > 0 || problems.Count == 0)
+        {
+            run.Print(
+                new JsonArray([.. active.Select(one => new JsonObject { ["osd"] = one.Osd, ["device"] = one.Device })]),
+                active.Count == 0
+                    ? "no disk here holds an OSD of this cluster; see 'storage disk ls'"
+                    : string.Join('\n', active.Select(one => $"osd.{one.Osd} is active on {one.Device}"))
+            );
+        }
+
+        if (problems.Count > 0)
+        {
+            throw new OperatorException(string.Join('\n', problems));
+        }
+    }
+
+    private static Argument<string[]> Devices(string description) =>
+        new("DEVICE") { Description = description, DefaultValueFactory = _ => [] };
+
+    private static Option<string> Device(string description) => new("--device") { Description = description, Required = true };
+
+    private static Option<bool> Sure(string description) => new("--yes-i-really-mean-it") { Description = description };
+
+    private static string NamesOf(IEnumerable<int> osds) => string.Join(", ", osds.Select(osd => $"osd.{osd}"));
+
+    private static DiskWishes WishesOf(Invocation run, string? fast) =>
+        new(run.Get(s_wipe), fast, run.Get(s_databaseSize) is { } size ? Amount.ParseBytes(size) : null);
+
+    private static Verb Changes(this Verb verb, Func<Invocation, NodeOsds, Task> change) =>
+        verb.Does((run, cancellation) => HoldAsync(run, node => change(run, node), cancellation));
+
+    private static async Task HoldAsync(Invocation run, Func<NodeOsds, Task> change, CancellationToken cancellation)
+    {
+        var node = new NodeOsds(ClusterOf(run), run.Admin, Report, cancellation);
+        using IDisposable alone = await node.Daemons.HoldAsync(cancellation);
+        await new OsdStaging(node).SettleAsync();
+        await change(node);
+    }
+}
