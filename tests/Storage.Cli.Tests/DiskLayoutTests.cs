@@ -3,6 +3,7 @@ using Storage.Daemons.Disks;
 using Storage.Daemons.Nodes;
 using Storage.ObjectStore.Device;
 using Storage.Rpc.Admin;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Cli.Tests;

@@ -30,13 +30,15 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
 
     private string CopyFolder => DatabaseVolume.FolderOf(_store) + ".new";
 
-    public async Task RunAsync(DiskWishes wishes, bool confirmed)
+    /// <returns>False if the database was on that device already.</returns>
+    public async Task<bool> RunAsync(DiskWishes wishes, bool confirmed)
     {
         DaemonProcess process = node.ProcessOf(osd.Id)
             ?? throw new OperatorException($"osd.{osd.Id} is not active here: run 'storage osd activate --all' first.");
         OsdParts parts = DiskSurvey.Take().PartsOf(_store);
         bool isInFolder = Directory.Exists(Database) && !OsdDisk.IsOnDisk(_folder);
-        if (isInFolder || parts.Database?.Disk.Number != Disk.At(wishes.Fast!)?.Number || parts.Database is null)
+        bool isThere = !isInFolder && parts.Database is { On.IsFast: true } now && now.Disk.Number == Disk.At(wishes.Fast!)?.Number;
+        if (!isThere)
         {
             TargetDisk target = (await node.AdmissionAsync()).Admit(wishes.Fast!, DiskUse.Fast, wishes.Wipe, _store);
             PartitionTable table = Plan(parts, target, wishes.DatabaseBytes);
@@ -58,6 +60,7 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
         }
 
         await FinishAsync(process);
+        return !isThere;
     }
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);

@@ -249,9 +249,9 @@ internal sealed class OsdActivation(NodeOsds node)
         {
             return await node.ListAsync();
         }
-        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
+        catch (RpcException)
         {
-            return null;
+            return null; // the daemons run without the monitors' answer, and the caller says that there was none
         }
     }
 }

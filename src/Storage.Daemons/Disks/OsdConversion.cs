@@ -28,8 +28,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
                 throw new OperatorException("--fast copies no data and takes no --drain; an OSD of a split device takes no --fast.");
             }
 
-            await new DatabaseMove(node, osd).RunAsync(wishes, confirmed);
-            return true;
+            return await new DatabaseMove(node, osd).RunAsync(wishes, confirmed);
         }
 
         OsdParts parts = DiskSurvey.Take().PartsOf(Guid.Parse(osd.Uuid));

@@ -153,7 +153,14 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
                 async (process, ending) =>
                 {
                     await process.StopAsync(ending);
-                    OsdDisk.Detach(process.Folder);
+                    try
+                    {
+                        OsdDisk.Detach(process.Folder);
+                    }
+                    catch (OperatorException e)
+                    {
+                        report($"the disk of {process.Name} stays in use: {e.Message}");
+                    }
                 },
                 cancellation
             );

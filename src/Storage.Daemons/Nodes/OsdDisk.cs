@@ -207,7 +207,7 @@ internal static class OsdDisk
     public static void Erase(Guid store, string? folder)
     {
         Release(store);
-        foreach (SurveyedDisk disk in DiskSurvey.Take([.. Disk.In(), .. LastLinked(folder)]).Holding(store))
+        foreach (SurveyedDisk disk in DiskSurvey.Take(LastLinked(folder)).Holding(store))
         {
             if (disk.Table is null)
             {
@@ -304,7 +304,7 @@ internal static class OsdDisk
 
     // A daemon that is not root can read only the disk that it was granted.
     private static Disk RequireWholeDisk(string folder) =>
-        DiskSurvey.Take([.. LastLinked(folder), .. Disk.In(Granted)]).PartsOf(IdOf(folder)!.Value).Data?.Disk
+        DiskSurvey.Take(Environment.IsPrivilegedProcess ? LastLinked(folder) : [.. Disk.In(Granted), .. LastLinked(folder)]).PartsOf(IdOf(folder)!.Value).Data?.Disk
         ?? throw Missing(folder);
 
     private static OperatorException Missing(string folder) =>
