@@ -37,13 +37,22 @@ internal static class OsdFolder
     /// <summary>The CRUSH weight of a disk.</summary>
     public static double WeightOf(long bytes) => Math.Max(Math.Round(bytes / BytesPerWeight, 5), 0.0001);
 
+    /// <summary>The size of the journal within a block file.</summary>
+    public static long JournalBytesOf(long bytes) => Math.Clamp(bytes / 8, SmallestJournal, LargestJournal);
+
     /// <summary>Makes an OSD's store, which belongs to none so far.</summary>
     /// <param name="folder">The store's folder.</param>
     /// <param name="bytes">The size of its block file.</param>
     /// <param name="uuid">Its id.</param>
     /// <param name="overwrite">What its devices hold may be lost.</param>
     /// <param name="separateJournalBytes">The size of the device that <c>journal</c> leads to; 0 for none.</param>
-    public static void FormatStore(string folder, long bytes, Guid uuid, bool overwrite = false, long separateJournalBytes = 0) =>
+    public static void FormatStore(
+        string folder,
+        long bytes,
+        Guid uuid,
+        bool overwrite = false,
+        long separateJournalBytes = 0
+    ) =>
         DiskObjectStore.Format(
             folder,
             bytes,
@@ -51,7 +60,7 @@ internal static class OsdFolder
             new DiskStoreOptions
             {
                 SeparateJournal = separateJournalBytes > 0,
-                JournalBytes = separateJournalBytes > 0 ? separateJournalBytes : Math.Min(LargestJournal, Math.Max(bytes / 8, SmallestJournal)),
+                JournalBytes = separateJournalBytes > 0 ? separateJournalBytes : JournalBytesOf(bytes),
                 Overwrite = overwrite,
             }
         );

@@ -24,7 +24,13 @@ internal static class SystemTool
         try
         {
             using Process process = Process.Start(
-                new ProcessStartInfo(Locate(program), arguments) { RedirectStandardInput = input is not null, RedirectStandardOutput = true, RedirectStandardError = true, Environment = { ["LANGUAGE"] = "C" } }
+                new ProcessStartInfo(Locate(program), arguments)
+                {
+                    RedirectStandardInput = input is not null,
+                    RedirectStandardOutput = true,
+                    RedirectStandardError = true,
+                    Environment = { ["LANGUAGE"] = "C" },
+                }
             )!;
             Task<string> errors = process.StandardError.ReadToEndAsync();
             if (input is not null)

@@ -37,7 +37,10 @@ public sealed class DiskLayoutTests : IDisposable
     [InlineData(8 * GiB)]
     [InlineData(long.MaxValue)]
     public void ADatabaseThatIsTooSmallOrLeavesNoRoomIsRefused(long size) =>
-        Assert.Contains("--db-size", Assert.Throws<OperatorException>(() => DiskLayout.Plan(8 * GiB, false, size)).Message);
+        Assert.Contains(
+            "--db-size",
+            Assert.Throws<OperatorException>(() => DiskLayout.Plan(8 * GiB, false, size)).Message
+        );
 
     [Fact]
     public void AShareTakesTheGapThatAnotherHasLeftAndNothingBeyondTheDisk()
@@ -80,7 +83,9 @@ public sealed class DiskLayoutTests : IDisposable
         SurveyedDisk Fast(string name, int generation) =>
             DiskWith(name, Part(PartRole.Database, MiB, generation), Part(PartRole.Journal, MiB, generation));
 
-        OsdParts parts = new DiskSurvey([Fast("old", 1), Fast("new", 2), Fast("begun", Partition.Unfinished)]).PartsOf(_store);
+        OsdParts parts = new DiskSurvey([Fast("old", 1), Fast("new", 2), Fast("begun", Partition.Unfinished)]).PartsOf(
+            _store
+        );
 
         Assert.Equal((null, "new", "new"), (parts.Data, parts.Database?.Disk.Path, parts.Journal?.Disk.Path));
     }
@@ -117,7 +122,11 @@ public sealed class DiskLayoutTests : IDisposable
     }
 
     private static SurveyedDisk DiskWith(string name, params Partition[] partitions) =>
-        new(new Disk(name, "0:" + name), new DiskFinding("a store"), new PartitionTable(Guid.NewGuid(), GiB, partitions));
+        new(
+            new Disk(name, "0:" + name),
+            new DiskFinding("a store"),
+            new PartitionTable(Guid.NewGuid(), GiB, partitions)
+        );
 
     private Partition Part(PartRole role, long bytes, int generation = 1) =>
         Partition.Of(s_cluster, _store, role, bytes, generation);

@@ -39,7 +39,10 @@ public sealed class OperatorAdviceTests : IDisposable
         Assert.StartsWith("the old data of osd.3,", Describe(store));
         Assert.StartsWith("an OSD of another cluster", Describe(Guid.NewGuid()));
 
-        string? Describe(Guid id) => new DiskAdmission(Guid.NewGuid(), _folder, []).Describe(new SurveyedDisk(new Disk("/dev/x", "0:0"), new DiskFinding("a store", id), null));
+        string? Describe(Guid id) =>
+            new DiskAdmission(Guid.NewGuid(), _folder, []).Describe(
+                new SurveyedDisk(new Disk("/dev/x", "0:0"), new DiskFinding("a store", id), null)
+            );
     }
 
     [Fact]

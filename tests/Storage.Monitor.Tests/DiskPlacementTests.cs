@@ -73,10 +73,18 @@ public sealed class DiskPlacementTests
                 1 => _core.Admin("OsdIn", new OsdIdsRequest { Osds = { osd } }),
                 2 => _core.Admin(
                     "OsdReweight",
-                    new OsdReweightRequest { Osd = osd, CrushWeight = true, Weight = random.Next(3) }
+                    new OsdReweightRequest
+                    {
+                        Osd = osd,
+                        CrushWeight = true,
+                        Weight = random.Next(3),
+                    }
                 ),
                 3 => _core.Admin("Balance", new BalanceRequest { Execute = true }),
-                _ => _core.Admin("OsdMove", Move($"host{random.Next(7)}", [.. Enumerable.Range(0, 4).Select(i => (osd % 6) + (6 * i))])),
+                _ => _core.Admin(
+                    "OsdMove",
+                    Move($"host{random.Next(7)}", [.. Enumerable.Range(0, 4).Select(i => (osd % 6) + (6 * i))])
+                ),
             };
             AssertApart(one => one % 6);
             if (domain == "host")
@@ -121,10 +129,20 @@ public sealed class DiskPlacementTests
         new() { Osds = { osds }, Location = { ["host"] = host, ["root"] = CrushPlan.Root } };
 
     private static OsdSetDeviceRequest Share(int osd, int device) =>
-        new() { Osd = osd, Device = new SharedDeviceInfo { Id = CoreHarness.Uuid(device).ToString() } };
+        new()
+        {
+            Osd = osd,
+            Device = new SharedDeviceInfo { Id = CoreHarness.Uuid(device).ToString() },
+        };
 
     private static PoolCreateRequest Pool(string domain) =>
-        new() { Name = "p", Size = 3, PgNum = Groups, FailureDomain = domain };
+        new()
+        {
+            Name = "p",
+            Size = 3,
+            PgNum = Groups,
+            FailureDomain = domain,
+        };
 
     private void CreatePool(string domain) => Ok("PoolCreate", Pool(domain));
 

@@ -240,7 +240,12 @@ public sealed class HealthTests
 
                 break;
             case "FAST_DEVICE_DOWN" or "PG_SHARED_DEVICE":
-                var device = new SharedDeviceInfo { Id = CoreHarness.Uuid(9).ToString(), Fast = true, Name = "NVMe 7" };
+                var device = new SharedDeviceInfo
+                {
+                    Id = CoreHarness.Uuid(9).ToString(),
+                    Fast = true,
+                    Name = "NVMe 7",
+                };
                 foreach (int osd in (int[])[1, 2])
                 {
                     _core.Admin("OsdSetDevice", new OsdSetDeviceRequest { Osd = osd, Device = device });

@@ -35,7 +35,8 @@ internal static class OsdDiskCommands
         };
         var split = new Option<int>("--split")
         {
-            Description = $"OSDs on each disk, 1 to {DiskLayout.MostSplits}: an OSD is one thread, a fast NVMe feeds several.",
+            Description =
+                $"OSDs on each disk, 1 to {DiskLayout.MostSplits}: an OSD is one thread, a fast NVMe feeds several.",
             DefaultValueFactory = _ => 1,
         };
         return new Verb(
@@ -54,43 +55,55 @@ internal static class OsdDiskCommands
             split,
             s_databaseSize,
             s_wipe,
-        }.Changes(async (run, node) =>
-        {
-            if (run.Get(all) == run.Get(devices).Length > 0 || (run.Get(all) && run.Get(s_wipe)))
+        }.Changes(
+            async (run, node) =>
             {
-                throw new OperatorException(
-                    "name devices, or give --all-empty without --wipe; 'storage disk ls' lists them."
-                );
-            }
+                if (run.Get(all) == run.Get(devices).Length > 0 || (run.Get(all) && run.Get(s_wipe)))
+                {
+                    throw new OperatorException(
+                        "name devices, or give --all-empty without --wipe; 'storage disk ls' lists them."
+                    );
+                }
 
-            string? fast = run.Get(s_fast) is { } named ? Disk.At(named)?.Number : null;
-            string[] paths = run.Get(all)
-                ? [.. DiskCommands.FindEmpty().Where(disk => disk.Number != fast).Select(disk => disk.Path)]
-                : run.Get(devices);
-            var added = new JsonArray();
-            await new OsdAddition(node).AddAsync(paths, WishesOf(run, run.Get(s_fast)), run.Get(split), run.Get(deviceClass), (osd, plan) =>
-            {
-                Report(
-                    $"osd.{osd} runs on {plan.Target.Disk.Path}, {Amount.Bytes(plan.ShareBytes)}"
-                        + (plan.Layout is { } layout ? $"; its database has {Amount.Bytes(layout.DatabaseBytes)}" : "")
-                        + (plan.Fast is null ? "" : $" on {plan.Fast.Disk.Path}")
-                );
-                added.Add(
-                    new JsonObject
+                string? fast = run.Get(s_fast) is { } named ? Disk.At(named)?.Number : null;
+                string[] paths = run.Get(all)
+                    ? [.. DiskCommands.FindEmpty().Where(disk => disk.Number != fast).Select(disk => disk.Path)]
+                    : run.Get(devices);
+                var added = new JsonArray();
+                await new OsdAddition(node).AddAsync(
+                    paths,
+                    WishesOf(run, run.Get(s_fast)),
+                    run.Get(split),
+                    run.Get(deviceClass),
+                    (osd, plan) =>
                     {
-                        ["osd"] = osd,
-                        ["device"] = paths.First(path => Disk.At(path)?.Number == plan.Target.Disk.Number),
-                        ["bytes"] = plan.ShareBytes,
-                        ["database_bytes"] = plan.Layout?.DatabaseBytes,
-                        ["fast_device"] = plan.Fast?.Disk.Path,
+                        Report(
+                            $"osd.{osd} runs on {plan.Target.Disk.Path}, {Amount.Bytes(plan.ShareBytes)}"
+                                + (
+                                    plan.Layout is { } layout
+                                        ? $"; its database has {Amount.Bytes(layout.DatabaseBytes)}"
+                                        : ""
+                                )
+                                + (plan.Fast is null ? "" : $" on {plan.Fast.Disk.Path}")
+                        );
+                        added.Add(
+                            new JsonObject
+                            {
+                                ["osd"] = osd,
+                                ["device"] = paths.First(path => Disk.At(path)?.Number == plan.Target.Disk.Number),
+                                ["bytes"] = plan.ShareBytes,
+                                ["database_bytes"] = plan.Layout?.DatabaseBytes,
+                                ["fast_device"] = plan.Fast?.Disk.Path,
+                            }
+                        );
                     }
                 );
-            });
-            run.Print(
-                added,
-                added.Count > 0 ? $"{added.Count} OSD(s) added" : "no disk here is empty; see 'storage disk ls'"
-            );
-        });
+                run.Print(
+                    added,
+                    added.Count > 0 ? $"{added.Count} OSD(s) added" : "no disk here is empty; see 'storage disk ls'"
+                );
+            }
+        );
     }
 
     public static Verb Replace()
@@ -109,16 +122,27 @@ internal static class OsdDiskCommands
             s_databaseSize,
             s_wipe,
             sure,
-        }.Changes(async (run, node) =>
-        {
-            int osd = OsdCommands.ParseOsd(run.Get(s_osd));
-            string path = Path.GetFullPath(run.Get(device)!);
-            int[] all = await new OsdReplacement(node, run.Get(sure)).ReplaceAsync(osd, path, WishesOf(run, run.Get(s_fast)));
-            run.Print(
-                new JsonObject { ["osd"] = osd, ["device"] = path, ["osds"] = new JsonArray([.. all]) },
-                $"{NamesOf(all)} {(all.Length == 1 ? "runs" : "run")} on {path}; 'storage status' shows how it fills"
-            );
-        });
+        }.Changes(
+            async (run, node) =>
+            {
+                int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+                string path = Path.GetFullPath(run.Get(device)!);
+                int[] all = await new OsdReplacement(node, run.Get(sure)).ReplaceAsync(
+                    osd,
+                    path,
+                    WishesOf(run, run.Get(s_fast))
+                );
+                run.Print(
+                    new JsonObject
+                    {
+                        ["osd"] = osd,
+                        ["device"] = path,
+                        ["osds"] = new JsonArray([.. all]),
+                    },
+                    $"{NamesOf(all)} {(all.Length == 1 ? "runs" : "run")} on {path}; 'storage status' shows progress"
+                );
+            }
+        );
     }
 
     public static Verb ReplaceFast()
@@ -129,7 +153,10 @@ internal static class OsdDiskCommands
             DefaultValueFactory = _ => "",
         };
         Option<string> device = Device("The new fast device.");
-        var refill = new Option<bool>("--refill") { Description = "Read nothing from the old device, though it is there." };
+        var refill = new Option<bool>("--refill")
+        {
+            Description = "Read nothing from the old device, though it is there.",
+        };
         Option<bool> sure = Sure("Also if PGs may need these OSDs.");
         return new Verb(
             "replace-fast",
@@ -144,20 +171,24 @@ internal static class OsdDiskCommands
             s_databaseSize,
             s_wipe,
             sure,
-        }.Changes(async (run, node) =>
-        {
-            List<(int Osd, bool IsRefilled)> done = await new OsdConversion(node, run.Get(sure)).ReplaceFastAsync(
-                run.Get(old),
-                WishesOf(run, run.Get(device)),
-                run.Get(refill)
-            );
-            run.Print(
-                new JsonArray([.. done.Select(one => new JsonObject { ["osd"] = one.Osd, ["refilled"] = one.IsRefilled })]),
-                done.Count == 0
-                    ? $"no OSD is left to move to {run.Get(device)}"
-                    : $"{run.Get(device)} is the fast device of {NamesOf(done.Select(one => one.Osd))}"
-            );
-        });
+        }.Changes(
+            async (run, node) =>
+            {
+                List<(int Osd, bool IsRefilled)> done = await new OsdConversion(node, run.Get(sure)).ReplaceFastAsync(
+                    run.Get(old),
+                    WishesOf(run, run.Get(device)),
+                    run.Get(refill)
+                );
+                run.Print(
+                    new JsonArray([
+                        .. done.Select(one => new JsonObject { ["osd"] = one.Osd, ["refilled"] = one.IsRefilled }),
+                    ]),
+                    done.Count == 0
+                        ? $"no OSD is left to move to {run.Get(device)}"
+                        : $"{run.Get(device)} is the fast device of {NamesOf(done.Select(one => one.Osd))}"
+                );
+            }
+        );
     }
 
     public static Verb Remove() =>
@@ -168,12 +199,14 @@ internal static class OsdDiskCommands
         )
         {
             s_osd,
-        }.Changes(async (run, node) =>
-        {
-            int osd = OsdCommands.ParseOsd(run.Get(s_osd));
-            await new OsdRemoval(node).RemoveAsync(osd);
-            run.Print(new JsonObject { ["osd"] = osd }, $"osd.{osd} is removed");
-        });
+        }.Changes(
+            async (run, node) =>
+            {
+                int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+                await new OsdRemoval(node).RemoveAsync(osd);
+                run.Print(new JsonObject { ["osd"] = osd }, $"osd.{osd} is removed");
+            }
+        );
 
     public static Verb Activate()
     {
@@ -192,22 +225,24 @@ internal static class OsdDiskCommands
             devices,
             all,
             sure,
-        }.Does(async (run, cancellation) =>
-        {
-            bool isNamed = run.Get(devices).Length > 0;
-            if (!isNamed && !run.Get(all) && run.Data is not null && NodeFile.TryRead(run.Data) is null)
+        }.Does(
+            async (run, cancellation) =>
             {
-                OsdDisk.Grant(DaemonOptions.Folder(run));
-                return;
-            }
+                bool isNamed = run.Get(devices).Length > 0;
+                if (!isNamed && !run.Get(all) && run.Data is not null && NodeFile.TryRead(run.Data) is null)
+                {
+                    OsdDisk.Grant(DaemonOptions.Folder(run));
+                    return;
+                }
 
-            if (isNamed == run.Get(all))
-            {
-                throw new OperatorException("name devices, or give --all; 'storage disk ls' lists them.");
-            }
+                if (isNamed == run.Get(all))
+                {
+                    throw new OperatorException("name devices, or give --all; 'storage disk ls' lists them.");
+                }
 
-            await HoldAsync(run, node => ActivateAsync(run, node, run.Get(devices), run.Get(sure)), cancellation);
-        });
+                await HoldAsync(run, node => ActivateAsync(run, node, run.Get(devices), run.Get(sure)), cancellation);
+            }
+        );
     }
 
     public static Verb Deactivate()
@@ -221,16 +256,22 @@ internal static class OsdDiskCommands
         {
             s_osd,
             sure,
-        }.Changes(async (run, node) =>
-        {
-            int osd = OsdCommands.ParseOsd(run.Get(s_osd));
-            string? folder = await new OsdActivation(node).DeactivateAsync(osd, run.Get(sure));
-            run.Print(
-                new JsonObject { ["osd"] = osd, ["folder"] = folder },
-                $"osd.{osd} has stopped; 'storage osd activate --all' starts it on the node that gets its disk"
-                    + (folder is null ? "" : $". Its database is not on the disk: first copy {folder} there, as {node.FolderOf(osd)}")
-            );
-        });
+        }.Changes(
+            async (run, node) =>
+            {
+                int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+                string? folder = await new OsdActivation(node).DeactivateAsync(osd, run.Get(sure));
+                run.Print(
+                    new JsonObject { ["osd"] = osd, ["folder"] = folder },
+                    $"osd.{osd} has stopped; 'storage osd activate --all' starts it on the node that gets its disk"
+                        + (
+                            folder is null
+                                ? ""
+                                : $". First copy {folder} there, as {node.FolderOf(osd)}: it holds the database"
+                        )
+                );
+            }
+        );
     }
 
     public static Verb Convert()
@@ -242,7 +283,7 @@ internal static class OsdDiskCommands
         Option<bool> sure = Sure("Also if PGs may need it meanwhile.");
         return new Verb(
             "convert",
-            "Takes the database of an older OSD off the system disk. With --fast only the database is copied; else the "
+            "Takes the database of an older OSD off the system disk. With --fast no data is copied; else the "
                 + "OSD's disk is emptied and filled again. May be interrupted and repeated.",
             "storage osd convert 7",
             "storage osd convert 7 --fast /dev/nvme0n1"
@@ -254,20 +295,29 @@ internal static class OsdDiskCommands
             s_databaseSize,
             s_wipe,
             sure,
-        }.Changes(async (run, node) =>
-        {
-            int osd = OsdCommands.ParseOsd(run.Get(s_osd));
-            bool isChanged = await new OsdConversion(node, run.Get(sure)).ConvertAsync(osd, WishesOf(run, run.Get(s_fast)), run.Get(drain));
-            run.Print(
-                new JsonObject { ["osd"] = osd, ["changed"] = isChanged },
-                $"osd.{osd} needs nothing of the system disk{(isChanged ? " any more" : "")}"
-            );
-        });
+        }.Changes(
+            async (run, node) =>
+            {
+                int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+                bool isChanged = await new OsdConversion(node, run.Get(sure)).ConvertAsync(
+                    osd,
+                    WishesOf(run, run.Get(s_fast)),
+                    run.Get(drain)
+                );
+                run.Print(
+                    new JsonObject { ["osd"] = osd, ["changed"] = isChanged },
+                    $"osd.{osd} needs nothing of the system disk{(isChanged ? " any more" : "")}"
+                );
+            }
+        );
     }
 
     private static async Task ActivateAsync(Invocation run, NodeOsds node, string[] devices, bool confirmed)
     {
-        (List<(int Osd, string Device)> active, List<string> problems) = await new OsdActivation(node).ActivateAsync(devices, confirmed);
+        (List<(int Osd, string Device)> active, List<string> problems) = await new OsdActivation(node).ActivateAsync(
+            devices,
+            confirmed
+        );
         if (active.Count > 0 || problems.Count == 0)
         {
             run.Print(
@@ -287,7 +337,8 @@ internal static class OsdDiskCommands
     private static Argument<string[]> Devices(string description) =>
         new("DEVICE") { Description = description, DefaultValueFactory = _ => [] };
 
-    private static Option<string> Device(string description) => new("--device") { Description = description, Required = true };
+    private static Option<string> Device(string description) =>
+        new("--device") { Description = description, Required = true };
 
     private static Option<bool> Sure(string description) => new("--yes-i-really-mean-it") { Description = description };
 

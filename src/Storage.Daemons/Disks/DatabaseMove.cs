@@ -2,6 +2,7 @@ using System.Globalization;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Local;
 using Storage.Daemons.Nodes;
+using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Disk;
 using Storage.Reactor.Files;
 using Storage.Rpc.Admin;
@@ -37,17 +38,15 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
             ?? throw new OperatorException($"osd.{osd.Id} is not active here: run 'storage osd activate --all' first.");
         OsdParts parts = DiskSurvey.Take().PartsOf(_store);
         bool isInFolder = Directory.Exists(Database) && !OsdDisk.IsOnDisk(_folder);
-        bool isThere = !isInFolder && parts.Database is { On.IsFast: true } now && now.Disk.Number == Disk.At(wishes.Fast!)?.Number;
+        bool isThere =
+            !isInFolder
+            && parts.Database is { On.IsFast: true } now
+            && now.Disk.Number == Disk.At(wishes.Fast!)?.Number;
         if (!isThere)
         {
             TargetDisk target = (await node.AdmissionAsync()).Admit(wishes.Fast!, DiskUse.Fast, wishes.Wipe, _store);
             PartitionTable table = Plan(parts, target, wishes.DatabaseBytes);
-            if (!confirmed)
-            {
-                await node.RequireOkToStopAsync(osd);
-            }
-
-            await process.StopAsync(node.Cancellation);
+            await StopAsync(process, confirmed);
             try
             {
                 Move(parts, target, table);
@@ -59,8 +58,17 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
             }
         }
 
-        await FinishAsync(process);
-        return !isThere;
+        // Telling the monitors is the last step, so nothing is left to do if they know the device.
+        bool isDone = isThere && osd.SharedDevice?.Id == parts.Database!.On.Table!.Id.ToString();
+        if (!isDone)
+        {
+            await StopAsync(process, confirmed);
+            await FinishAsync();
+        }
+
+        await process.StartAsync(node.Cancellation);
+        await node.AwaitUpAsync(osd.Id);
+        return !isDone;
     }
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
@@ -76,7 +84,9 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
 
         if (parts.Database?.Partition!.Generation >= Partition.LastGeneration)
         {
-            throw new OperatorException($"the database of osd.{osd.Id} has moved too often; 'storage osd replace' makes a new one.");
+            throw new OperatorException(
+                $"the database of osd.{osd.Id} has moved too often; 'storage osd replace' makes a new one."
+            );
         }
 
         DiskLayout layout = DiskLayout.Plan(
@@ -85,13 +95,28 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
             databaseBytes ?? parts.Database?.Partition!.Bytes
         );
         Guid cluster = node.Cluster.Fsid;
-        Partition database = Partition.Of(cluster, _store, PartRole.Database, layout.DatabaseBytes, Partition.Unfinished);
-        return parts.Journal is null
-            ? target.With(database)
-            : target.With(
-                database,
-                Partition.Of(cluster, _store, PartRole.Journal, parts.Journal.Partition!.Bytes, Partition.Unfinished)
-            );
+        Partition database = Partition.Of(
+            cluster,
+            _store,
+            PartRole.Database,
+            layout.DatabaseBytes,
+            Partition.Unfinished
+        );
+
+        // A journal that leaves the data partition keeps its size, and gets a label before it.
+        long journal = parts.Journal?.Partition!.Bytes
+            ?? ((OsdFolder.JournalBytesOf(data.Disk.Bytes) / PartitionTable.Grain) + 2) * PartitionTable.Grain;
+        return target.With(database, Partition.Of(cluster, _store, PartRole.Journal, journal, Partition.Unfinished));
+    }
+
+    private async Task StopAsync(DaemonProcess process, bool confirmed)
+    {
+        if (!confirmed && process.Pid is not null)
+        {
+            await node.RequireOkToStopAsync(osd);
+        }
+
+        await process.StopAsync(node.Cancellation);
     }
 
     private void Move(OsdParts old, TargetDisk target, PartitionTable table)
@@ -116,12 +141,24 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
             string device = PartitionDevices.MakeFile(OsdDisk.DeviceOf(_store, copy.Role!.Value) + ".new", number);
             if (copy.Role == PartRole.Database)
             {
-                CopyDatabase(isInFolder ? _folder : DatabaseVolume.FolderOf(_store), device, number, copy.Bytes, old.Journal is not null);
+                CopyDatabase(isInFolder ? _folder : DatabaseVolume.FolderOf(_store), device, number, copy.Bytes);
+            }
+            else if (old.Journal is null)
+            {
+                RawDisk.Wipe(device);
             }
             else
             {
                 string journal = OsdDisk.DeviceOf(_store, PartRole.Journal);
-                SystemTool.Run("dd", $"if={journal}", $"of={device}", "bs=1M", "iflag=direct", "oflag=direct", "conv=fsync");
+                SystemTool.Run(
+                    "dd",
+                    $"if={journal}",
+                    $"of={device}",
+                    "bs=1M",
+                    "iflag=direct",
+                    "oflag=direct",
+                    "conv=fsync"
+                );
                 SystemTool.Run("cmp", "--bytes=" + Text(copy.Bytes), journal, device);
             }
         }
@@ -139,18 +176,23 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
             table,
             table with
             {
-                Partitions = [.. table.Partitions.Select(one => one.Store == _store ? one.WithGeneration(generation) : one)],
+                Partitions =
+                [
+                    .. table.Partitions.Select(one => one.Store == _store ? one.WithGeneration(generation) : one),
+                ],
             }
         );
     }
 
-    private void CopyDatabase(string source, string device, string number, long bytes, bool hasJournal)
+    private void CopyDatabase(string source, string device, string number, long bytes)
     {
         string from = Path.Combine(source, DiskObjectStore.DatabaseName);
         long needed = 2 * new DirectoryInfo(from).EnumerateFiles().Sum(file => file.Length);
         if (needed > bytes)
         {
-            throw new OperatorException($"the database of osd.{osd.Id} needs a --db-size of {Amount.Bytes(needed)} or more.");
+            throw new OperatorException(
+                $"the database of osd.{osd.Id} needs a --db-size of {Amount.Bytes(needed)} or more."
+            );
         }
 
         DatabaseVolume.Format(device, bytes);
@@ -158,12 +200,18 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
         {
             DatabaseVolume.Mount(device, number, CopyFolder);
             SystemTool.Run("cp", "--archive", from, Path.Combine(_folder, DaemonFile.FileName), CopyFolder);
-            OsdDisk.LinkDevices(CopyFolder, _store, hasJournal);
+            OsdDisk.LinkDevices(CopyFolder, _store, hasJournal: true);
 
             // Mounted anew, so that what is compared comes from the device.
             DatabaseVolume.Unmount(CopyFolder);
             DatabaseVolume.Mount(device, number, CopyFolder);
-            SystemTool.Run("diff", "--recursive", "--brief", from, Path.Combine(CopyFolder, DiskObjectStore.DatabaseName));
+            SystemTool.Run(
+                "diff",
+                "--recursive",
+                "--brief",
+                from,
+                Path.Combine(CopyFolder, DiskObjectStore.DatabaseName)
+            );
         }
         finally
         {
@@ -171,7 +219,7 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
         }
     }
 
-    private async Task FinishAsync(DaemonProcess process)
+    private async Task FinishAsync()
     {
         OsdDisk.LinkDatabase(_folder, _store);
         if (Directory.Exists(Retired))
@@ -186,8 +234,8 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
             OsdDisk.Drop(former, one => one.Store == _store && one.Role != PartRole.Data);
         }
 
+        OsdDisk.Attach(_folder);
+        DiskObjectStore.MoveJournal(_folder);
         await node.TellSharedDeviceAsync(osd, parts);
-        await process.StartAsync(node.Cancellation);
-        await node.AwaitUpAsync(osd.Id);
     }
 }

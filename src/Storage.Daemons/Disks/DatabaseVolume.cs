@@ -17,7 +17,23 @@ internal static class DatabaseVolume
     public static void Format(string device, long bytes) =>
         SystemTool.Run(
             "mkfs.ext4",
-            ["-q", "-F", "-b", "4096", "-m", "0", "-L", "storage-db", "-O", "mmp", "-E", "nodiscard", "-N", Math.Clamp(bytes >> 18, 1 << 10, 1 << 18).ToString(CultureInfo.InvariantCulture), device]
+            [
+                "-q",
+                "-F",
+                "-b",
+                "4096",
+                "-m",
+                "0",
+                "-L",
+                "storage-db",
+                "-O",
+                "mmp",
+                "-E",
+                "nodiscard",
+                "-N",
+                Math.Clamp(bytes >> 18, 1 << 10, 1 << 18).ToString(CultureInfo.InvariantCulture),
+                device,
+            ]
         );
 
     /// <summary>Mounts it, unless it is mounted and in order.</summary>

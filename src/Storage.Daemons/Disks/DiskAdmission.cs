@@ -55,7 +55,11 @@ internal sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<O
         ];
         bool mayShare =
             found.Table is not null
-            && (use == DiskUse.Fast ? found.IsFast : use == DiskUse.Split && living.All(osd => osd.SharedDevice is { Fast: false }));
+            && (
+                use == DiskUse.Fast
+                    ? found.IsFast
+                    : use == DiskUse.Split && living.All(osd => osd.SharedDevice is { Fast: false })
+            );
         if (living.Length > 0 && !mayShare)
         {
             string names = string.Join(", ", living.Select(osd => $"osd.{osd.Id}"));
@@ -78,7 +82,9 @@ internal sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<O
         {
             return new TargetDisk(
                 found,
-                found.Table!.Without(one => one.Store is { } store && (own.Contains(store) || (wipe && OsdOf(store) is null)))
+                found.Table!.Without(one =>
+                    one.Store is { } store && (own.Contains(store) || (wipe && OsdOf(store) is null))
+                )
             );
         }
 

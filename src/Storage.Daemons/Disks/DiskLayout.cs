@@ -35,7 +35,11 @@ internal sealed record DiskLayout(long DataBytes, long DatabaseBytes, long Journ
 
         if (hasFastDevice)
         {
-            return new DiskLayout(shareBytes, database, Math.Clamp(shareBytes / 16 / Grain * Grain, 16 * Grain, LargestJournal));
+            return new DiskLayout(
+                shareBytes,
+                database,
+                Math.Clamp(shareBytes / 16 / Grain * Grain, 16 * Grain, LargestJournal)
+            );
         }
 
         return shareBytes - database >= SmallestData

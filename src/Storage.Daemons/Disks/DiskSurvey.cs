@@ -38,7 +38,7 @@ internal sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
 
     /// <summary>All disks but the partitions of OSDs' disks.</summary>
     public IReadOnlyList<SurveyedDisk> Disks { get; } =
-        [.. all.Where(one => !all.Any(other => other.Table is not null && other.Disk.Number == one.Disk.ParentNumber))];
+    [.. all.Where(one => !all.Any(other => other.Table is not null && other.Disk.Number == one.Disk.ParentNumber))];
 
     /// <summary>The OSDs that have a part here.</summary>
     public IEnumerable<Guid> Stores => Usable.SelectMany(one => one.Stores).Distinct();
@@ -51,7 +51,10 @@ internal sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
     /// <param name="named">Disks that may have no file in <c>/dev</c> itself.</param>
     public static DiskSurvey Take(params IEnumerable<Disk> named)
     {
-        Disk[] disks = [.. named.Concat(Disk.In().Where(disk => !PartitionDevices.IsStandIn(disk))).DistinctBy(disk => disk.Number)];
+        Disk[] disks =
+        [
+            .. named.Concat(Disk.In().Where(disk => !PartitionDevices.IsStandIn(disk))).DistinctBy(disk => disk.Number),
+        ];
         Task<SurveyedDisk>[] reads =
         [
             .. disks.Select(disk =>
@@ -60,10 +63,11 @@ internal sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
         ];
         Task.WaitAll(reads, s_patience);
         return new DiskSurvey([
-            .. disks.Select((disk, at) =>
-                reads[at].IsCompleted
-                    ? reads[at].Result
-                    : new SurveyedDisk(disk, new DiskFinding("who knows what: it does not answer"), null)
+            .. disks.Select(
+                (disk, at) =>
+                    reads[at].IsCompleted
+                        ? reads[at].Result
+                        : new SurveyedDisk(disk, new DiskFinding("who knows what: it does not answer"), null)
             ),
         ]);
     }

@@ -10,7 +10,7 @@ using OsdInfo = Storage.Rpc.Admin.OsdInfo;
 
 namespace Storage.Daemons.Disks;
 
-/// <summary>What all commands about a node's OSDs work with: the node, and what the monitors know of its OSDs.</summary>
+/// <summary>A node, and what the monitors know of its OSDs: what all commands about its disks work with.</summary>
 internal sealed class NodeOsds(
     ClusterFile cluster,
     AdminClient admin,
@@ -217,7 +217,12 @@ internal sealed class NodeOsds(
             bool isFast = data.On != database.On;
             if (isFast || 2 * (data.Partition!.Bytes + database.Partition!.Bytes) <= table.UsableBytes)
             {
-                shared = new SharedDeviceInfo { Id = table.Id.ToString(), Fast = isFast, Name = database.Disk.Label };
+                shared = new SharedDeviceInfo
+                {
+                    Id = table.Id.ToString(),
+                    Fast = isFast,
+                    Name = database.Disk.Label,
+                };
             }
         }
 

@@ -37,7 +37,11 @@ internal sealed class OsdActivation(NodeOsds node)
     }
 
     /// <summary>Reports the disks that carry an OSD which a node has not taken in.</summary>
-    public static async Task TellOfDisksAsync(ClusterFile cluster, Action<string> report, CancellationToken cancellation)
+    public static async Task TellOfDisksAsync(
+        ClusterFile cluster,
+        Action<string> report,
+        CancellationToken cancellation
+    )
     {
         if (NodeFile.TryRead(cluster.Folder) is not null && DiskSurvey.Take() is var survey && survey.Stores.Any())
         {
@@ -50,12 +54,16 @@ internal sealed class OsdActivation(NodeOsds node)
     /// <param name="paths">The disks; none for all of this machine.</param>
     /// <param name="confirmed">Also if pools cannot place all their copies afterwards.</param>
     /// <returns>The OSDs that run here now and their disks, and why others do not.</returns>
-    public async Task<(List<(int Osd, string Device)> Active, List<string> Problems)> ActivateAsync(string[] paths, bool confirmed)
+    public async Task<(List<(int Osd, string Device)> Active, List<string> Problems)> ActivateAsync(
+        string[] paths,
+        bool confirmed
+    )
     {
         Disk[] named =
         [
             .. paths.Select(path =>
-                Disk.At(path) ?? throw new OperatorException($"{path} is no block device; 'storage disk ls' lists them.")
+                Disk.At(path)
+                ?? throw new OperatorException($"{path} is no block device; 'storage disk ls' lists them.")
             ),
         ];
         DiskSurvey survey = DiskSurvey.Take(named);
@@ -80,7 +88,9 @@ internal sealed class OsdActivation(NodeOsds node)
         // An OSD that was marked out comes in when it boots. Only after that does the map say which PGs it has, and so
         // which of them the move has to leave where they are.
         var active = new List<(int, string)>();
-        await TryAsync(problems, () => node.Daemons.StartAsync([.. due.Select(one => node.ProcessOf(one.Osd.Id)!)], node.Cancellation));
+        await TryAsync(problems, () =>
+            node.Daemons.StartAsync([.. due.Select(one => node.ProcessOf(one.Osd.Id)!)], node.Cancellation)
+        );
         foreach ((OsdInfo osd, OsdParts parts) in due.Where(one => node.ProcessOf(one.Osd.Id)!.Pid is not null))
         {
             await TryAsync(problems, async () =>
@@ -90,7 +100,10 @@ internal sealed class OsdActivation(NodeOsds node)
             });
         }
 
-        await node.PlaceHereAsync(due.Select(one => one.Osd).Where(osd => active.Exists(one => one.Item1 == osd.Id)), confirmed);
+        await node.PlaceHereAsync(
+            due.Select(one => one.Osd).Where(osd => active.Exists(one => one.Item1 == osd.Id)),
+            confirmed
+        );
         return (active, problems);
     }
 
@@ -100,10 +113,16 @@ internal sealed class OsdActivation(NodeOsds node)
     {
         if (node.ProcessOf(id) is not { } process)
         {
-            throw new OperatorException($"osd.{id} is not active on this node; 'storage daemons' lists those that are.");
+            throw new OperatorException(
+                $"osd.{id} is not active on this node; 'storage daemons' lists those that are."
+            );
         }
 
-        if (!confirmed && process.Pid is not null && (await node.ListAsync()).FirstOrDefault(osd => osd.Id == id) is { } known)
+        if (
+            !confirmed
+            && process.Pid is not null
+            && (await node.ListAsync()).FirstOrDefault(osd => osd.Id == id) is { } known
+        )
         {
             await node.RequireOkToStopAsync(known);
         }
@@ -129,7 +148,9 @@ internal sealed class OsdActivation(NodeOsds node)
         foreach (OsdInfo osd in moved)
         {
             await node.Daemons.RetireAsync($"osd.{osd.Id}", node.Cancellation);
-            node.Report($"osd.{osd.Id} has moved to {osd.Location.GetValueOrDefault("host")}, and is no longer started here");
+            node.Report(
+                $"osd.{osd.Id} has moved to {osd.Location.GetValueOrDefault("host")}, and is no longer started here"
+            );
         }
 
         return moved.Length > 0;
@@ -142,7 +163,9 @@ internal sealed class OsdActivation(NodeOsds node)
             Guid?[] listed = [.. node.Daemons.All.Select(process => OsdDisk.IdOf(process.Folder))];
             if (survey.Stores.Any(store => !listed.Contains(store)))
             {
-                node.Report("disks here hold OSDs that this node does not run; see 'storage disk ls' when monitors answer");
+                node.Report(
+                    "disks here hold OSDs that this node does not run; see 'storage disk ls' when monitors answer"
+                );
             }
 
             return;
@@ -161,7 +184,7 @@ internal sealed class OsdActivation(NodeOsds node)
                 string path = Check(osd, survey, admission).Data!.Disk.Path;
                 node.Report(
                     IsEntered(osd, admission)
-                        ? $"osd.{osd.Id} is here, but the CRUSH map has it elsewhere: 'storage osd activate {path}' moves it"
+                        ? $"osd.{osd.Id} is under another host in the map: 'storage osd activate {path}' moves it"
                         : $"{path} holds osd.{osd.Id} with its data: 'storage osd activate --all' takes it in"
                 );
             }
@@ -188,7 +211,9 @@ internal sealed class OsdActivation(NodeOsds node)
     private List<OsdInfo> FindOsds(DiskSurvey survey, Disk[] named, DiskAdmission admission, List<string> problems)
     {
         var osds = new List<OsdInfo>();
-        foreach (Disk disk in named.Length > 0 ? named : survey.Disks.Where(one => one.Stores.Any()).Select(one => one.Disk))
+        foreach (
+            Disk disk in named.Length > 0 ? named : survey.Disks.Where(one => one.Stores.Any()).Select(one => one.Disk)
+        )
         {
             SurveyedDisk? found = survey.Of(disk);
             OsdInfo[] own = [.. (found?.Stores ?? []).Select(admission.OsdOf).OfType<OsdInfo>()];

@@ -19,7 +19,13 @@ internal sealed class OsdAddition(NodeOsds node)
     /// <param name="fast">Its fast device; null for none.</param>
     /// <param name="databaseBytes">Null for the rule.</param>
     /// <param name="mayPartition">Whether the upgrade is finished.</param>
-    public static OsdPlan Plan(TargetDisk target, long? shareBytes, TargetDisk? fast, long? databaseBytes, bool mayPartition)
+    public static OsdPlan Plan(
+        TargetDisk target,
+        long? shareBytes,
+        TargetDisk? fast,
+        long? databaseBytes,
+        bool mayPartition
+    )
     {
         if (target.Disk.Number == fast?.Disk.Number)
         {
@@ -42,7 +48,12 @@ internal sealed class OsdAddition(NodeOsds node)
         }
 
         return shareBytes is null || share >= DiskLayout.SmallestShare
-            ? new OsdPlan(target, shareBytes ?? target.Disk.Bytes, DiskLayout.Plan(share, fast is not null, databaseBytes), fast)
+            ? new OsdPlan(
+                target,
+                shareBytes ?? target.Disk.Bytes,
+                DiskLayout.Plan(share, fast is not null, databaseBytes),
+                fast
+            )
             : throw new OperatorException(
                 $"each OSD would get {Amount.Bytes(share)} of {target.Disk.Path}, and needs at least "
                     + $"{Amount.Bytes(DiskLayout.SmallestShare)}."
@@ -56,7 +67,13 @@ internal sealed class OsdAddition(NodeOsds node)
     /// the rest.</param>
     /// <param name="deviceClass">Null for hdd or ssd.</param>
     /// <param name="added">Told each new OSD's number.</param>
-    public async Task AddAsync(string[] paths, DiskWishes wishes, int split, string? deviceClass, Action<int, OsdPlan> added)
+    public async Task AddAsync(
+        string[] paths,
+        DiskWishes wishes,
+        int split,
+        string? deviceClass,
+        Action<int, OsdPlan> added
+    )
     {
         if (split is < 1 or > DiskLayout.MostSplits || (split > 1 && wishes.Fast is not null))
         {
@@ -85,7 +102,13 @@ internal sealed class OsdAddition(NodeOsds node)
         }
     }
 
-    private static OsdPlan PlanOne(DiskAdmission admission, string path, DiskWishes wishes, int split, bool mayPartition)
+    private static OsdPlan PlanOne(
+        DiskAdmission admission,
+        string path,
+        DiskWishes wishes,
+        int split,
+        bool mayPartition
+    )
     {
         TargetDisk target = admission.Admit(path, split > 1 ? DiskUse.Split : DiskUse.Whole, wishes.Wipe);
         return Plan(

@@ -11,7 +11,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
 {
     private readonly OsdReplacement _replacement = new(node, confirmed);
 
-    /// <summary>Takes an OSD's database off the system disk: to a fast device, or else by refilling its own disk.</summary>
+    /// <summary>Takes an OSD's database off the system disk: to a fast device, or by refilling its disk.</summary>
     /// <param name="id">The OSD.</param>
     /// <param name="wishes">Its new layout.</param>
     /// <param name="drain">Before a refill its data moves to other OSDs, so that no PG lacks a copy meanwhile.</param>
@@ -25,7 +25,9 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
         {
             if (osd.SharedDevice is { Fast: false } || drain)
             {
-                throw new OperatorException("--fast copies no data and takes no --drain; an OSD of a split device takes no --fast.");
+                throw new OperatorException(
+                    "--fast copies no data and takes no --drain; an OSD of a split device takes no --fast."
+                );
             }
 
             return await new DatabaseMove(node, osd).RunAsync(wishes, confirmed);
@@ -39,7 +41,15 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
             await _replacement.RefillOwnDiskAsync(osd, wishes);
         }
 
-        await node.Daemons.StartAsync([node.ProcessOf(id) ?? throw new OperatorException($"osd.{id} is on its disk already; 'storage osd activate --all' takes it in.")], node.Cancellation);
+        await node.Daemons.StartAsync(
+            [
+                node.ProcessOf(id)
+                    ?? throw new OperatorException(
+                        $"osd.{id} is on its disk already; 'storage osd activate --all' takes it in."
+                    ),
+            ],
+            node.Cancellation
+        );
         await node.AwaitUpAsync(id);
         if (drain)
         {
@@ -92,7 +102,10 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
         }
         catch (OperatorException e)
         {
-            throw new OperatorException($"{e.Message}\nIf the old device cannot be read, repeat this with --refill.", e);
+            throw new OperatorException(
+                $"{e.Message}\nIf the old device cannot be read, repeat this with --refill.",
+                e
+            );
         }
     }
 
@@ -120,12 +133,16 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
         OsdInfo[] own =
         [
             .. (await node.ListAsync()).Where(osd =>
-                osd.SharedDevice is { Fast: true } && (node.IsPlacedHere(osd) || survey.Stores.Contains(Guid.Parse(osd.Uuid)))
+                osd.SharedDevice is { Fast: true }
+                && (node.IsPlacedHere(osd) || survey.Stores.Contains(Guid.Parse(osd.Uuid)))
             ),
         ];
         OsdInfo[][] devices =
         [
-            .. own.Where(osd => osd.SharedDevice.Id != newId && osd.SharedDevice.Id.StartsWith(oldId ?? "", StringComparison.OrdinalIgnoreCase))
+            .. own.Where(osd =>
+                    osd.SharedDevice.Id != newId
+                    && osd.SharedDevice.Id.StartsWith(oldId ?? "", StringComparison.OrdinalIgnoreCase)
+                )
                 .GroupBy(osd => osd.SharedDevice.Id)
                 .Select(users => users.ToArray()),
         ];

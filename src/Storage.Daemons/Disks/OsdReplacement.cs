@@ -11,7 +11,7 @@ namespace Storage.Daemons.Disks;
 /// <param name="confirmed">Also if PGs may need the old store, or the new disk is smaller.</param>
 internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
 {
-    /// <summary>Gives an OSD another disk. The OSDs of a split device all get it, unless it is the one they have.</summary>
+    /// <summary>Gives an OSD another disk. All OSDs of a split device get it, unless it is their own.</summary>
     /// <returns>The OSDs that were replaced.</returns>
     public async Task<int[]> ReplaceAsync(int id, string path, DiskWishes wishes)
     {
@@ -32,7 +32,9 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
         if (found?.Table is { } table && table.Id.ToString() == split.Id)
         {
             Guid[] own = StoresOf(named);
-            long had = table.Partitions.Where(one => one.Store is { } store && own.Contains(store)).Sum(one => one.Bytes);
+            long had = table
+                .Partitions.Where(one => one.Store is { } store && own.Contains(store))
+                .Sum(one => one.Bytes);
             await RefillAsync(named, path, wishes, had);
             return [id];
         }
@@ -42,7 +44,12 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
         int shares = group.Length + all.Count(osd => found?.Stores.Contains(Guid.Parse(osd.Uuid)) == true);
         foreach (OsdInfo osd in group)
         {
-            await RefillAsync(osd, path, wishes, shares > 1 && found is not null ? DiskLayout.ShareOf(found.Disk.Bytes, shares) : null);
+            await RefillAsync(
+                osd,
+                path,
+                wishes,
+                shares > 1 && found is not null ? DiskLayout.ShareOf(found.Disk.Bytes, shares) : null
+            );
         }
 
         return [.. group.Select(osd => osd.Id).Order()];
@@ -54,7 +61,9 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
     public Task RefillOwnDiskAsync(OsdInfo osd, DiskWishes wishes)
     {
         DiskSurvey survey = DiskSurvey.Take();
-        OsdPart data = StoresOf(osd).Select(store => survey.PartsOf(store).Data).FirstOrDefault(part => part is not null)
+        OsdPart data = StoresOf(osd)
+            .Select(store => survey.PartsOf(store).Data)
+            .FirstOrDefault(part => part is not null)
             ?? throw new OperatorException(
                 $"the data disk of osd.{osd.Id} is not in this machine. Connect it; if it is dead, run 'storage osd "
                     + $"replace {osd.Id} --device /dev/NEW{(wishes.Fast is null ? "" : " --fast " + wishes.Fast)}'."
@@ -75,20 +84,38 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
     private static string? FastDeviceOf(OsdInfo osd) =>
         osd.SharedDevice is not { } fast
             ? null
-            : DiskSurvey.Take().Disks.FirstOrDefault(disk => disk.Table?.Id.ToString() == fast.Id && !disk.Disk.IsHeld)?.Disk.Path
+            : DiskSurvey
+                .Take()
+                .Disks.FirstOrDefault(disk => disk.Table?.Id.ToString() == fast.Id && !disk.Disk.IsHeld)
+                ?.Disk.Path
                 ?? throw new OperatorException(
                     $"the fast device of osd.{osd.Id} ({fast.Name}) is not in this machine. Connect it, or name "
                         + "another with --fast."
                 );
 
-    private async Task RefillAsync(OsdInfo osd, string path, DiskWishes wishes, long? shareBytes, bool isOwnDisk = false)
+    private async Task RefillAsync(
+        OsdInfo osd,
+        string path,
+        DiskWishes wishes,
+        long? shareBytes,
+        bool isOwnDisk = false
+    )
     {
         Guid[] own = StoresOf(osd);
         DiskAdmission admission = await node.AdmissionAsync();
-        TargetDisk target = admission.Admit(path, shareBytes is null ? DiskUse.Whole : DiskUse.Split, wishes.Wipe || isOwnDisk, own);
+        TargetDisk target = admission.Admit(
+            path,
+            shareBytes is null ? DiskUse.Whole : DiskUse.Split,
+            wishes.Wipe || isOwnDisk,
+            own
+        );
         TargetDisk? fast = wishes.Fast is null ? null : admission.Admit(wishes.Fast, DiskUse.Fast, wishes.Wipe, own);
         long? database = wishes.DatabaseBytes
-            ?? (fast ?? target).Found.Table?.Partitions.FirstOrDefault(one => one.Role == PartRole.Database && one.Store is { } store && own.Contains(store))?.Bytes;
+            ?? (fast ?? target)
+                .Found.Table?.Partitions.FirstOrDefault(one =>
+                    one.Role == PartRole.Database && one.Store is { } store && own.Contains(store)
+                )
+                ?.Bytes;
         OsdPlan plan = OsdAddition.Plan(target, shareBytes, fast, database, await node.MayPartitionAsync());
         plan.Tables(node.Cluster.Fsid, Guid.NewGuid());
         bool hasFolder = Directory.Exists(node.FolderOf(osd.Id));
@@ -127,7 +154,10 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
         }
 
         await node.RequireOkToStopAsync(osd);
-        if (OsdFolder.WeightOf(plan.ShareBytes) < osd.CrushWeight * 0.9 && !plan.Target.Found.Stores.Intersect(StoresOf(osd)).Any())
+        if (
+            OsdFolder.WeightOf(plan.ShareBytes) < osd.CrushWeight * 0.9
+            && !plan.Target.Found.Stores.Intersect(StoresOf(osd)).Any()
+        )
         {
             throw new OperatorException(
                 $"{plan.Target.Disk.Path} has {Amount.Bytes(plan.ShareBytes)}, too little for the weight of "

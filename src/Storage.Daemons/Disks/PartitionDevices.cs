@@ -9,7 +9,7 @@ namespace Storage.Daemons.Disks;
 /// a partition or a logical volume; there a loop device stands in for each. For root only.</summary>
 internal static class PartitionDevices
 {
-    /// <summary>Where the files of devices are made. Those that udev makes may be missing, and belong to root.</summary>
+    /// <summary>Where the files of devices are made. Those of udev may be missing, and belong to root.</summary>
     public const string Folder = "/dev/storage";
 
     private const string LoopFolder = Folder + "/loops";
@@ -27,7 +27,8 @@ internal static class PartitionDevices
         {
             foreach (
                 KernelPartition stale in disk.Partitions.Where(one =>
-                    one.Number == partition.Number || (one.Start < partition.End && partition.Start < one.Start + one.Device.Bytes)
+                    one.Number == partition.Number
+                    || (one.Start < partition.End && partition.Start < one.Start + one.Device.Bytes)
                 )
             )
             {
@@ -94,7 +95,7 @@ internal static class PartitionDevices
         return path;
     }
 
-    /// <summary>Makes a folder, and those above it, so that daemons can pass through whatever root's umask is.</summary>
+    /// <summary>Makes a folder, and those above it, that daemons can enter whatever root's umask is.</summary>
     public static void MakeOpenFolder(string folder)
     {
         if (!Directory.Exists(folder))

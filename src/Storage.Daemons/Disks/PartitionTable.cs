@@ -96,7 +96,9 @@ internal sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Par
         foreach (Partition one in Partitions.OrderBy(one => one.Number))
         {
             string name = string.Concat(
-                Encoding.UTF8.GetBytes(one.Name).Select(b => b < 0x80 && char.IsAsciiLetterOrDigit((char)b) ? $"{(char)b}" : $"\\x{b:x2}")
+                Encoding
+                    .UTF8.GetBytes(one.Name)
+                    .Select(b => b < 0x80 && char.IsAsciiLetterOrDigit((char)b) ? $"{(char)b}" : $"\\x{b:x2}")
             );
             script.Append(
                 CultureInfo.InvariantCulture,
@@ -122,7 +124,10 @@ internal sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Par
     {
         string node = one.GetProperty("node").GetString()!;
         return new Partition(
-            int.Parse(node.AsSpan(node.AsSpan().LastIndexOfAnyExceptInRange('0', '9') + 1), CultureInfo.InvariantCulture),
+            int.Parse(
+                node.AsSpan(node.AsSpan().LastIndexOfAnyExceptInRange('0', '9') + 1),
+                CultureInfo.InvariantCulture
+            ),
             checked(one.GetProperty("start").GetInt64() * sector),
             checked(one.GetProperty("size").GetInt64() * sector),
             one.GetProperty("type").GetGuid(),

@@ -135,7 +135,9 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
             {
                 // After a power cut each OSD's mount takes some 20 seconds, which they spend side by side.
                 bool isReady = await (
-                    process.Daemon.Role == "osd" ? Task.Run(() => process.StartAsync(ending), ending) : process.StartAsync(ending)
+                    process.Daemon.Role == "osd"
+                        ? Task.Run(() => process.StartAsync(ending), ending)
+                        : process.StartAsync(ending)
                 );
                 report($"{process.Name} {(isReady ? "runs" : "is starting")} at {process.Daemon.Address}");
             },

@@ -84,7 +84,13 @@ internal sealed record NodeRequest(
         // Wrong buckets would show only when the first disk is added.
         _ = CrushPlan
             .Initial()
-            .WithDevice(0, "osd.0", 1, null, [.. Disks.NodeOsds.LocationOf(node).Select(pair => (pair.Key, pair.Value))]);
+            .WithDevice(
+                0,
+                "osd.0",
+                1,
+                null,
+                [.. Disks.NodeOsds.LocationOf(node).Select(pair => (pair.Key, pair.Value))]
+            );
         Directory.CreateDirectory(Folder);
         if (FolderSpace.Left(Folder) is < LeastRoom and var left)
         {

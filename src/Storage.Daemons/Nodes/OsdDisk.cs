@@ -62,7 +62,8 @@ internal static class OsdDisk
         WholeFile.Replace(Path.Combine(folder, FileName), Encoding.ASCII.GetBytes($"{id}\n"));
 
     /// <summary>The file of a part's device, as <see cref="OpenPart"/> makes it.</summary>
-    public static string DeviceOf(Guid store, PartRole role) => $"{Granted}/{store}/{role.ToString().ToLowerInvariant()}";
+    public static string DeviceOf(Guid store, PartRole role) =>
+        $"{Granted}/{store}/{role.ToString().ToLowerInvariant()}";
 
     /// <summary>As root: makes a part's device and its file.</summary>
     /// <returns>The file.</returns>
@@ -96,7 +97,7 @@ internal static class OsdDisk
         if (Directory.Exists(database + DatabaseMove.RetiredSuffix))
         {
             throw new OperatorException(
-                $"the conversion of {Path.GetFileName(folder)} was interrupted: repeat 'storage osd convert' with --fast."
+                $"the conversion of {Path.GetFileName(folder)} was interrupted: repeat 'storage osd convert --fast'."
             );
         }
 
@@ -123,7 +124,11 @@ internal static class OsdDisk
 
         if (!IsOnDisk(folder))
         {
-            SystemTool.Run("chown", "--reference=" + folder, PartitionDevices.MakeFile(path, RequireWholeDisk(folder).Number));
+            SystemTool.Run(
+                "chown",
+                "--reference=" + folder,
+                PartitionDevices.MakeFile(path, RequireWholeDisk(folder).Number)
+            );
             return;
         }
 
@@ -139,7 +144,14 @@ internal static class OsdDisk
         // The disk may come from a machine where the user has another number.
         SystemTool.Run(
             "chown",
-            ["-R", "-h", "--reference=" + folder, DatabaseVolume.FolderOf(store), data, .. hasJournal ? [journal] : Array.Empty<string>()]
+            [
+                "-R",
+                "-h",
+                "--reference=" + folder,
+                DatabaseVolume.FolderOf(store),
+                data,
+                .. hasJournal ? [journal] : Array.Empty<string>(),
+            ]
         );
     }
 
@@ -148,7 +160,10 @@ internal static class OsdDisk
     public static OsdParts Attach(string folder)
     {
         string name = Path.GetFileName(folder);
-        Guid store = IdOf(folder) ?? throw new OperatorException($"{folder}/{FileName} is missing; 'storage osd activate --all' makes it again.");
+        Guid store = IdOf(folder)
+            ?? throw new OperatorException(
+                $"{folder}/{FileName} is missing; 'storage osd activate --all' makes it again."
+            );
         OsdParts parts = DiskSurvey.Take().PartsOf(store);
         OpenPart(store, PartRole.Data, parts.Data ?? throw Missing(folder));
         string device = OpenPart(
@@ -265,7 +280,11 @@ internal static class OsdDisk
     }
 
     public static void LinkDatabase(string folder, Guid store) =>
-        Link(folder, DiskObjectStore.DatabaseName, Path.Combine(DatabaseVolume.FolderOf(store), DiskObjectStore.DatabaseName));
+        Link(
+            folder,
+            DiskObjectStore.DatabaseName,
+            Path.Combine(DatabaseVolume.FolderOf(store), DiskObjectStore.DatabaseName)
+        );
 
     public static void LinkDevices(string folder, Guid store, bool hasJournal)
     {
@@ -298,13 +317,19 @@ internal static class OsdDisk
     }
 
     private static Disk[] LastLinked(string? folder) =>
-        folder is not null && !IsOnDisk(folder) && TargetOf(folder, DiskObjectStore.BlockFileName) is { } linked && Disk.At(linked) is { } last
+        folder is not null
+        && !IsOnDisk(folder)
+        && TargetOf(folder, DiskObjectStore.BlockFileName) is { } linked
+        && Disk.At(linked) is { } last
             ? [last]
             : [];
 
     // A daemon that is not root can read only the disk that it was granted.
     private static Disk RequireWholeDisk(string folder) =>
-        DiskSurvey.Take(Environment.IsPrivilegedProcess ? LastLinked(folder) : [.. Disk.In(Granted), .. LastLinked(folder)]).PartsOf(IdOf(folder)!.Value).Data?.Disk
+        DiskSurvey
+            .Take(Environment.IsPrivilegedProcess ? LastLinked(folder) : [.. Disk.In(Granted), .. LastLinked(folder)])
+            .PartsOf(IdOf(folder)!.Value)
+            .Data?.Disk
         ?? throw Missing(folder);
 
     private static OperatorException Missing(string folder) =>

@@ -114,7 +114,12 @@ internal sealed partial class AdminQueries
                 SlowOperations = (uint)(osd.IsUp ? report?.SlowOperations ?? 0 : 0),
                 Device = report?.Device ?? "",
                 SharedDevice = Disks.SharedDevice.Of(map, osd.Id) is { } shared
-                    ? new SharedDeviceInfo { Id = shared.Id.ToString(), Fast = shared.IsFast, Name = shared.Name }
+                    ? new SharedDeviceInfo
+                    {
+                        Id = shared.Id.ToString(),
+                        Fast = shared.IsFast,
+                        Name = shared.Name,
+                    }
                     : null,
             };
             foreach ((string type, string name) in leader.Domains.LocationOf(osd.Id))

@@ -395,7 +395,11 @@ internal sealed partial class AdminQueries(
         var found = new SortedDictionary<string, ConfigEntry>(StringComparer.Ordinal);
         foreach (string section in isDaemon ? ["global", kind, request.Section] : new[] { request.Section })
         {
-            foreach ((string name, string value) in Map.Configuration.Where(entry => !GatewayRecord.IsKey(entry.Key) && !Disks.SharedDevice.IsKey(entry.Key)))
+            foreach (
+                (string name, string value) in Map.Configuration.Where(entry =>
+                    !GatewayRecord.IsKey(entry.Key) && !Disks.SharedDevice.IsKey(entry.Key)
+                )
+            )
             {
                 int slash = name.IndexOf('/', StringComparison.Ordinal);
                 (string of, string key) = slash < 0 ? ("global", name) : (name[..slash], name[(slash + 1)..]);

@@ -31,7 +31,10 @@ internal static class PlacementRoom
         Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(draft.Base);
         foreach (PoolInfo pool in draft.Pools)
         {
-            if (Compare(new Site(pool, draft.Crush, before, devices), new Site(pool, crush, after, devices)) is { } shortage)
+            if (
+                Compare(new Site(pool, draft.Crush, before, devices), new Site(pool, crush, after, devices)) is
+                { } shortage
+            )
             {
                 return shortage.Text;
             }
@@ -58,7 +61,10 @@ internal static class PlacementRoom
 
         uint[] weights = Weights(draft, osd => osd.Weight);
         Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(draft.Base);
-        return Compare(before is null ? null : new Site(before, draft.Crush, weights, devices), new Site(after, crush, weights, devices));
+        return Compare(
+            before is null ? null : new Site(before, draft.Crush, weights, devices),
+            new Site(after, crush, weights, devices)
+        );
     }
 
     private static PlacementShortage? Compare(Site? before, Site after)

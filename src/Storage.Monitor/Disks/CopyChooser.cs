@@ -66,7 +66,11 @@ internal sealed class CopyChooser
         int[] placed = [.. byCrush];
         foreach ((OsdId from, OsdId to) in pairs ?? [])
         {
-            if (!placed.Contains(to.Value) && WeightOf(to.Value) > 0 && Array.IndexOf(placed, from.Value) is >= 0 and var at)
+            if (
+                !placed.Contains(to.Value)
+                && WeightOf(to.Value) > 0
+                && Array.IndexOf(placed, from.Value) is >= 0 and var at
+            )
             {
                 placed[at] = to.Value;
             }
@@ -112,9 +116,8 @@ internal sealed class CopyChooser
                 .. byCrush
                     .Except(chosen)
                     .OrderBy(osd => _candidates[osd].Zone)
-                    .Zip(
-                        chosen.Except(byCrush).OrderBy(osd => _candidates[osd].Zone),
-                        (from, to) => (new OsdId(from), new OsdId(to))
+                    .Zip(chosen.Except(byCrush).OrderBy(osd => _candidates[osd].Zone), (from, to) =>
+                        (new OsdId(from), new OsdId(to))
                     ),
             ];
     }
