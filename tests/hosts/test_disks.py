@@ -170,7 +170,7 @@ class Disks(HostsCase):
         self.assertEqual(["osd.1", "osd.2", None, "journals and databases of osd.1, osd.2"], self.contents(1)[:4])
         self.refused(1, "storage osd add /dev/rdd --wipe", "is the fast device of osd.1, osd.2")
 
-        self.refused(2, "storage osd add /dev/rdc --split 4", "needs at least")
+        self.refused(2, "storage osd add /dev/rdc --split 16", "needs at least")
         self.on(2, "storage osd add /dev/rdc --split 2")
         self.refused(2, "storage osd add /dev/rdc --split 2", "holds osd.3, osd.4 already")
         self.on(1, "storage pool create spread --failure-domain osd --pg-num 16 --application block")
@@ -275,10 +275,11 @@ class Disks(HostsCase):
         self.refused(2, "storage osd activate /dev/shared", "2 of the 3 places")
         self.on(2, "rm /dev/shared")
 
-        run("truncate", "-s", "2G", self.data / "hosts/host3/disks/0.img")
+        size = int(self.osds()[2]["total_bytes"])
+        run("truncate", "-s", "+1G", self.data / "hosts/host3/disks/0.img")
         self.on(3, "losetup --set-capacity /dev/rda; storage osd activate --all; storage daemon stop osd.2")
         self.on(3, "storage store grow --data /var/lib/storage/osd.2; storage node start")
-        until("the new size", lambda: int(self.osds()[2]["total_bytes"]) > 1500 << 20)
+        until("the new size", lambda: int(self.osds()[2]["total_bytes"]) == size + (1 << 30))
 
         self.on(3, "storage osd deactivate 2")
         self.on(1, "storage osd purge 2 --yes-i-really-mean-it")
