@@ -215,10 +215,11 @@ class Disks(HostsCase):
 
         # Until the upgrade is finished, new disks are such as the old release can start.
         for host in 1, 2, 3, 4:
+            self.on(host, "storage daemon stop nbd.0; storage daemon start nbd.0")  # it would renew from its own path
             self.on(host, "storage upgrade next")
         self.refused(1, "storage osd convert 0", "upgrade finish")
         self.refused(4, "storage osd add /dev/rda --fast /dev/rdb", "upgrade finish")
-        self.on(4, f"storage osd add /dev/rda; storage node stop; {old} node start")
+        self.on(4, f"storage osd add /dev/rda; storage daemon stop osd.3; {old} daemon start osd.3")
         self.healthy()
         self.on(4, "storage upgrade next")
         until("the end of the upgrade", lambda: subprocess.run(self.enter(1, "storage upgrade finish")).returncode == 0)
