@@ -4,6 +4,7 @@ using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;
 using Storage.Daemons.Nodes;
+using Storage.Daemons.Smart;
 using Storage.Daemons.Web;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
@@ -31,6 +32,7 @@ internal sealed class OsdProcess(
     private OsdDaemon? _daemon;
     private OsdDiskSigns? _signs;
     private int _recounted = -1; // percent
+    private SmartWatch? _smart;
 
     /// <summary>Opens the store in a folder; on the loop.</summary>
     public static Task<DiskObjectStore> OpenStoreAsync(
@@ -84,12 +86,14 @@ internal sealed class OsdProcess(
             .ConfigureAwait(false);
         OsdDisk.Relink(folder);
         ulong instance = ClientSession.RandomId();
+        SmartWatch smart = _smart = SmartWatch.Of(folder);
         var options = new OsdOptions
         {
             Instance = instance,
             ListenAddress = AddressRules.Parse(file.Listen),
             BindHost = bind,
             Device = OsdDiskSigns.Describe(folder),
+            Disks = () => smart.Disks,
             Blink = length => _signs!.Blink(length),
             MonitorAddresses = context.Home.MonitorsOf(file),
         };
@@ -167,6 +171,11 @@ internal sealed class OsdProcess(
 
     public async ValueTask DisposeAsync()
     {
+        if (_smart is not null)
+        {
+            await _smart.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (_web is not null)
         {
             await _web.DisposeAsync().ConfigureAwait(false);

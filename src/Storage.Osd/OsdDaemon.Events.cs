@@ -75,6 +75,11 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
 
         _tickTimer = _state.Loop.Schedule(s_tick, static state => ((OsdDaemon)state!).OnTick(), this);
         _peers.Tick(_boot.IsProving);
+        if (_database.Tick())
+        {
+            _reports.SendSoon();
+        }
+
         if (_space.Tick())
         {
             _reports.SendSoon();

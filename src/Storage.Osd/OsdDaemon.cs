@@ -26,6 +26,7 @@ public sealed partial class OsdDaemon
     private readonly LogLengths _logs;
     private readonly RecoverySlots _slots;
     private readonly ScrubTurns _scrubs;
+    private readonly DatabaseRoom _database;
     private readonly DiskSpace _space;
     private readonly StoreSettings _storeSettings;
     private readonly MonitorLink _monitor;
@@ -74,7 +75,8 @@ public sealed partial class OsdDaemon
         _logs = new LogLengths(_state, _groups);
         _slots = new RecoverySlots(_state, settings, _groups);
         _scrubs = new ScrubTurns(_state, _groups);
-        _space = new DiskSpace(_state, settings);
+        _database = new DatabaseRoom(_state);
+        _space = new DiskSpace(_state, settings, _database);
         _storeSettings = new StoreSettings(_state, settings);
         _monitor = new MonitorLink(_state, transport, random, this);
         _membership = new Membership(_state, Fail);
@@ -84,8 +86,8 @@ public sealed partial class OsdDaemon
         _deaths = new ProvenDeaths(_groups);
         _peers = new PeerTable(_state, transport, _groups, _monitor, _space, _deaths, this);
         _inbound = new InboundPeers(_accepted);
-        _boot = new BootRequests(_state, _membership, _monitor, _peers);
-        _reports = new StatisticsReports(_state, _monitor, _groups, _space, _operations);
+        _boot = new BootRequests(_state, _membership, _monitor, _peers, _database);
+        _reports = new StatisticsReports(_state, _monitor, _groups, _space, _database, _operations);
         _orders = new MonitorOrders(_state, _groups, _scrubs, _reports, _operations);
         _host = new GroupHost(
             _state,

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 
 namespace Storage.Osd;
 
@@ -18,6 +19,9 @@ public sealed record OsdOptions
 
     /// <summary>Host to listen on in place of that of <see cref="ListenAddress"/>; null for the same.</summary>
     public string? BindHost { get; init; }
+
+    /// <summary>Tells what SMART says of the disks under the OSD. Called on the loop; it must not block.</summary>
+    public Func<IReadOnlyList<DiskHealth>> Disks { get; init; } = static () => [];
 
     /// <summary>The monitors to try, in turn.</summary>
     public required IReadOnlyList<NodeAddress> MonitorAddresses { get; init; }

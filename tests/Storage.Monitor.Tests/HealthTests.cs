@@ -47,6 +47,9 @@ public sealed class HealthTests
             { "OSD_NEARFULL", "osd.1 is 86.0% full, the limit is 85%" },
             { "OSD_BACKFILLFULL", "osd.1 is 91.0% full, the limit is 90%" },
             { "OSD_FULL", "osd.1 is 96.0% full, the limit is 95%" },
+            { "OSD_DATABASE_LOW", "osd.1 on host host1 has 2.0 GiB left for its database, which takes 100 MiB of" },
+            { "OSD_DATABASE_FULL", "it steps aside when the other copies can go on" },
+            { "OSD_DISK_FAILING", "/dev/sdb on host host1 (Disk 20, serial Z1), under osd.1: 8 bad sectors" },
             { "OSD_READ_ERRORS", "osd.1 met 5 checksum or disk errors, 2 repaired" },
             { "OSD_TOO_MANY_REPAIRS", "osd.1: 12 objects were repaired" },
             { "SLOW_OPS", "osd.1: 3 slow, the oldest a write of x: waits for osd.2" },
@@ -329,6 +332,19 @@ public sealed class HealthTests
                     code == "OSD_NEARFULL" ? 86
                         : code == "OSD_BACKFILLFULL" ? 91
                         : 96
+                );
+                break;
+            case "OSD_DATABASE_LOW":
+            case "OSD_DATABASE_FULL":
+            case "OSD_DISK_FAILING":
+                DatabaseState room = code == "OSD_DATABASE_FULL" ? DatabaseState.Exhausted : DatabaseState.Low;
+                _core.Leader.HandleStatistics(
+                    new OsdStatistics(new OsdId(1), _core.Map.Epoch, 100, 10, 0, 0, 0, 0, 0, 0, 0, [])
+                    {
+                        Database = new DatabaseSpace(20L << 30, 100 << 20, 2L << 30, room),
+                        Disks = [new("/dev/sdb", DiskCondition.Failing, "8 bad sectors") { Model = "Disk 20", Serial = "Z1" }],
+                    },
+                    _core.Now
                 );
                 break;
             case "OSD_READ_ERRORS":

@@ -148,7 +148,7 @@ public sealed class FullTests
         int member = cluster.Monitor.Map.Locate(cluster.Group).Acting[2].Value;
         ObjectOperation note = new ObjectOperation().Add(OperationCode.SetOmap, key: "k"u8, value: "v"u8);
         cluster.Disk(member).MetadataRoomBytes = 500L << 20;
-        cluster.RunFor(3);
+        cluster.RunFor(13); // these monitors do not let it step aside
         OsdStatistics statistics = cluster.Monitor.Statistics[new OsdId(member)];
         Assert.Equal((0L, true), (statistics.RoomBytes, statistics.LacksMetadataRoom));
         Assert.Equal(ResultCode.NoSpace, Write(cluster, "b", 0, 10));

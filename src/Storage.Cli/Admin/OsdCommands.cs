@@ -173,7 +173,7 @@ internal static class OsdCommands
         );
 
     private static Verb Usage() =>
-        new Verb("df", "Space and PGs of each OSD.", "storage osd df").Does(
+        new Verb("df", "Space for data and for the database, and PGs, of each OSD.", "storage osd df").Does(
             async (run, cancellation) =>
             {
                 OsdDumpReply reply = await run
@@ -192,7 +192,9 @@ internal static class OsdCommands
                         ">PGS",
                         ">PRIMARY",
                         ">COMMIT",
-                        "STATUS"
+                        "STATUS",
+                        ">DB-USED",
+                        ">DB-AVAIL"
                     );
                     foreach (OsdInfo osd in reply.Osds)
                     {
@@ -207,7 +209,11 @@ internal static class OsdCommands
                             osd.Pgs,
                             osd.PrimaryPgs,
                             osd.CommitLatencyMs.ToString("0.00 'ms'", CultureInfo.InvariantCulture),
-                            Terminal.Colored(osd.Up ? "up" : "down", osd.Up)
+                            Terminal.Colored(osd.Up ? "up" : "down", osd.Up),
+                            osd.Database is null ? "-" : Amount.Bytes(osd.Database.UsedBytes),
+                            osd.Database is null
+                                ? "-"
+                                : Terminal.Colored(Amount.Bytes(osd.Database.AvailableBytes), osd.Database.State == "ok")
                         );
                     }
 

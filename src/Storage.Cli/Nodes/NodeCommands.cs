@@ -223,6 +223,7 @@ internal static class NodeCommands
                 "Stops its daemons in order, and lets their disks go. Nothing is copied elsewhere for ten minutes.",
                 "storage node stop"
             ).Does((run, cancellation) => new NodeDaemons(ClusterOf(run).Folder, Report).StopAsync(cancellation)),
+            SmartCommand.Create(),
             new Verb(
                 "check",
                 "Tries the way from here to every monitor and OSD; exit code 1 if one fails.",

@@ -406,6 +406,12 @@ public sealed record OsdStatistics(
     /// <summary>Its disk, for people.</summary>
     public string Device { get; init; } = "";
 
+    /// <summary>Its metadata database; null from an OSD that does not say.</summary>
+    public DatabaseSpace? Database { get; init; }
+
+    /// <summary>What SMART says of the disks under it; sent only together with <see cref="Database"/>.</summary>
+    public IReadOnlyList<DiskHealth> Disks { get; init; } = [];
+
     /// <summary>Per pool with compressed data on this OSD: the data as it was written, and what it takes, in
     /// bytes.</summary>
     public IReadOnlyList<(long Pool, long OriginalBytes, long StoredBytes)> Compression { get; init; } = [];
@@ -468,6 +474,11 @@ public sealed record OsdStatistics(
 
         writer.WriteInt64(RecoveryObjects);
         writer.WriteString(Device);
+        if (Database is not null)
+        {
+            Database.Encode(writer);
+            DiskHealth.EncodeAll(writer, Disks);
+        }
     }
 
     /// <summary>Reads the message.</summary>
@@ -564,6 +575,8 @@ public sealed record OsdStatistics(
             Groups = groups,
             RecoveryObjects = reader.ReadCounter(),
             Device = reader.ReadString(),
+            Database = reader.Remaining > 0 ? DatabaseSpace.Decode(ref reader) : null,
+            Disks = reader.Remaining > 0 ? DiskHealth.DecodeAll(ref reader) : [],
         };
     }
 }

@@ -121,6 +121,8 @@ internal sealed partial class AdminQueries
                         Name = shared.Name,
                     }
                     : null,
+                Database = OsdDiskReplies.DatabaseOf(report),
+                Disks = { OsdDiskReplies.DisksOf(report) },
             };
             foreach ((string type, string name) in leader.Domains.LocationOf(osd.Id))
             {

@@ -113,6 +113,7 @@ public sealed partial class MapLeader
         EndFences(map);
         EndMutes(map);
         Gateways.Tick(now, unixMilliseconds);
+        _databases.Tick(map, now);
         JudgeFull(map, now);
         PurgeSnapshots(map, now);
         SpreadSplitPools(map, now);

@@ -166,6 +166,12 @@ public sealed partial class MapLeader
             return Verdict.NoChange;
         }
 
+        // A new process comes up in any case: whoever started it waits for that.
+        if (!osd.IsUp && osd.Instance == boot.Instance && _databases.KeepsAside(boot.Osd))
+        {
+            return Verdict.NoChange;
+        }
+
         if (draft.HasTurned(boot.Osd))
         {
             return Verdict.Again;

@@ -19,6 +19,7 @@ public sealed partial class MapLeader
     private readonly HashSet<object> _queued = [];
     private readonly List<MapChange> _inFlight = [];
     private readonly List<(EventLevel Level, string Source, string Text)> _events = [];
+    private readonly DatabaseGuard _databases;
     private MonitorPolicy _policy;
     private ClusterMap? _policyOf;
     private bool _isInFlight;
@@ -35,6 +36,7 @@ public sealed partial class MapLeader
         _defaults = policy;
         _policy = policy;
         _name = name;
+        _databases = new DatabaseGuard(this, name);
         Gateways = new Gateways.GatewayTracker(this);
     }
 

@@ -30,6 +30,9 @@ public static class HealthReport
         "OBJECT_UNFOUND",
         "OSDMAP_FLAGS",
         "OSD_BACKFILLFULL",
+        "OSD_DATABASE_FULL",
+        "OSD_DATABASE_LOW",
+        "OSD_DISK_FAILING",
         "OSD_DOWN",
         "OSD_FULL",
         "OSD_NEARFULL",
@@ -82,7 +85,10 @@ public static class HealthReport
         JudgeOsds(
             findings,
             map,
-            osd => GraceOf(osd, state, quorum, policy),
+            osd =>
+                OsdDiskHealth.IsAside(osd, statistics)
+                    ? ": its database has no room, see OSD_DATABASE_FULL"
+                    : GraceOf(osd, state, quorum, policy),
             osd => PlaceOf(osd, domains.Value, statistics)
         );
         Disks.SharedDeviceHealth.Judge(findings, map);
@@ -98,11 +104,12 @@ public static class HealthReport
                 .Select(osd => osd.Id),
         ];
         JudgeSpace(findings, map, statistics, policy, full);
+        OsdDiskHealth.Judge(findings, map, statistics, osd => HostOf(osd, domains.Value));
         JudgeReadErrors(findings, map, statistics);
         JudgeSlowOperations(findings, map, statistics);
         PgView[] views = [.. statistics.Views(map, now, policy.StaleAfter)];
         JudgeGroups(findings, views);
-        JudgePools(findings, map, views, full);
+        JudgePools(findings, map, views, full, AreOnlyDatabasesFull(statistics, full));
         JudgeGroupCounts(findings, map, statistics, views, policy);
         return
         [
@@ -181,10 +188,16 @@ public static class HealthReport
         );
     }
 
+    private static string? HostOf(OsdId osd, FailureDomains domains) =>
+        domains.LocationOf(osd).FirstOrDefault(step => step.Type == "host").Name;
+
+    private static bool AreOnlyDatabasesFull(ClusterStatistics statistics, OsdId[] full) =>
+        full.All(osd => statistics.Of(osd) is { LacksMetadataRoom: true, Database: not null });
+
     // The device is known only if the OSD has reported to this leader.
     private static string PlaceOf(OsdInfo osd, FailureDomains domains, ClusterStatistics statistics)
     {
-        string? host = domains.LocationOf(osd.Id).FirstOrDefault(step => step.Type == "host").Name;
+        string? host = HostOf(osd.Id, domains);
         string?[] facts =
         [
             host is null ? null : $"host {host}",
@@ -280,8 +293,10 @@ public static class HealthReport
             "full: writes that need new space fail",
             policy.FullRatio,
             entry => full.Contains(entry.Osd),
-            "delete data (that works on a full cluster) or add OSDs; osd df shows whether others have room, to which "
-                + "reweight or the balancer moves data"
+            AreOnlyDatabasesFull(statistics, full)
+                ? "make room for the database, see OSD_DATABASE_FULL"
+                : "delete data (that works on a full cluster) or add OSDs; osd df shows whether others have room, to "
+                    + "which reweight or the balancer moves data"
         );
         Judge(
             "OSD_BACKFILLFULL",
@@ -321,8 +336,8 @@ public static class HealthReport
                 [
                     .. hit.Select(entry =>
                         statistics.Of(entry.Osd) is { LacksMetadataRoom: true, RoomBytes: 0 }
-                            ? $"{entry.Osd} has no room for metadata: make room in the file system of its data "
-                                + "folder, or move the folder to a larger one"
+                            ? $"{entry.Osd} has no room for metadata: make room in the file system of its "
+                                + "database"
                             : string.Create(
                                 CultureInfo.InvariantCulture,
                                 $"{entry.Osd} is {entry.Used * 100:0.0}% full, the limit is {limit * 100:0}%"
@@ -469,7 +484,7 @@ public static class HealthReport
             + $"[{string.Join(',', view.Mapping.Acting.Select(osd => osd.Value))}]";
     }
 
-    private static void JudgePools(List<HealthFinding> findings, ClusterMap map, PgView[] views, OsdId[] fullOsds)
+    private static void JudgePools(List<HealthFinding> findings, ClusterMap map, PgView[] views, OsdId[] fullOsds, bool areOnlyDatabasesFull)
     {
         Dictionary<long, PoolUsage> usage = PoolUsage.Of(views);
         PoolInfo[] full = [.. map.Pools.Where(pool => usage.GetValueOrDefault(pool.Id).IsAtQuota(pool, 1))];
@@ -487,7 +502,7 @@ public static class HealthReport
             [.. full.Select(Describe), .. stopped],
             stopped.Length == 0
                 ? "raise the quota (pool set) or delete data"
-                : "delete data or add OSDs, see OSD_FULL" + (full.Length > 0 ? "; raise the quota (pool set)" : "")
+                : (areOnlyDatabasesFull ? "see OSD_DATABASE_FULL" : "delete data or add OSDs, see OSD_FULL") + (full.Length > 0 ? "; raise the quota (pool set)" : "")
         );
         PoolInfo[] near =
         [

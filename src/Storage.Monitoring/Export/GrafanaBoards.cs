@@ -38,6 +38,8 @@ internal static class GrafanaBoards
                 Slowest("Disk commits", "daemon", "storage_osd_commit_seconds_bucket" + Osd),
                 Sum("Operations under way", "none", "daemon", "storage_osd_queue_operations" + Osd),
                 Sum("Fill", "percentunit", "daemon", $"storage_disk_used_bytes{Osd} / storage_disk_size_bytes{Osd}"),
+                Sum("Room for the database", "bytes", "osd", "storage_osd_database_available_bytes{#,osd=~\"$osd\"}"),
+                Sum("Waiting for defragmentation", "bytes", "daemon", "storage_disk_fragmented_bytes" + Osd),
                 Sum("Journal", "bytes", "daemon", "storage_disk_journal_bytes" + Osd),
                 Rate("Cache", "ops", "result", "storage_disk_cache_lookups_total" + Osd),
                 Rate("Scrub", "binBps", "daemon", "storage_osd_scrub_bytes_total" + Osd),

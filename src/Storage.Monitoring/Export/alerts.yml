@@ -79,6 +79,18 @@ groups:
         annotations:
           summary: "{{ $labels.daemon }} has found damaged data on its disk"
           description: It is repaired from other copies. If this comes again, replace the disk.
+      - alert: StorageDiskFailing
+        expr: max by (cluster, osd_host, device, serial) (storage_osd_disk_failing) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "SMART says that {{ $labels.device }} on {{ $labels.osd_host }} (serial {{ $labels.serial }}) fails"
+          description: "'storage health --detail' names its OSDs. Mark them out, and replace the disk."
+      - alert: StorageDatabaseRoom
+        expr: max by (cluster, code) (storage_health_check{code=~"OSD_DATABASE_(LOW|FULL)"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.code }}: the file system of an OSD's database runs out of room"
+          description: "'storage osd df' tells where. Without room the OSD steps aside, and its PGs lack a copy."
       - alert: StorageDataDamaged
         expr: max by (cluster) (storage_health_check{code=~"PG_DAMAGED|OBJECT_UNFOUND"}) > 0
         for: 1m
@@ -124,7 +136,7 @@ groups:
         expr: >
           max by (cluster, code)
           (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
-          code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST"}) > 0
+          code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_FAILING|OSD_DATABASE_(LOW|FULL)"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

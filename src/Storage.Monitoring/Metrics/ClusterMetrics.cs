@@ -75,6 +75,34 @@ internal static class ClusterMetrics
         page.Gauge("storage_osd_up", "Whether it serves").Add(osd.Up, of);
         page.Gauge("storage_osd_in", "Whether data is placed on it").Add(osd.In, of);
         page.Gauge("storage_osd_stopped", "Whether it was stopped in order").Add(osd.Stopped, of);
+        if (osd.Database is { } database)
+        {
+            page.Gauge("storage_osd_database_size_bytes", "Its database's file system").Add(database.TotalBytes, of);
+            page.Gauge("storage_osd_database_used_bytes", "Its database").Add(database.UsedBytes, of);
+            page.Gauge("storage_osd_database_available_bytes", "What its database may still grow by")
+                .Add(database.AvailableBytes, of);
+        }
+
+        // An OSD on files has a series too, so that the alert's metric exists in every cluster.
+        foreach (DiskHealthInfo disk in osd.Disks.DefaultIfEmpty(new DiskHealthInfo { State = "unknown" }))
+        {
+            Write(page, disk, [of, ("osd_host", ClusterPicture.HostOf(osd)), ("device", disk.Device), ("serial", disk.Serial)]);
+        }
+    }
+
+    private static void Write(MetricPage page, DiskHealthInfo disk, (string, string)[] of)
+    {
+        page.Gauge("storage_osd_disk_failing", "Whether SMART says so").Add(disk.State == "failing", of);
+        page.Gauge("storage_osd_disk_smart_known", "Whether its SMART data is read").Add(disk.State != "unknown", of);
+        if (disk.HasTemperatureCelsius)
+        {
+            page.Gauge("storage_osd_disk_temperature_celsius", "By SMART").Add(disk.TemperatureCelsius, of);
+        }
+
+        if (disk.HasWearPercent)
+        {
+            page.Gauge("storage_osd_disk_wear_ratio", "Of its rated writes").Add(disk.WearPercent / 100.0, of);
+        }
     }
 
     private static void Write(MetricPage page, PoolInfo pool)

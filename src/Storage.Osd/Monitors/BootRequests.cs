@@ -6,7 +6,7 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>Asks the monitors to mark this OSD up, when that makes sense.</summary>
-internal sealed partial class BootRequests(OsdState state, Membership membership, MonitorLink monitor, PeerTable peers)
+internal sealed partial class BootRequests(OsdState state, Membership membership, MonitorLink monitor, PeerTable peers, DatabaseRoom database)
 {
     private static readonly TimeSpan s_longestDelay = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_longestProof = TimeSpan.FromSeconds(30);
@@ -26,7 +26,7 @@ internal sealed partial class BootRequests(OsdState state, Membership membership
     /// time.</param>
     public void OnDown(bool wasUp)
     {
-        if (wasUp && !membership.MustLeave)
+        if (wasUp && !membership.MustLeave && !database.MayBeAside)
         {
             state.RarePaths.Reached(RarePath.WronglyMarkedDown);
             Log.WronglyDown(state.Logger, state.Id, state.Epoch);

@@ -12,6 +12,7 @@ internal sealed class StatisticsReports(
     MonitorLink monitor,
     HostedGroups groups,
     DiskSpace space,
+    DatabaseRoom database,
     OperationsUnderWay operations
 )
 {
@@ -36,7 +37,7 @@ internal sealed class StatisticsReports(
 
     public void Tick()
     {
-        if (state.IsUp && (_isDue || state.Now - _sentAt >= state.Options.StatisticsInterval))
+        if ((state.IsUp || database.MayBeAside) && (_isDue || state.Now - _sentAt >= state.Options.StatisticsInterval))
         {
             Send();
         }
@@ -56,7 +57,7 @@ internal sealed class StatisticsReports(
         _sentAt = state.Now;
         List<PgStatistics> leading =
         [
-            .. groups.All.Where(group => group.IsPrimary).Select(group => group.Report.Statistics()),
+            .. groups.All.Where(group => state.IsUp && group.IsPrimary).Select(group => group.Report.Statistics()),
         ];
         StoreUsage usage = state.Store.Usage;
         OsdCounters counters = state.Counters;
@@ -87,6 +88,8 @@ internal sealed class StatisticsReports(
             CommitLatency = NewCommits(),
             Traffic = counters.Pools,
             Device = state.Options.Device,
+            Database = database.Space,
+            Disks = state.Options.Disks(),
             RecoveryObjects = counters.RecoveryObjects,
         }.Encode(body);
         monitor.Send(MessageType.OsdStatistics, body.WrittenSpan);

@@ -17,14 +17,12 @@ namespace Storage.Osd;
 /// OSDs tell each other with every heartbeat; between two of them a primary counts what it sends. So a write that would
 /// not fit on some member is refused before any member has it.
 /// </summary>
-internal sealed class DiskSpace(OsdState state, OsdSettings settings) : IDiskRoom
+internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRoom database) : IDiskRoom
 {
     private const int ReserveParts = 50; // of the disk: 2 %
     private const int UnderWayParts = 100;
     private const int LeastRoomParts = 200;
     private const long MostLeastRoom = 64 << 20;
-    private const long LeastMetadataRoom = 512 << 20; // below it nothing new comes
-    private const long LeastRoomForNotes = 128 << 20; // the rest is for removing
     private const double BackfillFullRatio = 0.90;
 
     private readonly Dictionary<OsdId, DiskRoom> _others = [];
@@ -67,7 +65,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings) : IDiskRoo
         long reserveEnd = usage.LimitBytes - (usage.TotalBytes / UnderWayParts);
         long fullAt = Math.Min((long)(usage.TotalBytes * _fullRatio), reserveEnd - (usage.TotalBytes / ReserveParts));
         long room = fullAt - usage.UsedBytes;
-        LacksMetadataRoom = usage.MetadataRoomBytes < LeastMetadataRoom;
+        LacksMetadataRoom = database.RefusesData(in usage);
         _isFull =
             room <= 0
             || LacksMetadataRoom
@@ -75,7 +73,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings) : IDiskRoo
         return new DiskRoom(
             _isFull ? Math.Min(room, 0) : room,
             reserveEnd - usage.UsedBytes,
-            usage.MetadataRoomBytes >= LeastRoomForNotes
+            !database.RefusesNotes(in usage)
         );
     }
 

@@ -10,7 +10,8 @@ namespace Storage.Simulation.Checking;
 
 /// <summary>
 /// Follows what monitors are told of OSDs. Whose process lives is marked down only for a reason that is about this life
-/// of it: it was reported, by two others where two could, it said goodbye, it is silent, or an operator wants it.
+/// of it: it was reported, by two others where two could, it said goodbye, it is silent, its database is
+/// exhausted, or an operator wants it.
 /// </summary>
 internal sealed class DownWatch(SimulatedCluster cluster)
 {
@@ -27,6 +28,7 @@ internal sealed class DownWatch(SimulatedCluster cluster)
     private readonly Dictionary<(OsdId Osd, Epoch UpFrom), (HashSet<ulong> Silent, bool IsRefused)> _reports = [];
     private readonly HashSet<(ulong Osd, ulong Instance)> _stopping = [];
     private readonly Dictionary<ulong, HashSet<ulong>> _booted = [];
+    private readonly Dictionary<ulong, TimeSpan> _exhausted = [];
     private readonly Dictionary<int, TimeSpan> _ordered = [];
     private readonly Dictionary<(MonitorNode Monitor, ulong Osd), TimeSpan> _heard = [];
     private readonly Dictionary<(MonitorNode Monitor, ulong Osd), (TimeSpan Since, TimeSpan Last)> _streaks = [];
@@ -82,6 +84,10 @@ internal sealed class DownWatch(SimulatedCluster cluster)
         if (type == MessageType.OsdStopping)
         {
             _stopping.Add((origin.Id, origin.Instance));
+        }
+        else if (type == MessageType.OsdStatistics && OsdStatistics.Decode(body).Database?.State == DatabaseState.Exhausted)
+        {
+            _exhausted[origin.Id] = now;
         }
         else if (type == MessageType.OsdBoot)
         {
@@ -161,6 +167,12 @@ internal sealed class DownWatch(SimulatedCluster cluster)
 
             ulong id = (ulong)osd.Id.Value;
             TimeSpan now = cluster.Loop.Now;
+            if (_exhausted.TryGetValue(id, out TimeSpan exhausted) && now - exhausted < s_silence)
+            {
+                cluster.Coverage.Count("osd.stepped_aside");
+                continue;
+            }
+
             if (
                 (_ordered.TryGetValue(osd.Id.Value, out TimeSpan ordered) && now - ordered < s_orderLasts)
                 || _stopping.Contains((id, life.Instance))

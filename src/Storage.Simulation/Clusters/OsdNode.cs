@@ -267,6 +267,21 @@ internal sealed class OsdNode : SimulatedNode
             : Capacity;
     }
 
+    /// <summary>Limits the room of the metadata database.</summary>
+    /// <param name="mebibytes">What is left; null for no limit.</param>
+    public void LimitDatabase(int? mebibytes)
+    {
+        long room = (long?)mebibytes << 20 ?? long.MaxValue;
+        if (room != Disk.MetadataRoomBytes)
+        {
+            Note(mebibytes is null ? "has room for its database again" : $"has {mebibytes} MiB for its database");
+            Disk.MetadataRoomBytes = room;
+
+            // As the only fault it must refuse no write. Beside others, the OSD may be needed and have to stay.
+            Cluster.WasFull |= Cluster.Scenario.Plan is not { Faults.Count: 1 };
+        }
+    }
+
     /// <summary>Slows the disk down.</summary>
     /// <param name="factor">1 for not at all.</param>
     public void SlowDown(double factor)

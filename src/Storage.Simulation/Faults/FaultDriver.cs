@@ -90,6 +90,7 @@ internal sealed partial class FaultDriver
             }
 
             osd.LimitSpace(null);
+            osd.LimitDatabase(null);
             osd.DirectWrites();
             if (_light.Remove(osd))
             {
@@ -162,6 +163,7 @@ internal sealed partial class FaultDriver
                     or FaultKind.WriteError
                     or FaultKind.MisdirectedWrite
                     or FaultKind.FullDisk
+                    or FaultKind.FullDatabase
                     or FaultKind.Reweight
                     or FaultKind.DestroyDisks
                     or FaultKind.MarkDown
@@ -334,6 +336,10 @@ internal sealed partial class FaultDriver
             case FaultKind.FullDisk:
                 osd!.LimitSpace(fault.Targets[1] % 12);
                 After(fault.Duration, () => osd.LimitSpace(null));
+                break;
+            case FaultKind.FullDatabase:
+                osd!.LimitDatabase(fault.Targets[1] % 500);
+                After(fault.Duration, () => osd.LimitDatabase(null));
                 break;
             case FaultKind.SlowDisk:
                 osd!.SlowDown(3 * Math.Pow(40, fault.Targets[1] % 1000 / 1000.0));

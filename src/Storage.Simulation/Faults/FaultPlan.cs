@@ -123,6 +123,9 @@ public enum FaultKind
 
     /// <summary>A site loses power, all its links, its link to the other site, or one direction of that.</summary>
     LoseSite,
+
+    /// <summary>Something else fills the file system of an OSD's database, for a while.</summary>
+    FullDatabase,
 }
 
 /// <summary>One fault of a plan. All that it leaves open is in its numbers, so that a plan with another fault taken out
@@ -194,6 +197,7 @@ public sealed record FaultPlan(IReadOnlyList<Fault> Faults)
             double length = kind switch
             {
                 FaultKind.LongCrash => 8 + Exponential.Draw(random, 10),
+                FaultKind.FullDatabase => 2 + Exponential.Draw(random, 12),
                 FaultKind.LoseSite => 3 + Exponential.Draw(random, 10),
                 FaultKind.OsdOut => 1 + Exponential.Draw(random, 8),
                 FaultKind.Partition or FaultKind.OneWayPartition or FaultKind.SlowLink => Exponential.Draw(random, 4),

@@ -467,6 +467,19 @@ internal static class NamedScenarios
         },
         new Scenario
         {
+            Name = "databases",
+            FaultInterval = TimeSpan.FromSeconds(4),
+            Faults = Mix(
+                (FaultKind.FullDatabase, 8),
+                (FaultKind.CrashOsd, 2),
+                (FaultKind.CrashLeader, 1),
+                (FaultKind.Partition, 1),
+                (FaultKind.OsdOut, 1),
+                (FaultKind.ReplaceDisk, 1)
+            ),
+        },
+        new Scenario
+        {
             Name = "monitors",
             MonitorChangeShare = 0.7,
             MonitorChangeInterval = TimeSpan.FromSeconds(5),

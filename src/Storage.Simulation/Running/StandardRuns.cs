@@ -44,6 +44,7 @@ public static class StandardRuns
         ("mending", 1, 60),
         ("clocks", 1, 60),
         ("full", 1, 60),
+        ("databases", 1, 40),
         ("pools", 1, 60),
         ("beyond", 1, 60),
         ("locks", 1, 60),

@@ -208,6 +208,8 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
             },
             RecoveryObjects = Figure(),
             Device = random.Text(),
+            Database = new DatabaseSpace(Figure(), Figure(), Figure(), (DatabaseState)random.Next(4)),
+            Disks = [new DiskHealth(random.Text(), (DiskCondition)random.Next(4), random.Text())],
         };
 
     private PgStatistics GroupStatistics(OsdId self) =>

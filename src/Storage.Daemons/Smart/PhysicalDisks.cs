@@ -1,0 +1,45 @@
+using Storage.Messaging;
+using Storage.ObjectStore.Disk;
+using Storage.Reactor.Files;
+
+namespace Storage.Daemons.Smart;
+
+/// <summary>Finds the whole disks that a block device is made of, through partitions, LVM, dm-crypt and RAID.</summary>
+internal static class PhysicalDisks
+{
+    private const int DeepestStack = 8;
+
+    /// <summary>The kernel's names of the disks under an OSD's data and journal; none for an OSD on files.</summary>
+    public static string[] OfOsd(string folder) =>
+        [
+            .. ((string[])[DiskObjectStore.BlockFileName, DiskObjectStore.JournalFileName])
+                .Select(name => FileStatus.Of(Path.Combine(folder, name))?.BlockDevice)
+                .OfType<string>()
+                .SelectMany(number => Under("/sys/dev/block/" + number))
+                .Distinct(StringComparer.Ordinal)
+                .Take(DiskHealth.MostDisks),
+        ];
+
+    /// <summary>The kernel's names of the disks under a device.</summary>
+    /// <param name="entry">The device's folder in sysfs, or a link to it.</param>
+    /// <param name="depth">Devices that lie above it.</param>
+    public static IEnumerable<string> Under(string entry, int depth = 0)
+    {
+        if (depth > DeepestStack || !Directory.Exists(entry))
+        {
+            return [];
+        }
+
+        string device = Directory.ResolveLinkTarget(entry, returnFinalTarget: true)?.FullName ?? entry;
+        if (File.Exists(Path.Combine(device, "partition")))
+        {
+            return Under(Path.GetDirectoryName(device)!, depth + 1);
+        }
+
+        string parts = Path.Combine(device, "slaves");
+        string[] below = Directory.Exists(parts) ? Directory.GetFileSystemEntries(parts) : [];
+        return below.Length == 0
+            ? [Path.GetFileName(device)]
+            : below.Order(StringComparer.Ordinal).SelectMany(part => Under(part, depth + 1));
+    }
+}

@@ -1,0 +1,108 @@
+using System.Globalization;
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Monitor.Status;
+
+/// <summary>The health checks of what lies under OSDs: their databases' room, and their disks' SMART data.</summary>
+internal static class OsdDiskHealth
+{
+    private const string MakeRoom =
+        "free space in the file system of the folder 'db' in the OSD's data folder; if the database alone fills it, "
+        + "move data away ('storage osd reweight'), or make the OSD anew with a larger database";
+
+    /// <summary>Adds the findings.</summary>
+    /// <param name="findings">Where to.</param>
+    /// <param name="map">The newest map.</param>
+    /// <param name="statistics">What OSDs reported.</param>
+    /// <param name="hostOf">Names an OSD's host; null if it has none.</param>
+    public static void Judge(
+        List<HealthFinding> findings,
+        ClusterMap map,
+        ClusterStatistics statistics,
+        Func<OsdId, string?> hostOf
+    )
+    {
+        OsdStatistics[] reports = [.. map.Osds.Select(osd => statistics.Of(osd.Id)).OfType<OsdStatistics>()];
+        string OnHost(OsdId osd) => hostOf(osd) is { } host ? $" on host {host}" : "";
+        JudgeDatabases(findings, map, reports, OnHost);
+        JudgeDisks(findings, reports, OnHost);
+    }
+
+    /// <summary>True if an OSD is down and its last report says that its database is exhausted.</summary>
+    public static bool IsAside(OsdInfo osd, ClusterStatistics statistics) =>
+        osd is { IsUp: false, HasStopped: false } && statistics.Of(osd.Id)?.Database?.State == DatabaseState.Exhausted;
+
+    private static void JudgeDatabases(
+        List<HealthFinding> findings,
+        ClusterMap map,
+        OsdStatistics[] reports,
+        Func<OsdId, string> onHost
+    )
+    {
+        OsdStatistics[] low = [.. reports.Where(one => one.Database?.State == DatabaseState.Low && map.IsUp(one.Osd))];
+        HealthReport.Add(
+            findings,
+            "OSD_DATABASE_LOW",
+            HealthLevel.Warn,
+            $"{HealthReport.Plural(low.Length, "osd")} with little room for the database",
+            [.. low.Select(Describe)],
+            MakeRoom
+        );
+        OsdStatistics[] full = [.. reports.Where(one => one.Database?.State == DatabaseState.Exhausted)];
+        bool fails = full.Any(Refuses);
+        HealthReport.Add(
+            findings,
+            "OSD_DATABASE_FULL",
+            fails ? HealthLevel.Error : HealthLevel.Warn,
+            $"{HealthReport.Plural(full.Length, "osd")} without room for the database"
+                + (fails ? ": writes that need new space fail" : ""),
+            [
+                .. full.Select(one =>
+                    Describe(one)
+                    + (
+                        Refuses(one) ? "; it refuses new data, and cannot step aside (see 'storage osd ok-to-stop')"
+                        : map.IsUp(one.Osd) ? "; it steps aside when the other copies can go on"
+                        : "; it is down, and comes back by itself when it has room and its process runs"
+                    )
+                ),
+            ],
+            MakeRoom
+        );
+
+        bool Refuses(OsdStatistics report) => report.LacksMetadataRoom && map.IsUp(report.Osd);
+
+        string Describe(OsdStatistics report) =>
+            $"{report.Osd}{onHost(report.Osd)} has {Size(report.Database!.RoomBytes)} left for its database, which takes "
+            + $"{Size(report.Database.UsedBytes)} of a file system of {Size(report.Database.TotalBytes)}";
+    }
+
+    // Several OSDs may share one disk; each of them reports it.
+    private static void JudgeDisks(List<HealthFinding> findings, OsdStatistics[] reports, Func<OsdId, string> onHost)
+    {
+        string[] failing =
+        [
+            .. from report in reports
+            from disk in report.Disks
+            where disk.Condition == DiskCondition.Failing
+            group (report.Osd, Disk: disk) by (Host: onHost(report.Osd), disk.Device, disk.Serial) into same
+            let first = same.First().Disk
+            select $"{first.Device}{same.Key.Host} ({first.Model}, serial {first.Serial}), under "
+                + $"{string.Join(", ", same.Select(one => one.Osd))}: {first.Detail}",
+        ];
+        HealthReport.Add(
+            findings,
+            "OSD_DISK_FAILING",
+            HealthLevel.Warn,
+            $"{HealthReport.Plural(failing.Length, "disk")} failing, by SMART",
+            failing,
+            "mark its OSDs out ('storage osd out') while it still reads, and replace it ('storage osd replace'); "
+                + "'smartctl --all DEVICE' on the host tells more"
+        );
+    }
+
+    private static string Size(long bytes) =>
+        bytes < 1 << 30
+            ? string.Create(CultureInfo.InvariantCulture, $"{bytes >> 20} MiB")
+            : string.Create(CultureInfo.InvariantCulture, $"{bytes / (double)(1 << 30):0.0} GiB");
+}
