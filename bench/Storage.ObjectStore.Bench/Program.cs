@@ -21,6 +21,11 @@ const string Usage = """
     came, "own" the processor time that the loop's thread took meanwhile: what checkpoints and all
     else on the loop cost others, without what the scheduler and garbage add.
     """;
+if (args is ["slow-disk", .. var step])
+{
+    return SlowDiskBench.Run(step);
+}
+
 if (args.Length > 0 && !args[0].StartsWith('-'))
 {
     return LargeBench.Run(args[0], args[1..]);
