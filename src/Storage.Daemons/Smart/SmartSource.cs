@@ -4,8 +4,8 @@ using Storage.Reactor.Files;
 namespace Storage.Daemons.Smart;
 
 /// <summary>
-/// Where SMART data comes from. Only root may ask a disk, and a packaged OSD has no root. So a timer runs <c>storage node
-/// smart</c>, which saves smartctl's documents in a folder, and OSDs read them there.
+/// Where SMART data comes from. Only root may ask a disk, and a packaged OSD has no root. So a timer runs <c>storage
+/// node smart</c>, which saves smartctl's documents in a folder, and OSDs read them there.
 /// </summary>
 /// <param name="Tool">Asks a disk.</param>
 /// <param name="Folder">Has a document for each disk, by the kernel's name.</param>

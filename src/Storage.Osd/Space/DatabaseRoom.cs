@@ -6,9 +6,10 @@ using Storage.ObjectStore;
 namespace Storage.Osd;
 
 /// <summary>
-/// Judges the room of the metadata database. An OSD that refuses new data stops all writes to its PGs, although the other
-/// copies have room. So an OSD whose database is exhausted first tells the monitors, who mark it down if the others can
-/// go on. It refuses only if it is still up some seconds later. In a small file system all limits are shares of its size.
+/// Judges the room of the metadata database. An OSD that refuses new data stops all writes to its PGs, although the
+/// other copies have room. So an OSD whose database is exhausted first tells the monitors, who mark it down if the
+/// others can go on. It refuses only if it is still up some seconds later. In a small file system all limits are shares
+/// of its size.
 /// </summary>
 internal sealed partial class DatabaseRoom(OsdState state)
 {
@@ -30,8 +31,8 @@ internal sealed partial class DatabaseRoom(OsdState state)
         }
     }
 
-    /// <summary>True if the database was exhausted at some time since this OSD was last up with room. Monitors that keep
-    /// it down for that reason need its reports to let it back.</summary>
+    /// <summary>True if the database was exhausted at some time since this OSD was last up with room. Monitors that
+    /// keep it down for that reason need its reports to let it back.</summary>
     public bool MayBeAside { get; private set; }
 
     private bool IsGraceOver => _exhaustedSince is { } since && state.Now - since >= s_grace;
