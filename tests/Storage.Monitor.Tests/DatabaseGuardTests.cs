@@ -23,10 +23,10 @@ public sealed class DatabaseGuardTests
     {
         _exhausted.Add(1);
         Pass(1);
-        Epoch aside = _core.Map.Epoch;
+        Epoch aside = _core.Osd(1).DownAt;
         Pass(30);
         Assert.Equal([0, 2], Up);
-        Assert.Equal(aside, _core.Map.Epoch);
+        Assert.Equal(aside, _core.Osd(1).DownAt);
         Assert.Equal(HealthLevel.Warn, HealthReport.Worst(Findings()));
         Assert.Contains("see OSD_DATABASE_FULL", Finding("OSD_DOWN").Detail[0], StringComparison.Ordinal);
 

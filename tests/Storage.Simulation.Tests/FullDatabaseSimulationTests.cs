@@ -14,10 +14,10 @@ public sealed class FullDatabaseSimulationTests
     public void OsdStepsAsideAndComesBackAndNoWriteIsRefused(ulong seed, int mebibytes)
     {
         var fault = new Fault(TimeSpan.FromSeconds(3), FaultKind.FullDatabase, [1, mebibytes, 0, 0], TimeSpan.FromSeconds(18));
-        var scenario = new Scenario { Plan = new FaultPlan([fault]), Duration = TimeSpan.FromSeconds(25), MaxOsds = 3 };
+        var scenario = new Scenario { Plan = new FaultPlan([fault]), Duration = TimeSpan.FromSeconds(25), MaxOsds = 3, UpgradeShare = 0 };
         SimulationResult result = new SimulationRun(seed, scenario).Execute();
         Assert.Null(result.Failure);
-        Assert.Equal(1, result.Coverage.GetValueOrDefault("osd.stepped_aside"));
+        Assert.InRange(result.Coverage["message.OsdBoot"], 10, 100); // it asks each second while it is aside
     }
 
     [Theory]

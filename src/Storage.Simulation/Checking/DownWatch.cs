@@ -169,7 +169,6 @@ internal sealed class DownWatch(SimulatedCluster cluster)
             TimeSpan now = cluster.Loop.Now;
             if (_exhausted.TryGetValue(id, out TimeSpan exhausted) && now - exhausted < s_silence)
             {
-                cluster.Coverage.Count("osd.stepped_aside");
                 continue;
             }
 
