@@ -29,7 +29,11 @@ internal static class SlowDiskBench
         switch (args)
         {
             case ["fill", var folder, ("inner" or "separate") and var journal]:
-                var options = new DiskStoreOptions { JournalBytes = JournalBytes, SeparateJournal = journal != "inner" };
+                var options = new DiskStoreOptions
+                {
+                    JournalBytes = JournalBytes,
+                    SeparateJournal = journal != "inner",
+                };
                 DiskObjectStore.Format(folder, 0, Guid.NewGuid(), options);
                 loop.Run(() => FillAsync(loop, folder));
                 return 0;
@@ -48,7 +52,10 @@ internal static class SlowDiskBench
         var create = new Transaction();
         create.CreateCollection(StoreBench.Collection);
         store.Submit(create, null, 0);
-        var fill = new WriteLoad(store, s_objects, 4 << 20, 4, random: false, log: false) { Operations = s_objects.Length };
+        var fill = new WriteLoad(store, s_objects, 4 << 20, 4, random: false, log: false)
+        {
+            Operations = s_objects.Length,
+        };
         await fill.RunAsync("4 MiB first write QD4", TimeSpan.FromHours(1), 4 << 20);
         await store.CloseAsync();
     }

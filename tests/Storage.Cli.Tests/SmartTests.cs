@@ -13,7 +13,7 @@ public sealed class SmartTests : IDisposable
     private const string Ata = """
         {"smartctl": {"exit_status": 0}, "device": {"protocol": "ATA"}, "model_name": "Disk 20", "serial_number": "Z1",
          "smart_status": {"passed": true}, "temperature": {"current": 36}, "ata_smart_attributes": {"table": [
-          {"id": 1, "name": "Raw_Read_Error_Rate", "when_failed": "", "raw": {"value": 199781349, "string": "199781349"}},
+          {"id": 1, "name": "Raw_Read_Error_Rate", "when_failed": "", "raw": {"value": 781349, "string": "781349"}},
           {"id": 5, "name": "Reallocated_Sector_Ct", "when_failed": "", "raw": {"value": 65544, "string": "8 (1 0)"}},
           {"id": 190, "name": "Airflow_Temperature_Cel", "when_failed": "past", "raw": {"value": 36, "string": "36"}},
           {"id": 197, "name": "Current_Pending_Sector", "when_failed": "", "raw": {"value": 0, "string": "0"}}]}}
@@ -48,7 +48,10 @@ public sealed class SmartTests : IDisposable
     public void SoundDiskIsGoodAndEachSignOfDeathIsNamed(string document, string sound, string dying, string detail)
     {
         DiskHealth good = Judge(document);
-        Assert.Equal((DiskCondition.Good, "Disk 20", "Z1", 36), (good.Condition, good.Model, good.Serial, good.Temperature));
+        Assert.Equal(
+            (DiskCondition.Good, "Disk 20", "Z1", 36),
+            (good.Condition, good.Model, good.Serial, good.Temperature)
+        );
         DiskHealth bad = Judge(document.Replace(sound, dying, StringComparison.Ordinal));
         Assert.Equal((DiskCondition.Failing, detail), (bad.Condition, bad.Detail));
     }
@@ -121,7 +124,8 @@ public sealed class SmartTests : IDisposable
         Assert.Empty(PhysicalDisks.OfOsd(_folder));
     }
 
-    private static DiskHealth Judge(string document) => SmartDocument.Judge("/dev/fake", Encoding.UTF8.GetBytes(document));
+    private static DiskHealth Judge(string document) =>
+        SmartDocument.Judge("/dev/fake", Encoding.UTF8.GetBytes(document));
 
     private SmartSource Fake(string? script, double seconds = 60)
     {

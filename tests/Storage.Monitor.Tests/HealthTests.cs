@@ -342,7 +342,14 @@ public sealed class HealthTests
                     new OsdStatistics(new OsdId(1), _core.Map.Epoch, 100, 10, 0, 0, 0, 0, 0, 0, 0, [])
                     {
                         Database = new DatabaseSpace(20L << 30, 100 << 20, 2L << 30, room),
-                        Disks = [new("/dev/sdb", DiskCondition.Failing, "8 bad sectors") { Model = "Disk 20", Serial = "Z1" }],
+                        Disks =
+                        [
+                            new("/dev/sdb", DiskCondition.Failing, "8 bad sectors")
+                            {
+                                Model = "Disk 20",
+                                Serial = "Z1",
+                            },
+                        ],
                     },
                     _core.Now
                 );

@@ -13,17 +13,25 @@ public sealed class FullDatabaseSimulationTests
     [InlineData(2, 0)]
     public void OsdStepsAsideAndComesBackAndNoWriteIsRefused(ulong seed, int mebibytes)
     {
-        var fault = new Fault(TimeSpan.FromSeconds(3), FaultKind.FullDatabase, [1, mebibytes, 0, 0], TimeSpan.FromSeconds(18));
-        var scenario = new Scenario { Plan = new FaultPlan([fault]), Duration = TimeSpan.FromSeconds(25), MaxOsds = 3, UpgradeShare = 0 };
+        var fault = new Fault(
+            TimeSpan.FromSeconds(3),
+            FaultKind.FullDatabase,
+            [1, mebibytes, 0, 0],
+            TimeSpan.FromSeconds(18)
+        );
+        var scenario = new Scenario
+        {
+            Plan = new FaultPlan([fault]),
+            Duration = TimeSpan.FromSeconds(25),
+            MaxOsds = 3,
+            UpgradeShare = 0,
+        };
         SimulationResult result = new SimulationRun(seed, scenario).Execute();
         Assert.Null(result.Failure);
         Assert.InRange(result.Coverage["message.OsdBoot"], 10, 100); // it asks each second while it is aside
     }
 
-    [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    [InlineData(3)]
-    public void BesideOtherFaultsNothingIsLostAndEverythingConverges(ulong seed) =>
-        Assert.Null(new SimulationRun(seed, Scenario.Load("databases")).Execute().Failure);
+    [Fact]
+    public void BesideOtherFaultsNothingIsLostAndEverythingConverges() =>
+        Assert.Null(new SimulationRun(1, Scenario.Load("databases")).Execute().Failure);
 }

@@ -213,7 +213,10 @@ internal static class OsdCommands
                             osd.Database is null ? "-" : Amount.Bytes(osd.Database.UsedBytes),
                             osd.Database is null
                                 ? "-"
-                                : Terminal.Colored(Amount.Bytes(osd.Database.AvailableBytes), osd.Database.State == "ok")
+                                : Terminal.Colored(
+                                    Amount.Bytes(osd.Database.AvailableBytes),
+                                    osd.Database.State == "ok"
+                                )
                         );
                     }
 

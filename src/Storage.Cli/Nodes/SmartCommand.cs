@@ -12,7 +12,7 @@ internal static class SmartCommand
     public static Verb Create() =>
         new Verb(
             "smart",
-            "Reads the SMART data of its OSDs' disks, as root, and hands it to the OSDs. With systemd a timer does that.",
+            "Reads the SMART data of its OSDs' disks for them, as root. With systemd a timer does that.",
             "storage node smart"
         ).Does(
             async (run, cancellation) =>

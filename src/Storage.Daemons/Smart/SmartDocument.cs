@@ -49,7 +49,8 @@ internal static class SmartDocument
     {
         JsonElement nvme = root.At("nvme_smart_health_information_log");
         JsonValueKind passed = root.At("smart_status").At("passed").ValueKind;
-        long? wear = nvme.At("percentage_used").Number() ?? root.At("scsi_percentage_used_endurance_indicator").Number();
+        long? wear = nvme.At("percentage_used").Number()
+            ?? root.At("scsi_percentage_used_endurance_indicator").Number();
         string[] problems =
         [
             .. passed == JsonValueKind.False ? ["its self-assessment has failed"] : Array.Empty<string>(),
@@ -84,7 +85,9 @@ internal static class SmartDocument
             foreach ((_, long least, string meaning) in s_ataCounters.Where(counter => counter.Name == name))
             {
                 // The raw value may pack several counters; its text begins with the one that the name means.
-                string digits = string.Concat((attribute.At("raw").At("string").Text() ?? "").TakeWhile(char.IsAsciiDigit));
+                string digits = string.Concat(
+                    (attribute.At("raw").At("string").Text() ?? "").TakeWhile(char.IsAsciiDigit)
+                );
                 if (long.TryParse(digits, CultureInfo.InvariantCulture, out long count) && count >= least)
                 {
                     yield return $"{count} {meaning}";
@@ -121,7 +124,9 @@ internal static class SmartDocument
 
     // What is missing, or of another type than expected, reads as nothing.
     private static JsonElement At(this JsonElement parent, string name) =>
-        parent.ValueKind == JsonValueKind.Object && parent.TryGetProperty(name, out JsonElement child) ? child : default;
+        parent.ValueKind == JsonValueKind.Object && parent.TryGetProperty(name, out JsonElement child)
+            ? child
+            : default;
 
     private static JsonElement[] Items(this JsonElement array) =>
         array.ValueKind == JsonValueKind.Array ? [.. array.EnumerateArray().Take(256)] : [];

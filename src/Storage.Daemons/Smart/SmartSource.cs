@@ -50,7 +50,8 @@ internal sealed record SmartSource(Smartctl Tool, string Folder)
         try
         {
             var file = new FileInfo(PathOf(name));
-            return file is { Exists: true, Length: <= Smartctl.LargestDocument }
+            return
+                file is { Exists: true, Length: <= Smartctl.LargestDocument }
                 && DateTime.UtcNow - file.LastWriteTimeUtc <= s_oldest
                 ? SmartDocument.Judge(DeviceOf(name), File.ReadAllBytes(file.FullName))
                 : new DiskHealth(DeviceOf(name), DiskCondition.Unknown, $"no data of the last hour; {Advice}");

@@ -15,7 +15,8 @@ internal sealed class SmartWatch : IAsyncDisposable
     /// <param name="asksItself">Run smartctl, which needs root; else read the saved documents.</param>
     /// <param name="interval">Between two readings.</param>
     public SmartWatch(string[] disks, SmartSource source, bool asksItself, TimeSpan interval) =>
-        _running = disks.Length == 0 ? Task.CompletedTask : Task.Run(() => RunAsync(disks, source, asksItself, interval));
+        _running =
+            disks.Length == 0 ? Task.CompletedTask : Task.Run(() => RunAsync(disks, source, asksItself, interval));
 
     /// <summary>The newest verdicts. Any thread.</summary>
     public IReadOnlyList<DiskHealth> Disks => _disks;
@@ -50,7 +51,10 @@ internal sealed class SmartWatch : IAsyncDisposable
                         : source.ReadSaved(names[i]);
 
                     // A failing disk that no longer answers has not got better.
-                    if (found[i].Condition == DiskCondition.Unknown && _disks.ElementAtOrDefault(i) is { Condition: DiskCondition.Failing } before)
+                    if (
+                        found[i].Condition == DiskCondition.Unknown
+                        && _disks.ElementAtOrDefault(i) is { Condition: DiskCondition.Failing } before
+                    )
                     {
                         found[i] = before;
                     }

@@ -27,7 +27,12 @@ internal sealed record Smartctl(string Program, TimeSpan TimeLimit)
         {
             byte[] buffer = new byte[LargestDocument + 1];
             int length = await process
-                .StandardOutput.BaseStream.ReadAtLeastAsync(buffer, buffer.Length, throwOnEndOfStream: false, limit.Token)
+                .StandardOutput.BaseStream.ReadAtLeastAsync(
+                    buffer,
+                    buffer.Length,
+                    throwOnEndOfStream: false,
+                    limit.Token
+                )
                 .ConfigureAwait(false);
             return length <= LargestDocument
                 ? buffer[..length]

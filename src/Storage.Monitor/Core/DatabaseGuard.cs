@@ -88,7 +88,11 @@ internal sealed class DatabaseGuard(MapLeader leader, string name)
         foreach (OsdId osd in osds)
         {
             draft.MarkDown(draft.FindOsd(osd)!);
-            draft.Log(EventLevel.Warn, name, $"{osd} steps aside: its database has no room, and the other copies go on");
+            draft.Log(
+                EventLevel.Warn,
+                name,
+                $"{osd} steps aside: its database has no room, and the other copies go on"
+            );
         }
 
         return Verdict.Drafted;

@@ -336,8 +336,7 @@ public static class HealthReport
                 [
                     .. hit.Select(entry =>
                         statistics.Of(entry.Osd) is { LacksMetadataRoom: true, RoomBytes: 0 }
-                            ? $"{entry.Osd} has no room for metadata: make room in the file system of its "
-                                + "database"
+                            ? $"{entry.Osd} has no room for metadata: make room in the file system of its " + "database"
                             : string.Create(
                                 CultureInfo.InvariantCulture,
                                 $"{entry.Osd} is {entry.Used * 100:0.0}% full, the limit is {limit * 100:0}%"
@@ -484,7 +483,13 @@ public static class HealthReport
             + $"[{string.Join(',', view.Mapping.Acting.Select(osd => osd.Value))}]";
     }
 
-    private static void JudgePools(List<HealthFinding> findings, ClusterMap map, PgView[] views, OsdId[] fullOsds, bool areOnlyDatabasesFull)
+    private static void JudgePools(
+        List<HealthFinding> findings,
+        ClusterMap map,
+        PgView[] views,
+        OsdId[] fullOsds,
+        bool areOnlyDatabasesFull
+    )
     {
         Dictionary<long, PoolUsage> usage = PoolUsage.Of(views);
         PoolInfo[] full = [.. map.Pools.Where(pool => usage.GetValueOrDefault(pool.Id).IsAtQuota(pool, 1))];
@@ -502,7 +507,8 @@ public static class HealthReport
             [.. full.Select(Describe), .. stopped],
             stopped.Length == 0
                 ? "raise the quota (pool set) or delete data"
-                : (areOnlyDatabasesFull ? "see OSD_DATABASE_FULL" : "delete data or add OSDs, see OSD_FULL") + (full.Length > 0 ? "; raise the quota (pool set)" : "")
+                : (areOnlyDatabasesFull ? "see OSD_DATABASE_FULL" : "delete data or add OSDs, see OSD_FULL")
+                    + (full.Length > 0 ? "; raise the quota (pool set)" : "")
         );
         PoolInfo[] near =
         [

@@ -73,8 +73,8 @@ internal static class OsdDiskHealth
         bool Refuses(OsdStatistics report) => report.LacksMetadataRoom && map.IsUp(report.Osd);
 
         string Describe(OsdStatistics report) =>
-            $"{report.Osd}{onHost(report.Osd)} has {Size(report.Database!.RoomBytes)} left for its database, which takes "
-            + $"{Size(report.Database.UsedBytes)} of a file system of {Size(report.Database.TotalBytes)}";
+            $"{report.Osd}{onHost(report.Osd)} has {Size(report.Database!.RoomBytes)} left for its database, "
+            + $"which takes {Size(report.Database.UsedBytes)} of a file system of {Size(report.Database.TotalBytes)}";
     }
 
     // Several OSDs may share one disk; each of them reports it.

@@ -86,7 +86,11 @@ internal static class ClusterMetrics
         // An OSD on files has a series too, so that the alert's metric exists in every cluster.
         foreach (DiskHealthInfo disk in osd.Disks.DefaultIfEmpty(new DiskHealthInfo { State = "unknown" }))
         {
-            Write(page, disk, [of, ("osd_host", ClusterPicture.HostOf(osd)), ("device", disk.Device), ("serial", disk.Serial)]);
+            Write(
+                page,
+                disk,
+                [of, ("osd_host", ClusterPicture.HostOf(osd)), ("device", disk.Device), ("serial", disk.Serial)]
+            );
         }
     }
 

@@ -178,10 +178,11 @@ internal sealed class StoreParts : IDisposable
                 Checkpointer,
                 Health
             ),
+            Fetcher,
             Speed,
             _writeBack,
             Checkpointer,
-            hasRoom: () => Figures!.HasRoomForCopies,
+            hasRoom: () => Figures!.HasRoomForCopies && Space.HasFreeStretches,
             Health,
             options.Defragmentation
         );

@@ -6,7 +6,13 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>Asks the monitors to mark this OSD up, when that makes sense.</summary>
-internal sealed partial class BootRequests(OsdState state, Membership membership, MonitorLink monitor, PeerTable peers, DatabaseRoom database)
+internal sealed partial class BootRequests(
+    OsdState state,
+    Membership membership,
+    MonitorLink monitor,
+    PeerTable peers,
+    DatabaseRoom database
+)
 {
     private static readonly TimeSpan s_longestDelay = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_longestProof = TimeSpan.FromSeconds(30);

@@ -27,7 +27,12 @@ internal sealed partial class DatabaseRoom(OsdState state)
         get
         {
             StoreUsage usage = state.Store.Usage;
-            return new DatabaseSpace(usage.MetadataTotalBytes, usage.MetadataUsedBytes, usage.MetadataRoomBytes, _state);
+            return new DatabaseSpace(
+                usage.MetadataTotalBytes,
+                usage.MetadataUsedBytes,
+                usage.MetadataRoomBytes,
+                _state
+            );
         }
     }
 

@@ -85,7 +85,10 @@ internal sealed class DownWatch(SimulatedCluster cluster)
         {
             _stopping.Add((origin.Id, origin.Instance));
         }
-        else if (type == MessageType.OsdStatistics && OsdStatistics.Decode(body).Database?.State == DatabaseState.Exhausted)
+        else if (
+            type == MessageType.OsdStatistics
+            && OsdStatistics.Decode(body).Database?.State == DatabaseState.Exhausted
+        )
         {
             _exhausted[origin.Id] = now;
         }

@@ -8,6 +8,7 @@ namespace Storage.ObjectStore.Disk;
 /// </summary>
 /// <param name="loop">The store's loop.</param>
 /// <param name="mover">Moves one chunk at a time.</param>
+/// <param name="fetcher">Reads a chunk's map away from the loop; it has often left the cache by its turn.</param>
 /// <param name="speed">Tells whether seeks are dear, and whether clients use the disk.</param>
 /// <param name="writeBack">Tells whether small writes leave the disk time.</param>
 /// <param name="checkpointer">Moves happen between its checkpoints.</param>
@@ -17,13 +18,14 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class Defragmenter(
     IEventLoop loop,
     ChunkMover mover,
+    IMetadataFetcher fetcher,
     DiskSpeed speed,
     WriteBack writeBack,
     Checkpointer checkpointer,
     Func<bool> hasRoom,
     StoreHealth health,
     DefragmentationMode mode
-)
+) : FetchWait
 {
     // Runs that a move has to save, of 64 at most. Flash reads scattered blocks nearly as fast, and wears.
     private const int LeastGainOnHardDisk = 6;
@@ -41,6 +43,7 @@ internal sealed class Defragmenter(
     private readonly FragmentedChunks _chunks = new();
     private ILoopTimer? _timer;
     private ChunkName? _moving;
+    private int _fetchRounds;
     private TimeSpan _beganAt;
     private long _clientOperations; // when the last move ended
     private bool _isStopped = mode == DefragmentationMode.Off;
@@ -76,6 +79,19 @@ internal sealed class Defragmenter(
         _timer?.Cancel();
     }
 
+    /// <inheritdoc/>
+    protected override void OnFetched()
+    {
+        if (health.IsRunning && !_isStopped && checkpointer.IsIdle)
+        {
+            FetchAndMove(_moving!.Value);
+        }
+        else
+        {
+            OnEnded(MoveOutcome.Interrupted);
+        }
+    }
+
     private void StepAfter(TimeSpan pause)
     {
         if (_timer is null && _moving is null && !_isStopped && _chunks.Count > 0)
@@ -107,9 +123,24 @@ internal sealed class Defragmenter(
             return;
         }
 
+        (_moving, _fetchRounds) = (chunk, 0);
+        FetchAndMove(chunk);
+    }
+
+    private void FetchAndMove(ChunkName chunk)
+    {
+        const long ChunkBytes = Chunk.Blocks * StoreLimits.BlockSize;
+        if (_fetchRounds++ < MostRounds)
+        {
+            fetcher.FetchObject(chunk.Collection, chunk.Id, chunk.Index * ChunkBytes, ChunkBytes, DataUse.Change, this);
+        }
+
         _beganAt = loop.Now;
-        _moving = mover.TryBegin(chunk, LeastGain, OnEnded) ? chunk : null;
-        StepAfter(s_shortestPause);
+        if (!IsPending && !mover.TryBegin(chunk, LeastGain, OnEnded))
+        {
+            _moving = null;
+            StepAfter(s_shortestPause);
+        }
     }
 
     private void OnEnded(MoveOutcome outcome)
