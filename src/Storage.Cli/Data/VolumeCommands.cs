@@ -190,7 +190,7 @@ internal static class VolumeCommands
                 }
                 else
                 {
-                    run.Out.Write(Show(infos));
+                    Show(infos).Print(run.Out);
                 }
 
                 if (damaged > 0)
@@ -201,9 +201,9 @@ internal static class VolumeCommands
         );
     }
 
-    private static Table Show(List<VolumeInfo> infos)
+    private static LongTable Show(List<VolumeInfo> infos)
     {
-        Table table = Terminal.Table("NAME", ">SIZE", ">OBJECT", "CREATED", "ID", ">CLIENTS");
+        var table = new LongTable("NAME", ">SIZE", ">OBJECT", "CREATED", "ID", ">CLIENTS");
         foreach (VolumeInfo info in infos)
         {
             table.Row(

@@ -54,13 +54,13 @@ internal static class VolumeTrashCommands
                         return;
                     }
 
-                    Table table = Terminal.Table("NAME", "ID", "REMOVED", "EXPIRES");
+                    var table = new LongTable("NAME", "ID", "REMOVED", "EXPIRES");
                     foreach (TrashedVolume volume in all)
                     {
                         table.Row(volume.Name.ToString(), volume.Id, Time(volume.Removed), Time(volume.Expires));
                     }
 
-                    run.Out.Write(table);
+                    table.Print(run.Out);
                 })
         );
     }

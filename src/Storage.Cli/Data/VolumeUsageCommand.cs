@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Text.Json;
-using Spectre.Console;
 using Storage.Block;
 using Storage.Cli.Commands;
 
@@ -74,14 +73,14 @@ internal static class VolumeUsageCommand
                     }
                     else
                     {
-                        run.Out.Write(Show(usages, withSnapshots: wanted.Length > 0));
+                        Show(usages, withSnapshots: wanted.Length > 0).Print(run.Out);
                     }
                 }));
     }
 
-    private static Table Show(List<VolumeUsage> usages, bool withSnapshots)
+    private static LongTable Show(List<VolumeUsage> usages, bool withSnapshots)
     {
-        Table table = Terminal.Table("NAME", ">SIZE", ">DATA", ">SNAPSHOTS", ">TOTAL");
+        var table = new LongTable("NAME", ">SIZE", ">DATA", ">SNAPSHOTS", ">TOTAL");
         foreach (VolumeUsage usage in usages)
         {
             table.Row(
