@@ -1,3 +1,4 @@
+using Google.Protobuf.Collections;
 using Storage.Cluster;
 using Storage.Monitor.Core;
 using Storage.Rpc.Admin;
@@ -127,7 +128,7 @@ internal sealed partial class AdminChanges
     }
 
     // Below that level the map cannot name volumes. It cannot keep more than so many either: then all are meant.
-    private PoolInfo MoveBarrier(MapDraft draft, PoolInfo pool, IReadOnlyCollection<ulong> volumes) =>
+    private PoolInfo MoveBarrier(MapDraft draft, PoolInfo pool, RepeatedField<ulong> volumes) =>
         pool.MoveBarrier(
             draft.Base.Level >= FormatLevel.VolumeBarriers && volumes.Count <= VolumeBarriers.MostVolumes
                 ? volumes
