@@ -156,6 +156,13 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
             case OperationCode.ListObjects when state.Pool.SnapshotSequence > 0: // it looks for tombstones
                 host.Store.FetchListedObjects(collection, CursorOf(in step), limit, null, wait);
                 break;
+            case OperationCode.ListStored when (step.Offset & VolumeSums.Flag) != 0:
+                VolumeRange volumes = VolumeRange.Decode(step.Value) ?? default;
+                Span<byte> first = stackalloc byte[sizeof(ulong)];
+                BinaryPrimitives.WriteUInt64BigEndian(first, volumes.First);
+                limit = volumes.First == volumes.Last ? UsageTable.FirstBatch : limit;
+                fetcher.FetchOmap(collection, UsageTable.Current, first, limit, wait);
+                break;
             case OperationCode.ListStored when (step.Offset & OperationStep.MeasuresStored) != 0:
                 limit = Math.Min(limit, MostMeasured);
                 host.Store.FetchListedObjects(collection, CursorOf(in step), limit, DataUse.Read, wait);

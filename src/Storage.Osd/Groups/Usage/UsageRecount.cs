@@ -25,12 +25,27 @@ internal sealed class UsageRecount(IPlacementGroupHost host, GroupState state, U
     // A step ends when its transaction is durable, so that the loop serves others between two steps.
     private sealed class Step(UsageRecount recount) : WorkItem, IStoreCompletion
     {
+        private FetchRounds? _fetches;
+
         public void OnCommitted(ulong token) => recount.OnCommitted(this);
 
         protected internal override bool Run()
         {
-            recount.CountSome(this);
+            _fetches ??= new FetchRounds(OnFetched);
+            if (_fetches.TryPass(recount, static (owner, wait) => owner.Fetch(wait)))
+            {
+                recount.CountSome(this);
+            }
+
             return false;
+        }
+
+        private void OnFetched()
+        {
+            if (IsRunning)
+            {
+                _ = Run();
+            }
         }
     }
 
@@ -79,6 +94,30 @@ internal sealed class UsageRecount(IPlacementGroupHost host, GroupState state, U
         {
             host.Finish(step);
             Tick();
+        }
+    }
+
+    // The listing first, and in the next round the block maps of the objects that the step will measure.
+    private void Fetch(FetchWait wait)
+    {
+        IMetadataFetcher fetcher = host.Store.Fetcher;
+        ObjectId cursor = counters.State.CountedTo ?? GroupStore.MetaObject;
+        fetcher.FetchListing(state.Collection, cursor, ListedPerStep, wait);
+        if (wait.IsPending)
+        {
+            return;
+        }
+
+        var ids = new List<ObjectId>();
+        host.Store.ListObjects(state.Collection, cursor, ListedPerStep, ids);
+        int fetched = 0;
+        foreach (ObjectId id in ids.Where(id => id > cursor && VolumeObjects.TryParseData(id.Name, out _)))
+        {
+            fetcher.FetchObject(state.Collection, id, 0, long.MaxValue, DataUse.Read, wait);
+            if (++fetched >= MeasuredPerStep && id.Snapshot == ObjectId.NoSnapshot)
+            {
+                return;
+            }
         }
     }
 

@@ -23,6 +23,9 @@ internal readonly struct UsageTable(IObjectStore store, CollectionId collection,
 
     private const int KeyLength = 16;
 
+    /// <summary>Entries that <see cref="List"/> reads first.</summary>
+    public const int FirstBatch = 8;
+
     public bool Exists => store.TryStat(collection, id, out _);
 
     /// <summary>Adds a difference to a counter. The store does not see the transaction yet, so a transaction may do
@@ -62,7 +65,7 @@ internal readonly struct UsageTable(IObjectStore store, CollectionId collection,
         WriteKey(from, volumes.First, 0);
 
         // A question about one volume needs a few entries only, so the batches begin small.
-        for (int batch = 8; ; batch = Math.Min(batch * 4, 512))
+        for (int batch = FirstBatch; ; batch = Math.Min(batch * 4, 512))
         {
             entries.Clear();
             bool hasMore = store.ListOmap(collection, id, from, batch, entries);
