@@ -7,7 +7,7 @@ namespace Storage.Kernels.Bench;
 
 /// <summary>Finding space on a disk of 64 GiB under small overwrites that all go to new places.</summary>
 [MemoryDiagnoser]
-public class Space
+public class Space : IDisposable
 {
     private const long Units = 1 << 24;
     private readonly Random _random = new(1);
@@ -44,10 +44,11 @@ public class Space
 
     /// <summary>Removes the database.</summary>
     [GlobalCleanup]
-    public void Cleanup()
+    public void Dispose()
     {
         _database.Dispose();
         _folder.Delete(recursive: true);
+        GC.SuppressFinalize(this);
     }
 
     /// <summary>Takes places for 64 blocks, as one write-back does, and frees those that the blocks had.</summary>
