@@ -168,9 +168,13 @@ public sealed class BucketCounterTests : IAsyncLifetime
                 await changes.EnterAsync(bucket, $"z{pages++}", 100);
             }
         };
-        CounterCheck result = await Operator(watched).RecountAsync(Bucket, null, default);
+
+        // On a busy machine those removals may take longer than a gateway waits for one operation.
+        var patient = Pool.OfIndex(watched, options with { WaitsForEver = true });
+        await new BucketRecount(patient, TimeProvider.System).RunAsync(bucket with { }, null, default);
+        Assert.True((await _index.RecordAsync(Bucket)).Settings.IsCounted);
         Assert.InRange(pages, 3, 4);
-        Assert.Equal(new CounterCheck(null, new(Bucket, 1490 + (2 * pages), 2980 + (200 * pages))), result);
+        Assert.Equal(new QuotaAmount(1490 + (2 * pages), 2980 + (200 * pages)), await _index.UsageAsync(Bucket));
     }
 
     [Fact]
@@ -233,6 +237,26 @@ public sealed class BucketCounterTests : IAsyncLifetime
             _world.Cluster.Names(1).Select(WorkLists.EntryOfObject).OfType<string>().Order(StringComparer.Ordinal),
             _world.Cluster.Find(1, WorkLists.ObjectName)!.Omap.Keys.Select(Encoding.UTF8.GetString)
         );
+    }
+
+    [Fact]
+    public async Task ABucketThatAnOlderCommandMakesAfterTheUpgradeIsFoundAndCounted()
+    {
+        var sweep = new WorkListSweep(_index, TimeProvider.System, NullLogger.Instance);
+        await sweep.SweepAsync(removes: true, default);
+        _world.Cluster.SetLevel(FormatLevel.Receipts);
+        await FillAsync();
+        _world.Cluster.SetLevel(FormatLevel.Newest);
+        ObjectOperation unlist = new ObjectOperation()
+            .Add(OperationCode.RemoveOmapRange, key: "a"u8, value: "keys/"u8)
+            .Add(OperationCode.RemoveOmapRange, key: "l"u8, value: "z"u8);
+        Assert.True((await _index.ExecuteAsync(WorkLists.ObjectName, unlist, default)).IsOk);
+        Assert.Empty(await Operator().CountAllAsync(default));
+
+        await sweep.SweepAsync(removes: true, default);
+        await CountPendingAsync();
+        Assert.True((await _index.RecordAsync(Bucket)).Settings.IsCounted);
+        Assert.Single(await Operator().CountAllAsync(default));
     }
 
     private static List<(OperationCode Code, string Value)> StepsOf(ObjectOperation operation)

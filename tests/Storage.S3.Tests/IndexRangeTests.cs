@@ -163,6 +163,55 @@ public sealed class IndexRangeTests : IAsyncLifetime
         Assert.InRange(bucket.Layout.AllShards.Length, Width, 3 * Width);
     }
 
+    [Fact]
+    public async Task ACopyThatWasGivenUpTakesNoChangeAwayFromTheNextOne()
+    {
+        BucketRecord bucket = await _index.RecordAsync(Bucket);
+        for (int i = 0; i < 12; i++)
+        {
+            await _changes.EnterAsync(bucket, $"k{i}", 3);
+        }
+
+        // The first attempt stalls before it looks for changed keys, and goes on when the second has come as far.
+        var stalled = new TaskCompletionSource();
+        var goOn = new TaskCompletionSource();
+        Task first = ReshardAsync(() =>
+        {
+            stalled.SetResult();
+            return goOn.Task;
+        });
+        await stalled.Task;
+        var names = new BucketNames(_index);
+        await names.StopReshardingAsync(await names.ReadAsync(Bucket, default), default);
+        Assert.True(
+            await ReshardAsync(async () =>
+            {
+                await _changes.EnterAsync(bucket, "late", 3);
+                goOn.SetResult();
+                await first;
+            })
+        );
+        Assert.NotNull(await _changes.Index.FindAsync(await _index.RecordAsync(Bucket), "late", default));
+
+        Task<bool> ReshardAsync(Func<Task> beforeCatchingUp)
+        {
+            var watched = new WatchedClient(_world.Cluster);
+            watched.Before = (_, operation) =>
+            {
+                if (operation.IsWrite || !operation.EncodedSteps.EndsWith("c:"u8))
+                {
+                    return Task.CompletedTask;
+                }
+
+                watched.Before = (_, _) => Task.CompletedTask;
+                return beforeCatchingUp();
+            };
+            return new Resharder(IndexSteps.IndexOf(watched), _options, TimeProvider.System)
+                .CheckAsync(Bucket, default)
+                .AsTask();
+        }
+    }
+
     private static IEnumerable<string> Sorted(IEnumerable<string> names) =>
         names.OrderBy(name => Convert.ToHexString(Encoding.UTF8.GetBytes(name)), StringComparer.Ordinal);
 

@@ -55,11 +55,17 @@ public sealed class IndirectRightsTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task ABucketsPolicyOpensNoObjectThatAnotherAccountOwns()
+    public async Task ABucketsPolicyOpensNoObjectThatOwnershipControlsLeaveToAnotherAccount()
     {
         await _accounts.SetPolicyAsync(Statement("Allow", "GetObject PutObject PutObjectAcl"));
         await _accounts.PutAsync("owners", "content");
         await _accounts.Guest.DoAsync("PUT /box/guests", "content");
+        Assert.Equal(200, await _accounts.Anonymous.StatusAsync("GET /box/guests"));
+
+        await Owner.DoAsync(
+            "PUT /box?ownershipControls",
+            "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>"
+        );
         Assert.Equal(200, await _accounts.Anonymous.StatusAsync("GET /box/owners"));
         Assert.Equal(403, await _accounts.Anonymous.StatusAsync("GET /box/guests"));
         Assert.Equal(403, await Owner.StatusAsync("GET /box/guests"));

@@ -119,8 +119,9 @@ internal static class Authorizer
                 && caller.Identity is null
                 && !policy!.BindsOwner,
 
-            // A bucket's owner can deny access to another account's object, and cannot grant it.
-            PolicyAnswer.Allow when owner != bucket.Owner => true,
+            // A bucket's owner can deny access to another account's object, and cannot grant it. A bucket without
+            // ownership controls is exempt: at AWS its owner would own all its objects, and clients count on that.
+            PolicyAnswer.Allow when owner != bucket.Owner && settings.Documents.ContainsKey(Ownership.Setting) => true,
             PolicyAnswer.Allow => block.RestrictPublicBuckets
                 && !isOfBucketOwner
                 && caller.Service is null

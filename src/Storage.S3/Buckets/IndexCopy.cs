@@ -43,8 +43,11 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
     }
 
     /// <summary>Copies the entries of the keys that have changed in a shard.</summary>
+    /// <param name="shard">An old shard.</param>
+    /// <param name="state">The state that this attempt has given it.</param>
+    /// <param name="cancellation">Gives up.</param>
     /// <returns>How many keys there were.</returns>
-    internal async Task<long> CatchUpAsync(string shard, CancellationToken cancellation)
+    internal async Task<long> CatchUpAsync(string shard, byte[] state, CancellationToken cancellation)
     {
         long count = 0;
         await foreach (
@@ -57,7 +60,7 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
                 .Chunk(KeysAtOnce)
         )
         {
-            await Task.WhenAll(notes.Select(note => CopyKeyAsync(shard, note, cancellation)));
+            await Task.WhenAll(notes.Select(note => CopyKeyAsync(shard, state, note, cancellation)));
             count += notes.Length;
         }
 
@@ -104,7 +107,12 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
         }
     }
 
-    private async Task CopyKeyAsync(string shard, KeyValuePair<byte[], byte[]> note, CancellationToken cancellation)
+    private async Task CopyKeyAsync(
+        string shard,
+        byte[] state,
+        KeyValuePair<byte[], byte[]> note,
+        CancellationToken cancellation
+    )
     {
         byte[] key = IndexNames.KeyOf(note.Key).ToArray();
         string to = target.ShardOf(key);
@@ -138,8 +146,10 @@ internal sealed class IndexCopy(Pool pool, IndexLayout target)
             await CopyAsync(shard, [.. single, 0], cancellation);
         }
 
-        // The note stays if the key has changed again.
+        // The note stays if the key has changed again. It also stays if this attempt was given up while it stalled:
+        // the note then belongs to the next attempt, which would miss the change without it.
         ObjectOperation forget = new ObjectOperation()
+            .AddAttribute(OperationCode.CompareAttribute, BucketShards.StateAttribute, state)
             .Add(OperationCode.CompareOmap, key: note.Key, value: note.Value)
             .Add(OperationCode.RemoveOmap, key: note.Key);
         PoolResult forgotten = await pool.ExecuteAsync(shard, forget, cancellation, evenIfFull: true);

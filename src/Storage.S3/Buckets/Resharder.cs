@@ -152,7 +152,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
         long left = long.MaxValue;
         for (int round = 0; left > FewKeys && round < MostRounds; round++)
         {
-            left = await CatchUpAsync(attempt, cancellation);
+            left = await CatchUpAsync(attempt, bucket.Settings.StateOf(attempt.Old[0]), cancellation);
         }
 
         return true;
@@ -189,7 +189,7 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
             return false; // settings were changed, or the bucket is being removed
         }
 
-        await CatchUpAsync(attempt, cancellation);
+        await CatchUpAsync(attempt, moving, cancellation);
         if (await _unsent.ReadAsync(bucket, attempt.Old, cancellation) is not { } unsent)
         {
             return false;
@@ -241,9 +241,11 @@ internal sealed class Resharder(Pool pool, S3Options options, TimeProvider time)
     }
 
     // Returns how many keys had changed.
-    private static async ValueTask<long> CatchUpAsync(Attempt attempt, CancellationToken cancellation) =>
+    private static async ValueTask<long> CatchUpAsync(Attempt attempt, byte[] state, CancellationToken cancellation) =>
         (
-            await Tasks.MapAsync(attempt.Old, ShardsAtOnce, shard => attempt.Copy.CatchUpAsync(shard, cancellation))
+            await Tasks.MapAsync(attempt.Old, ShardsAtOnce, shard =>
+                attempt.Copy.CatchUpAsync(shard, state, cancellation)
+            )
         ).Sum();
 
     private static string NewRevision() => RandomText.Hex(16);

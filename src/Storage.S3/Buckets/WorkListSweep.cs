@@ -4,6 +4,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.S3.Backend;
+using Storage.S3.Users;
 
 namespace Storage.S3.Buckets;
 
@@ -92,6 +93,11 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
             ? [.. listed.Keys.Select(WorkLists.ObjectOf).Distinct()]
             : await pool.ListNamesAsync("", cancellation);
 
+        if (isComplete)
+        {
+            names = [.. names.Union(await FindOwnedAsync(names, cancellation))];
+        }
+
         // Buckets come first, since their records answer for their shards.
         var needed = new HashSet<string>(StringComparer.Ordinal);
         foreach (string name in names.OrderBy(name => !name.StartsWith(BucketNames.Prefix, StringComparison.Ordinal)))
@@ -128,6 +134,37 @@ internal sealed partial class WorkListSweep(Pool pool, TimeProvider time, ILogge
                 cancellation
             );
         }
+    }
+
+    // A command of release 1.3 can still make a bucket, and enters it only in its owner's list. Access keys lead to
+    // the owners.
+    private async ValueTask<List<string>> FindOwnedAsync(List<string> names, CancellationToken cancellation)
+    {
+        var owners = new HashSet<string>(StringComparer.Ordinal);
+        var buckets = new List<string>();
+        foreach (string key in names.Where(name => name.StartsWith(UserStore.KeyPrefix, StringComparison.Ordinal)))
+        {
+            try
+            {
+                if (
+                    await pool.ReadWholeAsync(key, cancellation) is { } data
+                    && Json.Read(data, RecordContext.Default.KeyRecord).User is var owner
+                    && owners.Add(owner)
+                )
+                {
+                    await foreach (string name in new OwnedBuckets(pool).ListNamesAsync(owner, cancellation))
+                    {
+                        buckets.Add(BucketNames.ObjectName(name));
+                    }
+                }
+            }
+            catch (Exception error) when (!cancellation.IsCancellationRequested)
+            {
+                LogFailed(logger, "the buckets of a user", error);
+            }
+        }
+
+        return buckets;
     }
 
     // The entries that an object needs. One that cannot be read keeps those that it has.

@@ -54,6 +54,11 @@ internal sealed class OwnedBuckets(Pool pool)
         return buckets;
     }
 
+    /// <summary>The names in a user's list; some may be no buckets.</summary>
+    internal IAsyncEnumerable<string> ListNamesAsync(string owner, CancellationToken cancellation) =>
+        pool.EnumerateOmapAsync(UserStore.UserName(owner), "b:", Page, cancellation)
+            .Select(entry => Encoding.UTF8.GetString(entry.Key.AsSpan(2)));
+
     /// <summary>Adds a bucket to its owner's list.</summary>
     /// <exception cref="S3Exception">The owner was removed.</exception>
     internal async ValueTask AddAsync(BucketRecord bucket, CancellationToken cancellation)

@@ -74,6 +74,11 @@ internal sealed class QuotaLedger(Pool pool, string owner, string entry, TimePro
                 after = after with { Claims = [.. after.Claims, new QuotaClaim(holder, amount, until)] };
             }
 
+            if (raw is null && after.Claims.Length == 0)
+            {
+                return before; // the entry of a bucket that is gone is not made again
+            }
+
             if (after.Settled == before.Settled && after.Claims.SequenceEqual(before.Claims))
             {
                 return after;
