@@ -19,6 +19,16 @@ internal static class SystemTool
     public static string RunWithInput(string input, string program, string[] arguments, int mostExitCode = 0) =>
         Run(program, arguments, input, mostExitCode);
 
+    /// <summary>Refuses work that would stop halfway for lack of a program.</summary>
+    /// <exception cref="OperatorException">One is missing.</exception>
+    public static void Require(params string[] programs)
+    {
+        if (Array.Find(programs, program => Locate(program) == program) is { } missing)
+        {
+            throw new OperatorException($"{missing} is not installed (Debian packages fdisk, e2fsprogs and mount).");
+        }
+    }
+
     private static string Run(string program, string[] arguments, string? input, int mostExitCode)
     {
         try

@@ -121,6 +121,19 @@ public sealed class DiskLayoutTests : IDisposable
         );
     }
 
+    [Fact]
+    public void ADiskThatCouldNotBeReadIsNotWiped()
+    {
+        var disk = new Disk("/dev/sdb", "0:1");
+        var survey = new DiskSurvey([new SurveyedDisk(disk, new DiskFinding("who knows"), null) { IsUnread = true }]);
+        var admission = new DiskAdmission(s_cluster, _folder, []);
+
+        Assert.Contains(
+            "it is not written",
+            Assert.Throws<OperatorException>(() => admission.Admit(survey, disk, DiskUse.Whole, true, [])).Message
+        );
+    }
+
     private static SurveyedDisk DiskWith(string name, params Partition[] partitions) =>
         new(
             new Disk(name, "0:" + name),

@@ -166,7 +166,7 @@ class Disks(HostsCase):
         self.refused(1, "storage osd add /dev/rda --fast /dev/rda", "its own fast device")
         self.assertEqual([None] * 7, self.contents(1))
         self.cut_at_each_step(1, "storage osd add /dev/rda --fast /dev/rdd")
-        self.on(1, "storage osd add /dev/rdb --fast /dev/rdd")
+        self.on(1, "storage osd add /dev/rda /dev/rdb --fast /dev/rdd")
         self.assertEqual(["osd.1", "osd.2", None, "journals and databases of osd.1, osd.2"], self.contents(1)[:4])
         self.refused(1, "storage osd add /dev/rdd --wipe", "is the fast device of osd.1, osd.2")
 
@@ -186,7 +186,8 @@ class Disks(HostsCase):
         self.assertEqual(stores, [osd["uuid"] for osd in self.osds().values()])
         self.assertIsNone(self.contents(1)[3])
         self.whole()
-        self.on(1, "storage daemon kill osd.1; storage daemon kill osd.2; rm /dev/rde")
+        self.refused(1, "rm /dev/rde; storage osd replace-fast --device /dev/rdf", "osd.1 is up, but")
+        self.on(1, "storage daemon kill osd.1; storage daemon kill osd.2")
         until("the check", lambda: "FAST_DEVICE_DOWN" in self.codes())
         self.assertIn("databases of osd.1, osd.2", self.on(1, "storage health --detail || true"))
         self.refused(1, "storage node start", "osd replace-fast")
@@ -228,6 +229,8 @@ class Disks(HostsCase):
         self.cut_at_each_step(1, "storage osd convert 0 --fast /dev/rdb --yes-i-really-mean-it")
         self.assertEqual(store, self.osds()[0]["uuid"])
         self.whole()
+        self.refused(2, "storage osd convert 1 --drain --db-size 1MiB", "--db-size")
+        self.assertTrue(self.osds()[1]["in"])
         self.cut_at_each_step(2, "storage osd convert 1")
         self.assertFalse(self.ask(2, "osd convert 1")["changed"])
         for host, osd in (1, 0), (2, 1):
@@ -261,10 +264,11 @@ class Disks(HostsCase):
         self.refused(2, "storage osd activate /dev/rdc", "an OSD of another cluster, and is left as it is")
 
         # The kernel has no partitions within a partition.
-        self.on(1, "mknod /dev/loop-control c 10 237; echo , | sfdisk -q /dev/rdc")
+        self.on(1, "mknod /dev/loop-control c 10 237; echo , | sfdisk -q /dev/rdc; partx --update /dev/rdc")
         self.on(1, "mknod /dev/rdc1 b $(cat /sys/dev/block/$(stat -c %Hr:%Lr /dev/rdc)/*p1/dev | tr : ' ')")
         self.on(1, "storage osd add /dev/rdc1")
         self.refused(1, "storage osd add /dev/rdc --wipe", "holds osd.0 of this cluster")
+        self.refused(1, "storage osd replace 0 --device /dev/rdc --wipe", "lies on /dev/rdc1, a partition of")
         self.on(1, "storage node stop; storage node start")
         for host in 2, 3:
             self.on(host, "storage osd add /dev/rda")
@@ -283,6 +287,7 @@ class Disks(HostsCase):
         until("the new size", lambda: int(self.osds()[2]["total_bytes"]) == size + (1 << 30))
 
         self.on(3, "storage osd deactivate 2")
+        self.on(3, "rm -r /var/lib/storage/removed")
         self.on(1, "storage osd purge 2 --yes-i-really-mean-it")
         self.refused(3, "storage osd activate /dev/rda", "an OSD that this cluster has purged")
         self.on(3, "storage osd add /dev/rda --wipe")

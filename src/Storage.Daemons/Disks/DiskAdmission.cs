@@ -41,17 +41,31 @@ internal sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<O
         Disk disk = Disk.At(path)
             ?? throw new OperatorException($"{path} is no block device; 'storage disk ls' lists them.");
         OsdFolder.RequireSize(disk.Bytes);
-        DiskSurvey survey = DiskSurvey.Take(disk);
+        return Admit(DiskSurvey.Take(disk), disk, use, wipe, own);
+    }
+
+    /// <summary>Lets a surveyed disk through, or refuses it.</summary>
+    public TargetDisk Admit(DiskSurvey survey, Disk disk, DiskUse use, bool wipe, Guid[] own)
+    {
+        string path = disk.Path;
         SurveyedDisk found = survey.Of(disk)
             ?? throw new OperatorException($"{path} is a part of an OSD's disk; 'storage disk ls' lists whole disks.");
+        SurveyedDisk[] within = [.. survey.Disks.Where(one => one.Disk.ParentNumber == disk.Number)];
+        if (within.Prepend(found).FirstOrDefault(one => one.IsUnread) is { } unread)
+        {
+            throw new OperatorException(
+                $"{unread.Disk.Path} holds {unread.Finding.What}. It may be an OSD's, so it is not written."
+            );
+        }
+
+        if (within.FirstOrDefault(one => one.Stores.Intersect(own).Any()) is { } part)
+        {
+            throw new OperatorException($"this OSD lies on {part.Disk.Path}, a partition of {path}: name that.");
+        }
+
         OsdInfo[] living =
         [
-            .. survey
-                .Disks.Where(one => one == found || one.Disk.ParentNumber == disk.Number)
-                .SelectMany(one => one.Stores)
-                .Except(own)
-                .Select(OsdOf)
-                .OfType<OsdInfo>(),
+            .. within.Prepend(found).SelectMany(one => one.Stores).Except(own).Select(OsdOf).OfType<OsdInfo>(),
         ];
         bool mayShare =
             found.Table is not null
@@ -96,6 +110,12 @@ internal sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<O
             : null;
         return wrong is null ? new TargetDisk(found, null) : throw new OperatorException(wrong);
     }
+
+    /// <summary>How many OSDs of this node have their data on a disk.</summary>
+    public int CountOwnOn(string path) =>
+        Disk.At(path) is { } disk && DiskSurvey.Read(disk) is { IsFast: false } found
+            ? found.Stores.Select(OsdOf).Count(osd => osd is not null && HasFolderOf(osd))
+            : 0;
 
     /// <summary>Whether this node has the folder of an OSD.</summary>
     public bool HasFolderOf(OsdInfo osd) => OsdDisk.IdOf(Path.Combine(folder, $"osd.{osd.Id}"))?.ToString() == osd.Uuid;

@@ -9,6 +9,9 @@ namespace Storage.Daemons.Disks;
 /// <param name="Table">Its table, if an OSD has a partition in it.</param>
 internal sealed record SurveyedDisk(Disk Disk, DiskFinding Finding, PartitionTable? Table)
 {
+    /// <summary>It did not answer, or sfdisk is missing. So it may hold an OSD, and must not be written.</summary>
+    public bool IsUnread { get; init; }
+
     /// <summary>The OSDs that it holds a part of.</summary>
     public IEnumerable<Guid> Stores => Table?.Stores ?? (Finding.Store is { } store ? [store] : []);
 
@@ -68,6 +71,9 @@ internal sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
                     reads[at].IsCompleted
                         ? reads[at].Result
                         : new SurveyedDisk(disk, new DiskFinding("who knows what: it does not answer"), null)
+                        {
+                            IsUnread = true,
+                        }
             ),
         ]);
     }
@@ -88,7 +94,10 @@ internal sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
         }
         catch (OperatorException e)
         {
-            return new SurveyedDisk(disk, new DiskFinding($"{found.What} that cannot be read ({e.Message})"), null);
+            return new SurveyedDisk(disk, new DiskFinding($"{found.What} that cannot be read ({e.Message})"), null)
+            {
+                IsUnread = e.InnerException is System.ComponentModel.Win32Exception,
+            };
         }
     }
 

@@ -47,6 +47,7 @@ internal sealed class OsdAddition(NodeOsds node)
             );
         }
 
+        SystemTool.Require("sfdisk", "partx", "mkfs.ext4", "dumpe2fs", "mount");
         return shareBytes is null || share >= DiskLayout.SmallestShare
             ? new OsdPlan(
                 target,
@@ -128,6 +129,15 @@ internal sealed class OsdAddition(NodeOsds node)
         var due = new List<string>();
         var seen = new HashSet<string>();
         PartitionTable? fast = null;
+
+        // A command that is repeated after an interruption passes over the disks that it has finished.
+        string[] done = [.. paths.Where(path => admission.CountOwnOn(path) >= split)];
+        if (paths.Except(done).Any())
+        {
+            Array.ForEach(done, path => node.Report($"{path} has its OSD already"));
+            paths = [.. paths.Where(path => !done.Contains(path))];
+        }
+
         foreach (string path in paths)
         {
             OsdPlan plan = PlanOne(admission, path, wishes, split, mayPartition);

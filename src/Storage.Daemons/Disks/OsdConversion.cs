@@ -37,7 +37,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
         bool isDone = !isUnderWay && (OsdDisk.IsOnDisk(node.FolderOf(id)) || parts.Database is not null);
         if (!isDone)
         {
-            await PrepareRefillAsync(osd, parts, drain && !isUnderWay);
+            await PrepareRefillAsync(osd, parts, wishes, drain && !isUnderWay);
             await _replacement.RefillOwnDiskAsync(osd, wishes);
         }
 
@@ -78,6 +78,14 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
                 refill
                 || _replacement.IsRefillUnderWay(osd)
                 || DiskSurvey.Take().PartsOf(Guid.Parse(osd.Uuid)).Database is null;
+            if (isLost && osd.Up && !refill)
+            {
+                throw new OperatorException(
+                    $"osd.{osd.Id} is up, but its fast device cannot be read just now. Try again; with --refill its "
+                        + "disk is emptied, and filled again from the other copies."
+                );
+            }
+
             if (isLost)
             {
                 node.Report($"osd.{osd.Id} has lost its database, and is filled again from the other copies");
@@ -109,11 +117,17 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
         }
     }
 
-    private async Task PrepareRefillAsync(OsdInfo osd, OsdParts parts, bool drain)
+    private async Task PrepareRefillAsync(OsdInfo osd, OsdParts parts, DiskWishes wishes, bool drain)
     {
         if (parts.Data is { } data && DiskLayout.ShareOf(data.Disk.Bytes, 1) < DiskLayout.SmallestShare)
         {
             throw new OperatorException($"{data.Disk.Path} is smaller than 1 GiB, and has no room for a database.");
+        }
+
+        // What would be refused is refused before any data moves.
+        if (parts.Data is { } own)
+        {
+            OsdAddition.Plan(new TargetDisk(own.On, null), null, null, wishes.DatabaseBytes, mayPartition: true);
         }
 
         if (drain)

@@ -16,7 +16,8 @@ internal sealed class OsdRemoval(NodeOsds node)
         {
             // Purged by somebody else, perhaps by force: what it holds may still be wanted.
             node.Report(
-                $"{name} was not in the map; its disk is as it was, its folder in "
+                $"{name} was not in the map. Its disk is as it was, until 'storage osd add' takes it with --wipe; "
+                    + "its folder is in "
                     + $"{await node.Daemons.RetireAsync(name, node.Cancellation)}"
             );
             return;

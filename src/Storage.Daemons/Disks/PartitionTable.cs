@@ -93,6 +93,9 @@ internal sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Par
     public void Write(string path, int sectorBytes)
     {
         var script = new StringBuilder($"label: gpt\nlabel-id: {Id}\n");
+
+        // Else sfdisk begins at the optimal I/O size, which on a wide RAID lies beyond the first partition's start.
+        script.Append(CultureInfo.InvariantCulture, $"first-lba: {Grain / sectorBytes}\n");
         foreach (Partition one in Partitions.OrderBy(one => one.Number))
         {
             string name = string.Concat(
