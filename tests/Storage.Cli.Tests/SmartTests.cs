@@ -107,9 +107,9 @@ public sealed class SmartTests : IDisposable
     }
 
     [Fact]
-    public void DisksAreFoundThroughPartitionsAndDeviceMapper()
+    public void DisksAreFoundThroughPartitionsLoopDevicesAndDeviceMapper()
     {
-        foreach (string folder in (string[])["sda/sda2", "sdb/slaves", "dm-0/slaves"])
+        foreach (string folder in (string[])["sda/sda2", "sdb/slaves", "dm-0/slaves", "loop3/loop"])
         {
             Directory.CreateDirectory(Path.Combine(_folder, folder));
         }
@@ -118,7 +118,13 @@ public sealed class SmartTests : IDisposable
         Directory.CreateSymbolicLink(Path.Combine(_folder, "dm-0/slaves/sda2"), "../../sda/sda2");
         Directory.CreateSymbolicLink(Path.Combine(_folder, "dm-0/slaves/sdb"), "../../sdb");
         Directory.CreateSymbolicLink(Path.Combine(_folder, "253:0"), "dm-0");
-        Assert.Equal(["sda", "sdb"], PhysicalDisks.Under(Path.Combine(_folder, "253:0")));
+        File.WriteAllText(Path.Combine(_folder, "loop3/loop/backing_file"), "/dev/volume\n");
+        string loop = Path.Combine(_folder, "loop3");
+        Assert.Equal(
+            ["sda", "sdb"],
+            PhysicalDisks.Under(loop, path => path == "/dev/volume" ? Path.Combine(_folder, "253:0") : null)
+        );
+        Assert.Equal(["loop3"], PhysicalDisks.Under(loop, _ => null));
 
         File.WriteAllText(Path.Combine(_folder, "block"), "a store in a file");
         Assert.Empty(PhysicalDisks.OfOsd(_folder));

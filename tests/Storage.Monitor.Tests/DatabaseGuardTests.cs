@@ -73,6 +73,33 @@ public sealed class DatabaseGuardTests
     }
 
     [Fact]
+    public void InactiveGroupOfAnotherPoolCallsNoOsdBack()
+    {
+        _exhausted.Add(1);
+        Pass(2);
+        _core.Admin("PoolCreate", new PoolCreateRequest { Name = "never-reported", PgNum = 4 });
+        Assert.Equal(2, _core.Map.Pools.Count());
+        Pass(20);
+        Assert.Equal([0, 2], Up);
+    }
+
+    [Fact]
+    public void OsdThatIsMarkedOutComesUpToRemoveItsCopiesOnceOthersHaveThem()
+    {
+        _exhausted.Add(1);
+        Pass(2);
+        _groupState = "active+degraded+backfilling";
+        _core.Admin("OsdOut", new OsdIdsRequest { Osds = { 1 }, Confirmed = true });
+        Pass(12);
+        Assert.Equal([0, 2], Up);
+        _groupState = "active+clean";
+        Pass(3);
+        Epoch back = _core.Osd(1).UpFrom;
+        Pass(5);
+        Assert.Equal((true, false, back), (_core.Osd(1).IsUp, _core.Osd(1).IsIn, _core.Osd(1).UpFrom));
+    }
+
+    [Fact]
     public void FlagNoDownKeepsTheOsdUp()
     {
         _core.Admin("OsdSetFlag", new OsdFlagRequest { Flag = "nodown" });
@@ -114,7 +141,7 @@ public sealed class DatabaseGuardTests
         PgStatistics[] groups =
         [
             .. from seed in Enumerable.Range(0, 4)
-            let id = new PgId(_core.Map.Pools.Single().Id, (uint)seed)
+            let id = new PgId(_core.Map.Pools.First().Id, (uint)seed)
             let mapping = _core.Map.Locate(id)
             where mapping.Primary.Value == osd
             select new PgStatistics(id, _groupState, mapping.Up, mapping.Acting, PgVersion.Zero, 1, 1, 0, 0, 0, 0),

@@ -4,7 +4,8 @@ using Storage.Reactor.Files;
 
 namespace Storage.Daemons.Smart;
 
-/// <summary>Finds the whole disks that a block device is made of, through partitions, LVM, dm-crypt and RAID.</summary>
+/// <summary>Finds the whole disks that a block device is made of, through partitions, loop devices, LVM, dm-crypt and
+/// RAID.</summary>
 internal static class PhysicalDisks
 {
     private const int DeepestStack = 8;
@@ -13,17 +14,18 @@ internal static class PhysicalDisks
     public static string[] OfOsd(string folder) =>
         [
             .. ((string[])[DiskObjectStore.BlockFileName, DiskObjectStore.JournalFileName])
-                .Select(name => FileStatus.Of(Path.Combine(folder, name))?.BlockDevice)
+                .Select(name => EntryOf(Path.Combine(folder, name)))
                 .OfType<string>()
-                .SelectMany(number => Under("/sys/dev/block/" + number))
+                .SelectMany(entry => Under(entry, EntryOf))
                 .Distinct(StringComparer.Ordinal)
                 .Take(DiskHealth.MostDisks),
         ];
 
     /// <summary>The kernel's names of the disks under a device.</summary>
     /// <param name="entry">The device's folder in sysfs, or a link to it.</param>
+    /// <param name="entryOf">Finds that folder for a device file; null for any other file.</param>
     /// <param name="depth">Devices that lie above it.</param>
-    public static IEnumerable<string> Under(string entry, int depth = 0)
+    public static IEnumerable<string> Under(string entry, Func<string, string?> entryOf, int depth = 0)
     {
         if (depth > DeepestStack || !Directory.Exists(entry))
         {
@@ -33,13 +35,22 @@ internal static class PhysicalDisks
         string device = Directory.ResolveLinkTarget(entry, returnFinalTarget: true)?.FullName ?? entry;
         if (File.Exists(Path.Combine(device, "partition")))
         {
-            return Under(Path.GetDirectoryName(device)!, depth + 1);
+            return Under(Path.GetDirectoryName(device)!, entryOf, depth + 1);
+        }
+
+        string backing = Path.Combine(device, "loop", "backing_file");
+        if (File.Exists(backing) && entryOf(File.ReadAllText(backing).Trim()) is { } backingDevice)
+        {
+            return Under(backingDevice, entryOf, depth + 1);
         }
 
         string parts = Path.Combine(device, "slaves");
         string[] below = Directory.Exists(parts) ? Directory.GetFileSystemEntries(parts) : [];
         return below.Length == 0
             ? [Path.GetFileName(device)]
-            : below.Order(StringComparer.Ordinal).SelectMany(part => Under(part, depth + 1));
+            : below.Order(StringComparer.Ordinal).SelectMany(part => Under(part, entryOf, depth + 1));
     }
+
+    private static string? EntryOf(string path) =>
+        FileStatus.Of(path)?.BlockDevice is { } number ? "/sys/dev/block/" + number : null;
 }

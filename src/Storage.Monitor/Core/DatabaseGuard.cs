@@ -17,12 +17,11 @@ internal sealed class DatabaseGuard(MapLeader leader, string name)
 
     // Longer than the peering after an OSD has stepped aside, and than a new leader waits for its first reports.
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(8);
+    private readonly Dictionary<OsdId, Watch> _watches = [];
     private TimeSpan _nextAt;
-    private TimeSpan? _troubledSince;
-    private bool _areNeeded;
 
     /// <summary>True if a process that was marked down stays down although it asks to come up.</summary>
-    public bool KeepsAside(OsdId osd) => !_areNeeded && IsExhausted(osd);
+    public bool KeepsAside(OsdId osd) => IsExhausted(osd) && _watches.GetValueOrDefault(osd)?.MayReturn != true;
 
     /// <summary>Time passed; called while this monitor leads.</summary>
     public void Tick(ClusterMap map, TimeSpan now)
@@ -33,23 +32,26 @@ internal sealed class DatabaseGuard(MapLeader leader, string name)
         }
 
         OsdInfo[] exhausted = [.. map.Osds.Where(osd => IsExhausted(osd.Id))];
+        foreach (OsdId gone in _watches.Keys.Except(exhausted.Select(osd => osd.Id)).ToArray())
+        {
+            _watches.Remove(gone);
+        }
+
         if (exhausted.Length == 0)
         {
-            (_troubledSince, _areNeeded) = (null, false);
             return;
         }
 
         _nextAt = now + s_interval;
-
-        // Any PG counts: which OSDs an inactive one waits for cannot be told from the map alone.
         PgView[] views = [.. leader.Statistics.Views(map, now, leader.Policy.StaleAfter)];
-        bool lacksCopies = views.Any(view => view.Mapping.Acting.Length < map.FindPool(view.Group.Pool)!.MinSize);
-        bool isTroubled =
-            lacksCopies
-            || views.Any(view => !view.Is("active") || view.Is("stale") || view.Report is { UnfoundObjects: > 0 });
-        _troubledSince = isTroubled ? _troubledSince ?? now : null;
-        _areNeeded = lacksCopies || now - _troubledSince >= s_patience;
-        if (!isTroubled && Choose(map, views, exhausted) is { Count: > 0 } chosen)
+        foreach (OsdInfo osd in exhausted)
+        {
+            _watches.TryAdd(osd.Id, new Watch());
+            _watches[osd.Id].Judge(map, views, osd, now);
+        }
+
+        OsdInfo[] calm = [.. exhausted.Where(osd => !_watches[osd.Id].IsTroubled)];
+        if (Choose(map, views, calm) is { Count: > 0 } chosen)
         {
             leader.Request(new MapChange((draft, _) => DraftAside(draft, map.Epoch, chosen)), ("aside", map.Epoch));
         }
@@ -96,5 +98,42 @@ internal sealed class DatabaseGuard(MapLeader leader, string name)
         }
 
         return Verdict.Drafted;
+    }
+
+    /// <summary>Follows the pools of one exhausted OSD. Every PG of those pools counts: the map alone does not tell
+    /// which OSDs an inactive PG waits for.</summary>
+    private sealed class Watch
+    {
+        private HashSet<long>? _pools; // null if this leader has not seen the OSD up: then all pools count
+        private TimeSpan? _troubledSince;
+
+        /// <summary>True while a PG does not serve all its objects.</summary>
+        public bool IsTroubled => _troubledSince is not null;
+
+        /// <summary>True if a PG may need the OSD, or if it can come up without getting a PG.</summary>
+        public bool MayReturn { get; private set; }
+
+        public void Judge(ClusterMap map, PgView[] all, OsdInfo osd, TimeSpan now)
+        {
+            if (osd.IsUp)
+            {
+                _pools ??= [];
+                _pools.UnionWith(
+                    all.Where(view => view.Mapping.Acting.Contains(osd.Id)).Select(view => view.Group.Pool)
+                );
+            }
+
+            PgView[] views = [.. all.Where(view => _pools?.Contains(view.Group.Pool) ?? true)];
+            bool lacksCopies = views.Any(view => view.Mapping.Acting.Length < map.FindPool(view.Group.Pool)!.MinSize);
+            bool isTroubled =
+                lacksCopies
+                || views.Any(view => !view.Is("active") || view.Is("stale") || view.Report is { UnfoundObjects: > 0 });
+            _troubledSince = isTroubled ? _troubledSince ?? now : null;
+
+            // Only an OSD that is up removes its copies, which makes room. One that the monitors have marked out would
+            // be marked in by its boot.
+            bool isEmptied = osd is { IsIn: false, AutoOut: false } && views.All(view => view.Is("clean"));
+            MayReturn = lacksCopies || now - _troubledSince >= s_patience || isEmptied;
+        }
     }
 }

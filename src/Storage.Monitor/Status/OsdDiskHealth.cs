@@ -8,8 +8,7 @@ namespace Storage.Monitor.Status;
 internal static class OsdDiskHealth
 {
     private const string MakeRoom =
-        "free space in the file system of the folder 'db' in the OSD's data folder; if the database alone fills it, "
-        + "move data away ('storage osd reweight'), or make the OSD anew with a larger database";
+        "free space in the file system of the folder 'db' in the OSD's data folder; if the database alone fills it, ";
 
     /// <summary>Adds the findings.</summary>
     /// <param name="findings">Where to.</param>
@@ -47,7 +46,7 @@ internal static class OsdDiskHealth
             HealthLevel.Warn,
             $"{HealthReport.Plural(low.Length, "osd")} with little room for the database",
             [.. low.Select(Describe)],
-            MakeRoom
+            MakeRoom + "move data away now ('storage osd reweight')"
         );
         OsdStatistics[] full = [.. reports.Where(one => one.Database?.State == DatabaseState.Exhausted)];
         bool fails = full.Any(Refuses);
@@ -68,6 +67,9 @@ internal static class OsdDiskHealth
                 ),
             ],
             MakeRoom
+                + "mark the OSD out (first in, if the monitors have marked it out), so that it removes its copies once "
+                + "others have them, or make it anew with a larger database ('storage osd replace N "
+                + "--device DISK --wipe --db-size SIZE')"
         );
 
         bool Refuses(OsdStatistics report) => report.LacksMetadataRoom && map.IsUp(report.Osd);
