@@ -1,5 +1,6 @@
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Tests.Kit.Osd;
 using Xunit;
 using static Storage.Block.Tests.VolumeWorld;
@@ -107,6 +108,22 @@ public sealed class VolumeCreationTests
 
                 Assert.Equal(before, await StoredAsync());
             }
+        });
+
+    [Fact]
+    public void ACloneByAUserWhoMayOnlyReadTheParentLeavesNothing() =>
+        _world.Run(async () =>
+        {
+            List<string> before = await BeginAsync();
+            string parent = (await Store.GetAsync(Name("golden"))).HeaderObject;
+            VolumeStore reader = _world.NewStore(
+                before: (name, operation) =>
+                    name == parent && operation.IsWrite
+                        ? Task.FromException(new ObjectOperationException(ResultCode.NotPermitted, "read only"))
+                        : Task.CompletedTask
+            );
+            await Assert.ThrowsAsync<ObjectOperationException>(() => MakeAsync(reader, "clone"));
+            Assert.Equal(before, await StoredAsync());
         });
 
     [Fact]

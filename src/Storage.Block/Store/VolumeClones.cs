@@ -72,7 +72,7 @@ internal sealed class VolumeClones(VolumeStore store)
         // another parent, is none.
         ulong maker = store.NewNumber();
         await store.Creation.BeginAsync(clone, maker, cancellation);
-        while (!await TryEnterCloneAsync(origin, clone, maker, cancellation))
+        while (!await TryEnterAtParentAsync())
         {
             try
             {
@@ -97,6 +97,21 @@ internal sealed class VolumeClones(VolumeStore store)
 
         await store.Creation.FinishAsync(clone, maker, cancellation);
         return clone;
+
+        async ValueTask<bool> TryEnterAtParentAsync()
+        {
+            try
+            {
+                return await TryEnterCloneAsync(origin, clone, maker, cancellation);
+            }
+            catch (ObjectOperationException)
+            {
+                // The parent has refused, as it does for a user who may only read its pool. So it does not know the
+                // clone, and need not be told that the clone goes.
+                await store.Creation.GiveUpAsync(clone with { Parent = null }, cancellation);
+                throw;
+            }
+        }
     }
 
     /// <summary>Lists the clones of a volume's snapshots.</summary>
