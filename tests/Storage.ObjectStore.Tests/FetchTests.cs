@@ -1,7 +1,9 @@
 using System.Text;
 using Storage.Cluster;
 using Storage.ObjectStore.Disk;
+using Storage.ObjectStore.Metadata;
 using Storage.Reactor;
+using Storage.Wire;
 using Xunit;
 
 namespace Storage.ObjectStore.Tests;
@@ -74,6 +76,33 @@ public sealed class FetchTests
             Assert.Equal(expected, kit.Read(store, s_collection, Id(i), Far, 4096).Data);
         }
 
+        store.Abandon();
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AFetchThatMeetsADamagedRecordStopsTheStore(bool isInDatabaseCache)
+    {
+        using var kit = new StoreKit();
+        Fill(kit);
+        using (var database = new MetadataDatabase(Path.Combine(kit.Directory, "db"), create: false, 1 << 20, false))
+        using (var batch = new MetadataBatch())
+        {
+            var key = new WireWriter();
+            MetadataKeys.WriteObject(key, s_collection, Id(5));
+            batch.Put(key.WrittenSpan, [1, 2, 3]);
+            database.WriteAndFlush(batch);
+        }
+
+        DiskObjectStore store = Open(kit, kit.Options);
+        if (isInDatabaseCache)
+        {
+            Fetch(kit, wait => store.Fetcher.FetchListing(s_collection, Id(5), 1, wait));
+        }
+
+        Fetch(kit, wait => store.Fetcher.FetchAttributes(s_collection, Id(5), wait));
+        Assert.IsType<MalformedDataException>(store.Failure);
         store.Abandon();
     }
 

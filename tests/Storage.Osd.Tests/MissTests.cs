@@ -83,6 +83,33 @@ public sealed class MissTests
         cluster.AssertCopiesEqual(cluster.Group, ["a"]);
     }
 
+    [Fact]
+    public void ThePrimaryKeepsItsLeaseWhileAReplicaWaitsForMetadata()
+    {
+        var cluster = new OsdCluster(3);
+        cluster.WaitClean();
+        int replica = cluster.Monitor.Map.Locate(cluster.Group).Acting[1].Value;
+        TimeSpan slow = TimeSpan.FromSeconds(2);
+        cluster.StoreOptions = _ => new MemoryStoreOptions
+        {
+            MissShare = 1,
+            ReadLatencyMin = slow,
+            ReadLatencyMax = slow,
+        };
+        cluster.Crash(replica);
+        cluster.Start(replica);
+        cluster.RunFor(20);
+        cluster.WaitClean(300);
+
+        Task<ResultCode> write = cluster.Loop.Invoke(() => AppendAsync(cluster.Client, "slow", 1));
+        cluster.RunFor(6);
+        Task<ResultCode> read = cluster.Loop.Invoke(() => StatAsync(cluster.Client, "other"));
+        cluster.RunFor(0.1);
+        Assert.False(write.IsCompleted);
+        Assert.True(read.IsCompleted);
+        cluster.RunUntil(() => write.IsCompleted, "the write");
+    }
+
     private static OsdCluster Start(int seed, double missShare, TimeSpan latency)
     {
         var cluster = new OsdCluster(3, seed: seed)

@@ -10,7 +10,7 @@ namespace Storage.Osd;
 // Messages, commits and slots go to whose they are.
 internal sealed partial class PlacementGroup
 {
-    private Action<ClientOperation, ObjectId>? _reroute;
+    private NearReadQueue? _nearQueue;
 
     /// <summary>Handles a message, unless metadata has to be fetched for it first.</summary>
     /// <param name="from">The sender.</param>
@@ -282,8 +282,7 @@ internal sealed partial class PlacementGroup
             return false;
         }
 
-        // After its wait, the read comes in anew: a write or a map may have come meanwhile.
-        if (_operationFetches.TryBegin(operation, _reroute ??= (waited, _) => _host.Reroute(waited)))
+        if ((_nearQueue ??= new NearReadQueue(_operationFetches, RetryNear)).TryHold(operation))
         {
             return true;
         }
@@ -292,5 +291,13 @@ internal sealed partial class PlacementGroup
         operation.Target = _snapshots.Resolve(operation);
         CarryOut(operation);
         return true;
+    }
+
+    private void RetryNear(ClientOperation operation)
+    {
+        if (_state.IsRemoved || !_state.Holds(operation.Object.Hash) || !TryReadNear(operation))
+        {
+            _host.Reroute(operation);
+        }
     }
 }

@@ -57,7 +57,12 @@ internal sealed class FetchingMessages(OsdState state, FetchingMessages.Receiver
         if (_resumed is { } resumed)
         {
             _resumed = null;
-            group.TryHandleMessage(from, type, reader, data, resumed.Rounds < FetchWait.MostRounds ? resumed : null);
+            group.TryHandleMessage(from, type, reader, data, resumed.MayWait ? resumed : null);
+        }
+        else if (type is OsdMessageType.Lease or OsdMessageType.LeaseReply)
+        {
+            // A lease depends on no write. Behind slow writes it would run out, and stop the primary's reads.
+            group.TryHandleMessage(from, type, reader, data, wait: null);
         }
         else if (_lines.Count > 0 && _lines.TryGetValue((group.Id, connection), out Line? line))
         {
@@ -90,15 +95,14 @@ internal sealed class FetchingMessages(OsdState state, FetchingMessages.Receiver
 
     private void Append(Line line, MessageType type, ReadOnlySpan<byte> body, BufferSegment data)
     {
-        if (_bytes >= MostBytes)
-        {
-            line.Key.Connection.Close(); // the peer sends again when it is back
-            return;
-        }
-
         data.Buffer?.Retain();
         _bytes += BytesPerMessage + body.Length + data.Length;
         line.Messages.Enqueue((type, body.ToArray(), data));
+        if (_bytes >= MostBytes)
+        {
+            line.IsGivenUp = true; // the loop reads what these messages need, rather than keep more of them
+            Resume(line);
+        }
     }
 
     private void RemoveFirst(Line line)
@@ -131,7 +135,7 @@ internal sealed class FetchingMessages(OsdState state, FetchingMessages.Receiver
                 _resumed = null;
             }
 
-            if (line.IsPending)
+            if (line.IsPending && !line.IsGivenUp)
             {
                 return;
             }
@@ -153,6 +157,17 @@ internal sealed class FetchingMessages(OsdState state, FetchingMessages.Receiver
         /// <summary>How often the first message has waited.</summary>
         public int Rounds { get; set; }
 
-        protected override void OnFetched() => owner.Resume(this);
+        /// <summary>Its messages are handled without waiting, and its fetches end unnoticed.</summary>
+        public bool IsGivenUp { get; set; }
+
+        public bool MayWait => Rounds < MostRounds && !IsGivenUp;
+
+        protected override void OnFetched()
+        {
+            if (!IsGivenUp)
+            {
+                owner.Resume(this);
+            }
+        }
     }
 }

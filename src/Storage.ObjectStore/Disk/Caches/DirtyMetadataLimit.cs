@@ -23,7 +23,7 @@ internal sealed class DirtyMetadataLimit(
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(2);
 
     // Changes go on at last, slowly, even if checkpoints do not: removals may be what a checkpoint needs.
-    private static readonly TimeSpan s_longestWait = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_longestWait = TimeSpan.FromSeconds(1) / FetchWait.MostRounds;
 
     private List<FetchWait> _waits = [];
     private TimeSpan _waitingSince;

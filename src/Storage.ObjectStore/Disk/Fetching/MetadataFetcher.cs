@@ -155,7 +155,15 @@ internal sealed class MetadataFetcher(
         MetadataKeys.WriteObject(_key, collectionId, id);
         if (TryReadCached())
         {
-            return objects.Add(collection, id, _value.WrittenSpan);
+            try
+            {
+                return objects.Add(collection, id, _value.WrittenSpan);
+            }
+            catch (MalformedDataException error)
+            {
+                health.Fail(error); // the caller would take it for a bad message of its peer
+                return null;
+            }
         }
 
         StartObjectFetch(collection, id, 0, firstChunk, endChunk, wait);
@@ -183,7 +191,15 @@ internal sealed class MetadataFetcher(
                 return;
             }
 
-            objects.AddChunk(onode, index, _value.WrittenSpan);
+            try
+            {
+                objects.AddChunk(onode, index, _value.WrittenSpan);
+            }
+            catch (MalformedDataException error)
+            {
+                health.Fail(error);
+                return;
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Invariants;
 using Storage.Messaging;
+using Storage.ObjectStore;
 using Storage.Reactor;
 
 namespace Storage.Osd;
@@ -167,6 +168,13 @@ internal sealed class OperationQueue : IOperationWaits
 
     public void WaitFor(ClientOperation operation, ObjectId wanted)
     {
+        if (wanted != operation.Object)
+        {
+            // It comes back from a clone's queue. If it then waited for a fetch in its own object's queue, the next
+            // operation in the clone's queue could overtake it.
+            operation.FetchRounds = FetchWait.MostRounds;
+        }
+
         LineUp(operation, wanted);
         _host.Reached(RarePath.WaitedForObject);
         _recovery.CopyFirst(wanted);
