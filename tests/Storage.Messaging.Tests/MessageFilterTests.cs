@@ -94,7 +94,7 @@ public sealed class MessageFilterTests
     public void AGreetingThatCameDuringACutIsTakenAfterIt()
     {
         using var pair = new Pair();
-        pair.OnLoop(() => pair.CutAtTwo(s_isOne, CutDirections.Both, TimeSpan.FromMilliseconds(200)));
+        pair.OnLoop(() => pair.CutAtTwo(s_isOne, CutDirections.Both, TimeSpan.FromSeconds(1)));
         pair.OnLoop(() =>
         {
             pair.Dial();

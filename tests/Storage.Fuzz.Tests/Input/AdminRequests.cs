@@ -107,7 +107,7 @@ internal sealed partial class AdminRequests(Extremes random, (string Host, int P
             FieldType.Int32 => (object)(int)NumberOf(field.Name),
             FieldType.UInt32 => (object)(uint)NumberOf(field.Name),
             FieldType.Int64 => (object)NumberOf(field.Name),
-            FieldType.UInt64 => (object)(ulong)NumberOf(field.Name),
+            FieldType.UInt64 or FieldType.Fixed64 => (object)(ulong)NumberOf(field.Name),
             _ => throw new NotSupportedException($"add values of type {field.FieldType} for {field.FullName}"),
         };
 
