@@ -54,7 +54,7 @@ internal sealed record DiskLayout(long DataBytes, long DatabaseBytes, long Journ
     public static long ShareOf(long diskBytes, int shares) =>
         PartitionTable.Empty(diskBytes).UsableBytes / shares / Grain * Grain;
 
-    // Block maps take 1.1 GiB for each TiB, and as much again for each snapshot that has a clone of every object: 1.2 %
+    // Block maps take 1.2 GiB for each TiB, and as much again for each snapshot that has a clone of every object: 1.4 %
     // with ten snapshots. Compaction needs the same once more. What is left of 4 % holds indexes and small S3 objects.
     private static long DatabaseFor(long shareBytes) =>
         Math.Max(shareBytes / 25, Math.Clamp(shareBytes / 4, SmallestDatabase, UsualLeastDatabase));
