@@ -24,6 +24,7 @@ public sealed partial class UserFileTests
         "src/Storage.Daemons/Nodes/Enrolment.cs",
         "src/Storage.Daemons/Nodes/NodeUpgrade.cs",
         "src/Storage.Daemons/Nodes/OsdDisk.cs",
+        "src/Storage.Daemons/Smart/",
         "src/Storage.Daemons/Web/",
         "src/Storage.Faults/FaultInjector.cs",
         "src/Storage.Faults/Running/FaultRun.cs",
