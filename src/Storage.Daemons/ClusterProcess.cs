@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Hosting;
 using Storage.Daemons.Web;

@@ -1,3 +1,4 @@
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 
 namespace Storage.Daemons;

@@ -12,6 +12,7 @@ using Storage.Daemons.Hosting;
 using Storage.Daemons.Web;
 using Storage.Nbd;
 using Storage.Reactor.Metrics;
+using Storage.Volumes;
 
 namespace Storage.Daemons;
 

@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;
 using Storage.Daemons.Hosting;

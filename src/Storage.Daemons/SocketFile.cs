@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using System.Text;
+using Storage.Coding;
 
 namespace Storage.Daemons;
 

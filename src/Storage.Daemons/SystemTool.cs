@@ -1,5 +1,6 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using Storage.Coding;
 
 namespace Storage.Daemons;
 

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Grpc.Core;
+using Storage.Coding;
 
 namespace Storage.Daemons;
 

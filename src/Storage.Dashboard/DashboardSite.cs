@@ -24,7 +24,7 @@ internal sealed class DashboardSite(MonitorView view, Func<string[], string> des
         ["/osd"] = typeof(OsdPage),
         ["/pgs"] = typeof(Groups),
         ["/pg"] = typeof(GroupPage),
-        ["/volumes"] = typeof(Volumes),
+        ["/volumes"] = typeof(VolumeList),
         ["/volume"] = typeof(VolumePage),
         ["/buckets"] = typeof(Buckets),
         ["/bucket"] = typeof(BucketPage),

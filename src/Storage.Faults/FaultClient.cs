@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text.Json;
+using Storage.Coding;
 using Storage.Daemons;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
+using Storage.Coding;
 using Storage.Daemons;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Faults;

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Grpc.Core;
+using Storage.Coding;
 using Storage.Daemons;
 using Storage.Daemons.Configuration;
 using Storage.Rpc.Admin;

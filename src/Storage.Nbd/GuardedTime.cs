@@ -1,4 +1,4 @@
-using Storage.Block;
+using Storage.Volumes;
 
 namespace Storage.Nbd;
 

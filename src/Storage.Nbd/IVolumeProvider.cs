@@ -1,5 +1,6 @@
 using System.Net;
 using Storage.Block;
+using Storage.Volumes;
 
 namespace Storage.Nbd;
 

@@ -1,5 +1,4 @@
 using System.Net;
-using Storage.Block;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
 using Storage.Security.Tls;

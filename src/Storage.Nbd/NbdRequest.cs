@@ -4,6 +4,7 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.Reactor;
+using Storage.Volumes;
 using Storage.Wire;
 
 namespace Storage.Nbd;

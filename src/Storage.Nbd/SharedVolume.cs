@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Storage.Block;
 using Storage.Luks;
+using Storage.Volumes;
 
 namespace Storage.Nbd;
 

@@ -1,6 +1,7 @@
 using Storage.Client;
 using Storage.Messaging;
 using Storage.Reactor;
+using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Client;
 using Xunit;
 

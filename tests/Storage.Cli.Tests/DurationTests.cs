@@ -1,3 +1,4 @@
+using Storage.Coding;
 using Storage.Daemons;
 using Storage.Daemons.Configuration;
 using Xunit;

@@ -2,6 +2,7 @@ using Storage.Cli.Admin;
 using Storage.Cli.Nodes;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Disks;

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
 using Storage.Cli.Images;
+using Storage.Coding;
 using Storage.Daemons;
 using Storage.Tests.Kit.Tools;
 using Xunit;

@@ -1,3 +1,4 @@
+using Storage.Coding;
 using Storage.Crush;
 using Storage.Crush.Testing;
 using Storage.Daemons;

@@ -4,6 +4,7 @@ using Storage.Client;
 using Storage.Messaging;
 using Storage.S3.Users;
 using Storage.Tests.Kit.Client;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Monitoring.Tests;

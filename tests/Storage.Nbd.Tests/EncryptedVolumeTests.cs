@@ -4,6 +4,7 @@ using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Reactor.Virtual;
 using Storage.Tests.Kit.Client;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Nbd.Tests;

@@ -4,6 +4,7 @@ using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Client;
 using Storage.Tests.Kit.Osd;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Nbd.Tests;

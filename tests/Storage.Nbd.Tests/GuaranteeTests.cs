@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Messaging;
 using Storage.Tests.Kit.Osd;
+using Storage.Volumes;
 using Xunit;
 using static Storage.Tests.Kit.Block.Numbers;
 

@@ -3,6 +3,7 @@ using Storage.Block;
 using Storage.Nbd;
 using Storage.Reactor;
 using Storage.Tests.Kit.Client;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Nbd.Tests;

@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Messaging;
+using Storage.Volumes;
 using Xunit;
 using static Storage.Tests.Kit.Block.Numbers;
 

@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Messaging;
 using Storage.Reactor;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Nbd.Tests;

@@ -7,6 +7,7 @@ using Storage.Nbd;
 using Storage.Reactor;
 using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Osd;
+using Storage.Volumes;
 using Storage.Wire;
 using Xunit;
 using static Storage.Tests.Kit.Block.Numbers;

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Storage.Client;
+using Storage.Volumes;
 
 namespace Storage.Block;
 

@@ -1,4 +1,5 @@
 using Storage.Client;
+using Storage.Volumes;
 
 namespace Storage.Block;
 

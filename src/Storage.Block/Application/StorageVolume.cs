@@ -1,5 +1,6 @@
 using Storage.Messaging;
 using Storage.Reactor;
+using Storage.Volumes;
 
 namespace Storage.Block;
 

@@ -52,6 +52,19 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
         }
     }
 
+    /// <summary>Prints results: as a JSON array if that was asked for, else by the given function.</summary>
+    public void Print(IEnumerable<IMessage> results, Action<IAnsiConsole> text)
+    {
+        if (Json)
+        {
+            Console.Out.WriteLine(MessageJson.Write(results));
+        }
+        else
+        {
+            text(Out);
+        }
+    }
+
     /// <summary>Prints a line, or with --json the object.</summary>
     public void Print(IMessage reply, string line) => Print(reply, console => console.WriteLine(line));
 

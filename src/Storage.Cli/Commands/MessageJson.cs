@@ -8,11 +8,25 @@ namespace Storage.Cli.Commands;
 
 /// <summary>
 /// Replies as JSON for scripts: names as in the .proto file, every field present, numbers as numbers (also 64-bit ones,
-/// which protobuf's own mapping makes strings), enums as their short names in lower case.
+/// which protobuf's own mapping makes strings), enums as their short names in lower case. An optional field without a
+/// value is left out, and a wrapper such as <c>StringValue</c> without one is null.
 /// </summary>
 internal static class MessageJson
 {
     public static string Write(IMessage message) => Write(writer => WriteMessage(writer, message));
+
+    /// <summary>An array of messages.</summary>
+    public static string Write(IEnumerable<IMessage> messages) =>
+        Write(writer =>
+        {
+            writer.WriteStartArray();
+            foreach (IMessage message in messages)
+            {
+                WriteMessage(writer, message);
+            }
+
+            writer.WriteEndArray();
+        });
 
     /// <summary>Indented JSON made by a function.</summary>
     public static string Write(Action<Utf8JsonWriter> write)
@@ -55,7 +69,7 @@ internal static class MessageJson
         writer.WriteStartObject();
         foreach (FieldDescriptor field in message.Descriptor.Fields.InDeclarationOrder())
         {
-            if (field.HasPresence && !field.Accessor.HasValue(message))
+            if (field.HasPresence && !IsNullable(field) && !field.Accessor.HasValue(message))
             {
                 continue;
             }
@@ -93,10 +107,16 @@ internal static class MessageJson
         writer.WriteEndObject();
     }
 
-    private static void WriteValue(Utf8JsonWriter writer, FieldDescriptor field, object value)
+    private static bool IsNullable(FieldDescriptor field) =>
+        field.FieldType == FieldType.Message && field.MessageType.File.Name == "google/protobuf/wrappers.proto";
+
+    private static void WriteValue(Utf8JsonWriter writer, FieldDescriptor field, object? value)
     {
         switch (value)
         {
+            case null:
+                writer.WriteNullValue();
+                break;
             case IMessage message:
                 WriteMessage(writer, message);
                 break;

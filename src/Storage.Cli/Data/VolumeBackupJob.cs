@@ -1,6 +1,7 @@
 using Storage.Backup;
 using Storage.Block;
 using Storage.Cli.Commands;
+using Storage.Volumes;
 
 namespace Storage.Cli.Data;
 

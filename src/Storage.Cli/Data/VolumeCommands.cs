@@ -6,6 +6,7 @@ using Storage.Block;
 using Storage.Cli.Commands;
 using Storage.Client;
 using Storage.Luks;
+using Storage.Volumes;
 using Storage.Wire;
 
 namespace Storage.Cli.Data;

@@ -4,6 +4,7 @@ using Spectre.Console;
 using Storage.Block;
 using Storage.Cli.Commands;
 using Storage.Cli.Sites;
+using Storage.Volumes;
 
 namespace Storage.Cli.Data;
 

@@ -4,6 +4,7 @@ using Storage.Block;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Monitor.Core;
+using Storage.Volumes;
 
 namespace Storage.Cli.Data;
 

@@ -6,6 +6,7 @@ using Storage.Block;
 using Storage.Cli.Commands;
 using Storage.Coding;
 using Storage.Luks;
+using Storage.Volumes;
 
 namespace Storage.Cli.Data;
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Block;
 using Storage.Cli.Commands;
+using Storage.Volumes;
 
 namespace Storage.Cli.Data;
 

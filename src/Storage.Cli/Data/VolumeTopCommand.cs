@@ -4,6 +4,7 @@ using System.Text.Json;
 using Spectre.Console;
 using Storage.Block;
 using Storage.Cli.Commands;
+using Storage.Volumes;
 
 namespace Storage.Cli.Data;
 

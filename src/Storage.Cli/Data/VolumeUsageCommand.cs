@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.Json;
 using Storage.Block;
 using Storage.Cli.Commands;
+using Storage.Volumes;
 
 namespace Storage.Cli.Data;
 

@@ -6,6 +6,7 @@ using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Cluster;
 using Storage.Rpc.Admin;
+using Storage.Volumes;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
 namespace Storage.Cli.Monitoring;

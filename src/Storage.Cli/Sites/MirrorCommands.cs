@@ -7,6 +7,7 @@ using Storage.Daemons;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Mirrors;
 using Storage.Mirror;
+using Storage.Volumes;
 
 namespace Storage.Cli.Sites;
 

@@ -1,5 +1,6 @@
 using System.Net;
 using Storage.Cluster;
+using Storage.Coding;
 
 namespace Storage.Daemons.Configuration;
 

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Local;
 using Storage.Reactor.Files;
 using Storage.Rpc.Admin;

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Coding;
 
 namespace Storage.Daemons.Configuration;
 

@@ -1,4 +1,5 @@
 using Grpc.Core;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Rpc.Admin;
 

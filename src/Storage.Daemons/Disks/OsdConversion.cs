@@ -1,3 +1,4 @@
+using Storage.Coding;
 using Storage.Daemons.Nodes;
 using Storage.Rpc.Admin;
 

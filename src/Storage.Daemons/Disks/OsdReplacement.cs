@@ -1,3 +1,4 @@
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Local;
 using Storage.Daemons.Nodes;

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Storage.Coding;
 using Storage.Daemons.Nodes;
 using Storage.ObjectStore.Device;
 using Storage.Reactor.Files;

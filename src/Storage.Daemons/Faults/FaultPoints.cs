@@ -1,4 +1,5 @@
 using System.Globalization;
+using Storage.Coding;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.ObjectStore.Device;

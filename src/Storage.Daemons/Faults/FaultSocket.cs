@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
+using Storage.Coding;
 using Storage.Daemons.Hosting;
 using Storage.Reactor;
 

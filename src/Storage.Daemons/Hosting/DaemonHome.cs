@@ -1,5 +1,6 @@
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Rpc.Admin;
 using Storage.Security;

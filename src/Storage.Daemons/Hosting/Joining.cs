@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Storage.Coding;
 using Storage.Messaging;
 using Storage.Reactor;
 

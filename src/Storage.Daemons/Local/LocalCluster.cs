@@ -3,6 +3,7 @@ using System.Globalization;
 using Grpc.Core;
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Hosting;
 using Storage.Daemons.Web;

@@ -2,6 +2,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 using Storage.Block;
 using Storage.Client;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Hosting;
 using Storage.Daemons.Web;

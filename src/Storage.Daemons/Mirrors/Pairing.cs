@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Web;
 using Storage.Mirror;
 

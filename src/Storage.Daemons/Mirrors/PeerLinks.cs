@@ -1,8 +1,8 @@
-using Storage.Block;
 using Storage.Client;
 using Storage.Daemons.Hosting;
 using Storage.Mirror;
 using Storage.Rpc.Admin;
+using Storage.Volumes;
 
 namespace Storage.Daemons.Mirrors;
 

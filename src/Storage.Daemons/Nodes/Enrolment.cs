@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using Google.Protobuf;
 using Grpc.Core;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Monitor.Admin;
 using Storage.Rpc.Admin;

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Monitor;
 using Storage.Monitor.Core;

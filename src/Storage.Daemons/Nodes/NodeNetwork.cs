@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Local;
 using Storage.Monitor.Admin;

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using Storage.Coding;
 using Storage.Daemons.Disks;
 using Storage.ObjectStore.Disk;
 using Storage.Reactor.Files;

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Local;
 using Storage.Reactor.Files;

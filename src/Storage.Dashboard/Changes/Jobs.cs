@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using Grpc.Core;
+using Storage.Coding;
 using Storage.Daemons;
 using Storage.Daemons.Configuration;
 using Storage.Daemons.Hosting;

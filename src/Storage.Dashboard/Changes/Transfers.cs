@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Net.Http.Headers;
+using Storage.Coding;
 using Storage.Daemons;
 using Storage.S3.Users;
 

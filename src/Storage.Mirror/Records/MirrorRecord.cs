@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using Storage.Block;
+using Storage.Volumes;
 
 namespace Storage.Mirror;
 

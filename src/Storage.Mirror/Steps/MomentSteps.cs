@@ -1,5 +1,6 @@
 using System.Globalization;
 using Storage.Block;
+using Storage.Volumes;
 
 namespace Storage.Mirror;
 

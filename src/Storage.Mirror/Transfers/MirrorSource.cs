@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Volumes;
 
 namespace Storage.Mirror;
 

@@ -3,6 +3,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Reactor.Metrics;
 using Storage.S3.Users;
+using Storage.Volumes;
 
 namespace Storage.Monitoring;
 

@@ -5,6 +5,7 @@ using Storage.Mirror;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
 using Storage.Simulation.Workloads;
+using Storage.Volumes;
 
 namespace Storage.Simulation.Mirrors;
 

@@ -3,6 +3,7 @@ using Storage.Block;
 using Storage.Messaging;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
+using Storage.Volumes;
 
 namespace Storage.Simulation.Mirrors;
 

@@ -6,6 +6,7 @@ using Storage.Reactor;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Processes;
 using Storage.Simulation.Running;
+using Storage.Volumes;
 
 namespace Storage.Simulation.Workloads;
 

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using Storage.Block;
 using Storage.Messaging;
 using Storage.Reactor;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Tests.Kit.Block;

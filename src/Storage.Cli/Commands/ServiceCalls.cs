@@ -1,0 +1,52 @@
+using Storage.Block;
+using Storage.Cli.Data;
+using Storage.Services;
+using Storage.Volumes;
+
+namespace Storage.Cli.Commands;
+
+/// <summary>How a command calls the services: in its own process, under its own identity.</summary>
+internal static class ServiceCalls
+{
+    /// <summary>Connects to the cluster, and runs a function on the client's loop.</summary>
+    public static Task<T> CallAsync<T>(
+        this Invocation run,
+        Func<ClusterServices, Caller, Task<T>> call,
+        CancellationToken cancellation
+    ) => run.CallAsync(null, call, cancellation);
+
+    /// <summary>The same for long work, whose progress a terminal shows behind a label such as <c>removing vm1</c>.
+    /// </summary>
+    public static async Task<T> CallAsync<T>(
+        this Invocation run,
+        string? label,
+        Func<ClusterServices, Caller, Task<T>> call,
+        CancellationToken cancellation
+    )
+    {
+        await using ClientSession session = await DataSession.OpenAsync(run, cancellation);
+        using Progress? progress = label is null ? null : new Progress(label);
+        Caller caller = Caller.Self with { Warn = Warn, Progress = done => progress?.Report(done) };
+        var services = new ClusterServices(
+            new ServiceContext
+            {
+                Store = new VolumeStore(
+                    session.Inner,
+                    session.Thread.Loop.TimeProvider,
+                    ClientSession.NewRandom(),
+                    new AdminVolumeAuthority(() => run.Admin)
+                )
+                {
+                    Waiting = Warn,
+                },
+                SharedClient = session.Client,
+                Admin = () => run.Admin,
+                Name = $"a command at {Environment.MachineName}, process {Environment.ProcessId}",
+            }
+        );
+        return await session.Thread.InvokeAsync(() => call(services, caller));
+    }
+
+    /// <summary>Tells the user of something that does not stop the command.</summary>
+    public static void Warn(string text) => Console.Error.WriteLine($"storage: {text}");
+}

@@ -1,0 +1,110 @@
+using Storage.Client;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>Tells the cluster once a second what a gateway's clients do with the volumes of one pool, for
+/// <c>volume top</c>. Costs nothing while they do nothing. Lives on the client's loop.</summary>
+internal sealed class ActivityReport(IObjectClient client, TimeProvider time, long pool, string gateway)
+{
+    private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(900); // with every other sign of life
+
+    private readonly HashSet<ulong> _shown = [];
+    private Task _work = Task.CompletedTask;
+    private long _last = time.GetTimestamp();
+    private ulong _reports;
+    private bool _isCleared;
+
+    /// <summary>Reports, if it is time to.</summary>
+    /// <param name="open">Volumes of the pool that are open.</param>
+    public void Update(IEnumerable<VolumeRegistration> open)
+    {
+        if (time.GetElapsedTime(_last) < s_period || !_work.IsCompleted)
+        {
+            return;
+        }
+
+        _last = time.GetTimestamp();
+        _reports++;
+        var operation = new ObjectOperation();
+        HashSet<ulong> idle = [.. _shown];
+        foreach (VolumeRegistration entry in open)
+        {
+            (LoadCounts counts, TimeSpan period) = entry.Load.Take();
+            if (counts.Reads + counts.Writes > 0)
+            {
+                var activity = new VolumeActivity(
+                    entry.Session,
+                    gateway,
+                    entry.Volume.Info.Name.ToString(),
+                    _reports,
+                    period,
+                    counts
+                );
+                operation.Add(
+                    OperationCode.SetOmap,
+                    key: VolumeActivity.KeyOf(entry.Session),
+                    value: activity.Encode()
+                );
+                idle.Remove(entry.Session);
+                _shown.Add(entry.Session);
+            }
+        }
+
+        foreach (ulong session in idle)
+        {
+            operation.Add(OperationCode.RemoveOmap, key: VolumeActivity.KeyOf(session));
+            _shown.Remove(session);
+        }
+
+        if (operation.Count > 0)
+        {
+            _work = SendAsync(operation);
+        }
+    }
+
+    /// <summary>A volume is closed.</summary>
+    /// <param name="session">The gateway's session with it.</param>
+    public void Forget(ulong session)
+    {
+        if (_shown.Remove(session))
+        {
+            _ = SendAsync(new ObjectOperation().Add(OperationCode.RemoveOmap, key: VolumeActivity.KeyOf(session)));
+        }
+    }
+
+    private async Task SendAsync(ObjectOperation operation)
+    {
+        try
+        {
+            if (!_isCleared)
+            {
+                _isCleared = true;
+                await ForgetEarlierLivesAsync();
+            }
+
+            using OperationResult result = await client.ExecuteAsync(pool, VolumeActivity.ObjectName, operation);
+        }
+        catch (Exception e) when (ClusterFailure.Is(e))
+        {
+            // Figures of one second are missing.
+        }
+    }
+
+    private async ValueTask ForgetEarlierLivesAsync()
+    {
+        var operation = new ObjectOperation();
+        foreach (VolumeActivity left in await VolumeActivity.ListAsync(client, pool, default))
+        {
+            if (left.Gateway == gateway && !_shown.Contains(left.Session))
+            {
+                operation.Add(OperationCode.RemoveOmap, key: VolumeActivity.KeyOf(left.Session));
+            }
+        }
+
+        if (operation.Count > 0)
+        {
+            using OperationResult result = await client.ExecuteAsync(pool, VolumeActivity.ObjectName, operation);
+        }
+    }
+}

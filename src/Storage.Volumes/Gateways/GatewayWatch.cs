@@ -1,0 +1,138 @@
+using Storage.Block;
+using Storage.Client;
+using Storage.Messaging;
+using Storage.Wire;
+
+namespace Storage.Volumes;
+
+/// <summary>What is known of a gateway's life.</summary>
+internal enum GatewayState
+{
+    /// <summary>It has not been watched for long enough.</summary>
+    Unknown,
+
+    /// <summary>It has shown a sign of life while it was watched.</summary>
+    Alive,
+
+    /// <summary>It has been silent for <see cref="VolumeLockTimes.Patience"/>, in at least a few answers, or its life
+    /// was cleared away.</summary>
+    Dead,
+}
+
+/// <summary>Watches signs of life of gateways, for as long as somebody waits for them.</summary>
+internal sealed class GatewayWatch(IObjectClient client, long pool, TimeProvider time, VolumeLockTimes times)
+{
+    private const int AnswersBeforeGivingUp = 5;
+    private const int AnswersBeforeProof = 3;
+    private readonly Dictionary<(string Gateway, ulong Instance), Seen> _seen = [];
+
+    /// <summary>Looks at one life of a gateway; to be called again and again.</summary>
+    public async ValueTask<GatewayState> LookAsync(string gateway, ulong instance, CancellationToken cancellation)
+    {
+        IReadOnlyList<GatewayLife> lives = await GatewayLife.ListAsync(client, pool, gateway, cancellation);
+        if (lives.FirstOrDefault(life => life.Instance == instance) is not { } watched)
+        {
+            return GatewayState.Dead;
+        }
+
+        Seen seen = Note(gateway, instance, watched.Renewals);
+        return seen.HasMoved ? GatewayState.Alive
+            : seen.Answers >= AnswersBeforeGivingUp && time.GetElapsedTime(seen.Since) >= times.Patience
+                ? GatewayState.Dead
+            : GatewayState.Unknown;
+    }
+
+    /// <summary>Whether a gateway has certainly ended: no life under its name shows itself, and its port refuses
+    /// connections.</summary>
+    /// <param name="gateway">Its name.</param>
+    /// <param name="volume">What is wanted of it.</param>
+    /// <param name="call">Calls it.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async ValueTask<bool> HasEndedAsync(
+        string gateway,
+        VolumeName volume,
+        GatewayCall call,
+        CancellationToken cancellation
+    )
+    {
+        IReadOnlyList<GatewayLife> lives = await ListAsync(gateway, cancellation);
+        bool silent = lives.Count > 0;
+        foreach (GatewayLife life in lives)
+        {
+            Seen seen = Note(gateway, life.Instance, life.Renewals);
+            silent &=
+                seen.Answers >= AnswersBeforeProof
+                && time.GetElapsedTime(seen.Since) >= times.Silence
+                && life.Address.Length > 0;
+        }
+
+        return silent && await CallAsync(lives, volume, call, cancellation);
+    }
+
+    /// <summary>Tells a gateway that somebody wants to write to a volume which it has locked, so that it looks at
+    /// once.</summary>
+    public async ValueTask CallAsync(
+        string gateway,
+        VolumeName volume,
+        GatewayCall call,
+        CancellationToken cancellation
+    ) => await CallAsync(await ListAsync(gateway, cancellation), volume, call, cancellation);
+
+    // Calls only speed things up: where nothing can be read of a gateway, nothing is known of it.
+    private async ValueTask<IReadOnlyList<GatewayLife>> ListAsync(string gateway, CancellationToken cancellation)
+    {
+        try
+        {
+            return await GatewayLife.ListAsync(client, pool, gateway, cancellation);
+        }
+        catch (Exception e)
+            when (e is MalformedDataException or ObjectOperationException { Result: not ResultCode.Blocklisted })
+        {
+            return [];
+        }
+    }
+
+    // Whether nobody listens at any of the addresses.
+    private static async ValueTask<bool> CallAsync(
+        IReadOnlyList<GatewayLife> lives,
+        VolumeName volume,
+        GatewayCall call,
+        CancellationToken cancellation
+    )
+    {
+        bool nobody = lives.Count > 0;
+        foreach (string address in lives.Select(life => life.Address).Distinct(StringComparer.Ordinal))
+        {
+            nobody &= address.Length > 0 && !await call(address, volume, cancellation);
+        }
+
+        return nobody;
+    }
+
+    private Seen Note(string gateway, ulong instance, ulong renewals)
+    {
+        if (!_seen.TryGetValue((gateway, instance), out Seen? seen))
+        {
+            _seen.Add((gateway, instance), seen = new Seen { Renewals = renewals, Since = time.GetTimestamp() });
+        }
+
+        if (seen.Renewals != renewals)
+        {
+            (seen.Renewals, seen.Since, seen.Answers, seen.HasMoved) = (renewals, time.GetTimestamp(), 0, true);
+        }
+
+        seen.Answers++;
+        return seen;
+    }
+
+    private sealed class Seen
+    {
+        public ulong Renewals { get; set; }
+
+        public long Since { get; set; }
+
+        public int Answers { get; set; }
+
+        public bool HasMoved { get; set; }
+    }
+}

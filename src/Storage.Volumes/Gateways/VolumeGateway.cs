@@ -1,0 +1,203 @@
+using Storage.Block;
+using Storage.Client;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// A process that opens volumes for others, such as a gateway, as it is known to the cluster: each volume's header
+/// names it for as long as it has the volume open, so that nobody removes, shrinks or rolls back what a guest uses.
+/// Lives on the client's loop; made by
+/// <see cref="OpenerCalls.CreateGateway"/>.
+/// </summary>
+internal sealed class VolumeGateway
+{
+    private readonly Dictionary<long, GatewayPresence> _presences = [];
+    private readonly Dictionary<long, ActivityReport> _reports = [];
+    private readonly Dictionary<long, GuaranteeKeeper> _keepers = [];
+    private readonly List<VolumeRegistration> _registrations = [];
+    private readonly VolumeStore _store;
+    private readonly IObjectClient _client;
+    private readonly TimeProvider _time;
+    private readonly string _address;
+
+    internal VolumeGateway(
+        VolumeStore store,
+        IObjectClient client,
+        TimeProvider time,
+        ulong instance,
+        string name,
+        string address
+    )
+    {
+        _store = store;
+        _client = client;
+        _time = time;
+        _address = address;
+        Instance = instance;
+        Name = name;
+    }
+
+    /// <summary>Its name, the same at each start.</summary>
+    public string Name { get; }
+
+    /// <summary>Told the id of a volume whose clients are to come back, so that they see its new size.</summary>
+    public event Action<string>? ReconnectAsked;
+
+    /// <summary>Told the id of a volume whose clients that are not connected will not come back.</summary>
+    public event Action<string>? ForgetAsked;
+
+    /// <summary>Told the id of a volume that is being moved.</summary>
+    public event Action<string>? LeaveAsked;
+
+    /// <summary>Told the id of a volume whose header has changed.</summary>
+    public event Action<string>? LookAsked;
+
+    /// <summary>Told of what is worth a line in the log.</summary>
+    public event Action<string>? Warning;
+
+    /// <summary>Drawn at this start.</summary>
+    internal ulong Instance { get; }
+
+    /// <summary>The loop's clock.</summary>
+    public TimeProvider Time => _time;
+
+    /// <summary>What the caches of its volumes share.</summary>
+    internal CacheMemory CacheMemory { get; } = new();
+
+    internal IObjectClient Client => _client;
+
+    internal VolumeStore Store => _store;
+
+    /// <summary>Enters a volume that was opened, or a snapshot, before anybody is served with it.</summary>
+    /// <param name="volume">The volume; knows its newest header afterwards.</param>
+    /// <param name="client">Whom it is opened for, HOST:PORT.</param>
+    /// <param name="load">What its clients do; null if that is not counted.</param>
+    /// <returns>The entry; to be left when the last client is gone.</returns>
+    /// <exception cref="VolumeException">The volume is gone, or a command is changing it as a whole.</exception>
+    public async ValueTask<VolumeRegistration> EnterAsync(Volume volume, string client, VolumeLoad? load = null)
+    {
+        GatewayPresence presence = PresenceIn(volume.Info.PoolId);
+        var registration = new VolumeRegistration(this, volume, _store.NewNumber())
+        {
+            Load = load ?? new VolumeLoad(_time),
+        };
+        registration.AddClient(client);
+        Task begun = presence.BeginAsync();
+        try
+        {
+            await begun;
+            await registration.EnterAsync();
+        }
+        catch (Exception e)
+        {
+            if (e is VolumeException)
+            {
+                await registration.UnlistAsync();
+            }
+
+            presence.End();
+            throw;
+        }
+
+        _registrations.Add(registration);
+        return registration;
+    }
+
+    /// <summary>Finds what an earlier life of this gateway had open for clients that nobody saw go.</summary>
+    /// <param name="pool">The pool's id.</param>
+    /// <param name="poolName">Its name.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volumes and snapshots, and who had them open.</returns>
+    public async ValueTask<IReadOnlyList<(VolumeName Volume, VolumeOpener Opener)>> FindLeftAsync(
+        long pool,
+        string poolName,
+        CancellationToken cancellation = default
+    )
+    {
+        var left = new List<(VolumeName, VolumeOpener)>();
+        IReadOnlyList<GatewayLife> lives = await GatewayLife.ListAsync(_client, pool, Name, cancellation);
+        ulong[] earlier = [.. lives.Select(life => life.Instance).Where(life => life != Instance)];
+        IReadOnlyList<VolumeInfo> volumes = await OpenedIn(pool).ReadEarlierAsync(poolName, earlier, cancellation);
+        foreach (VolumeInfo info in earlier.Length == 0 ? [] : volumes)
+        {
+            foreach (
+                VolumeOpener opener in info.Openers.All.Where(other =>
+                    other.Gateway == Name && other.Instance != Instance
+                )
+            )
+            {
+                string? snapshot = info.Snapshots.All.FirstOrDefault(shown => shown.Id == opener.Snapshot)?.Name;
+                if (opener.Snapshot == 0 || snapshot is not null)
+                {
+                    left.Add((info.Name with { Snapshot = snapshot }, opener));
+                }
+            }
+        }
+
+        return left;
+    }
+
+    internal void Forget(VolumeRegistration registration, long pool)
+    {
+        if (_registrations.Remove(registration))
+        {
+            PresenceIn(pool).End();
+            _reports[pool].Forget(registration.Session);
+        }
+    }
+
+    /// <summary>Who keeps the guarantees of a pool in which a volume was entered.</summary>
+    internal GuaranteeKeeper KeeperOf(long pool) => _keepers[pool];
+
+    /// <summary>The list of what this gateway has open in a pool.</summary>
+    internal OpenedVolumes OpenedIn(long pool) => new(_store, pool, Name, Instance);
+
+    internal void Warn(string text) => Warning?.Invoke(text);
+
+    private GatewayPresence PresenceIn(long pool)
+    {
+        if (!_presences.TryGetValue(pool, out GatewayPresence? presence))
+        {
+            presence = new GatewayPresence(_client, _time, _store.LockTimes, pool, Name, Instance, _address)
+            {
+                Asked = OnAsked,
+                Warning = Warn,
+                Beaten = () => OnBeaten(pool),
+            };
+            _presences.Add(pool, presence);
+            _keepers.Add(pool, new GuaranteeKeeper(this, pool));
+            _reports.Add(pool, new ActivityReport(_client, _time, pool, Name));
+        }
+
+        return presence;
+    }
+
+    private void OnBeaten(long pool)
+    {
+        VolumeRegistration[] open = [.. _registrations.Where(entry => entry.Volume.Info.PoolId == pool)];
+        Array.ForEach(open, entry => entry.OnBeaten());
+        _reports[pool].Update(open);
+    }
+
+    private void OnAsked(GatewayRequest request, string volume)
+    {
+        switch (request)
+        {
+            case GatewayRequest.Reconnect:
+                ReconnectAsked?.Invoke(volume);
+                break;
+            case GatewayRequest.Forget:
+                ForgetAsked?.Invoke(volume);
+                break;
+            case GatewayRequest.Leave:
+                LeaveAsked?.Invoke(volume);
+                break;
+            case GatewayRequest.Look:
+                LookAsked?.Invoke(volume);
+                break;
+            default:
+                Warn($"a later build asked for {(byte)request} on volume {volume}; this one does not know it");
+                break;
+        }
+    }
+}

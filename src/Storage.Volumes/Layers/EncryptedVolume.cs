@@ -1,0 +1,364 @@
+using System.Runtime.CompilerServices;
+using Storage.Block;
+using Storage.Invariants;
+using Storage.Luks;
+using Storage.Messaging;
+using Storage.Reactor;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// The data of a LUKS2 container that a volume holds. What goes below is encrypted, so neither OSDs nor the network see
+/// plain text. A sector that was never written, or was discarded, is stored as zeroes and reads as zeroes; no encrypted
+/// sector looks like that. Zeroes that a client writes are encrypted as data is: whoever opens a copy of the container
+/// with another program finds them.
+/// </summary>
+internal sealed class EncryptedVolume : IVolume, IDisposable
+{
+    /// <summary>Sectors' numbers count pieces of so many bytes.</summary>
+    public const int NumberedBytes = 512;
+
+    private const int ZeroesAtOnce = 16;
+    private const int CipherBlock = 16;
+
+    private readonly IVolume _below;
+    private readonly XtsCipher _cipher;
+    private readonly long _dataOffset;
+    private readonly ulong _firstNumber;
+    private readonly int _sector;
+    private readonly Stack<VolumeRead> _reads = new();
+
+    // Sectors of which a part is being written: nobody else writes to them meanwhile.
+    private readonly Dictionary<long, TaskCompletionSource> _parts = [];
+
+    /// <summary>Creates the layer.</summary>
+    /// <param name="below">The volume that holds the container.</param>
+    /// <param name="header">The container's header.</param>
+    /// <param name="key">The data's key.</param>
+    public EncryptedVolume(IVolume below, LuksHeader header, ReadOnlySpan<byte> key)
+    {
+        _below = below;
+        _cipher = new XtsCipher(key);
+        _dataOffset = header.DataOffset;
+        _firstNumber = header.FirstNumber;
+        _sector = header.SectorSize;
+    }
+
+    /// <inheritdoc/>
+    public VolumeInfo Info => _below.Info;
+
+    /// <inheritdoc/>
+    public long Size => Math.Max(0, (_below.Size - _dataOffset) & -_sector);
+
+    /// <inheritdoc/>
+    public bool IsReadOnly => _below.IsReadOnly;
+
+    /// <inheritdoc/>
+    public bool ZeroesFast => false;
+
+    /// <inheritdoc/>
+    public bool IsHoldingBack => _below.IsHoldingBack;
+
+    /// <inheritdoc/>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<ResultCode> ReadAsync(
+        long offset,
+        int length,
+        VolumeRead into,
+        CancellationToken cancellation = default
+    )
+    {
+        if (!IsWithin(offset, length))
+        {
+            return ResultCode.Invalid;
+        }
+
+        long first = Down(offset),
+            end = Up(offset + length);
+        VolumeRead stored = _reads.TryPop(out VolumeRead? pooled) ? pooled : new VolumeRead();
+        ResultCode result = await _below.ReadAsync(_dataOffset + first, (int)(end - first), stored, cancellation);
+        if (result == ResultCode.Ok)
+        {
+            long at = first;
+            stored.CutOnlyAt(_sector);
+            foreach (VolumePiece piece in stored.Pieces)
+            {
+                Add(piece, at, offset, offset + length, into);
+                at += piece.Length;
+            }
+        }
+
+        stored.Clear();
+        _reads.Push(stored);
+        return result;
+    }
+
+    /// <inheritdoc/>
+    public ValueTask<ResultCode> WriteAsync(
+        long offset,
+        BufferSegment data,
+        CancellationToken cancellation = default
+    ) =>
+        !IsWithin(offset, data.Length) ? new ValueTask<ResultCode>(ResultCode.Invalid)
+        : _parts.Count == 0 && offset == Down(offset) && data.Length == Down(data.Length)
+            ? WriteWhole(offset, data, cancellation)
+        : WriteInPartsAsync(offset, data, cancellation);
+
+    // Whole sectors, and what is left before and behind them.
+    private async ValueTask<ResultCode> WriteInPartsAsync(
+        long offset,
+        BufferSegment data,
+        CancellationToken cancellation
+    )
+    {
+        long end = offset + data.Length,
+            first = Math.Min(Up(offset), end),
+            last = Math.Max(first, Down(end));
+        data.Buffer?.Retain();
+        try
+        {
+            ResultCode result =
+                first > offset
+                    ? await WritePartAsync(offset, data.Slice(0, (int)(first - offset)), cancellation)
+                    : ResultCode.Ok;
+            if (result == ResultCode.Ok && last > first)
+            {
+                await WaitForPartsAsync(first, last);
+                result = await WriteWhole(first, data.Slice((int)(first - offset), (int)(last - first)), cancellation);
+            }
+
+            return result == ResultCode.Ok && end > last
+                ? await WritePartAsync(last, data.Slice((int)(last - offset), (int)(end - last)), cancellation)
+                : result;
+        }
+        finally
+        {
+            data.Buffer?.Release();
+        }
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ResultCode> ZeroAsync(
+        long offset,
+        long length,
+        bool keepAllocated = false,
+        CancellationToken cancellation = default
+    )
+    {
+        if (!IsWithin(offset, length))
+        {
+            return ResultCode.Invalid;
+        }
+
+        var writes = new List<Task<ResultCode>>(ZeroesAtOnce);
+        for (long end = offset + length; offset < end; )
+        {
+            writes.Clear();
+            while (offset < end && writes.Count < ZeroesAtOnce)
+            {
+                // Up to a multiple, so that all but the first are whole sectors.
+                int piece = (int)
+                    Math.Min(end - offset, Volume.Zeroes.Capacity - (offset & (Volume.Zeroes.Capacity - 1)));
+                writes.Add(WriteAsync(offset, Volume.Zeroes.Slice(0, piece), cancellation).AsTask());
+                offset += piece;
+            }
+
+            foreach (ResultCode result in await Task.WhenAll(writes))
+            {
+                if (result != ResultCode.Ok)
+                {
+                    return result;
+                }
+            }
+        }
+
+        return ResultCode.Ok;
+    }
+
+    /// <summary>Gives the space of whole sectors back; they read as zeroes from then on. What is left of others stays
+    /// as it is.</summary>
+    /// <param name="offset">First byte.</param>
+    /// <param name="length">Bytes.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The outcome, when it is durable.</returns>
+    public async ValueTask<ResultCode> DiscardAsync(long offset, long length, CancellationToken cancellation = default)
+    {
+        if (!IsWithin(offset, length))
+        {
+            return ResultCode.Invalid;
+        }
+
+        long first = Up(offset),
+            end = Down(offset + length);
+        if (first >= end)
+        {
+            return ResultCode.Ok;
+        }
+
+        await WaitForPartsAsync(first, end);
+        return await _below.DiscardAsync(_dataOffset + first, end - first, cancellation);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ResultCode> ListExtentsAsync(
+        long offset,
+        long length,
+        List<VolumeExtent> extents,
+        int most,
+        CancellationToken cancellation = default
+    )
+    {
+        if (!IsWithin(offset, length))
+        {
+            return ResultCode.Invalid;
+        }
+
+        ResultCode result = await _below.ListExtentsAsync(_dataOffset + offset, length, extents, most, cancellation);
+        ToData(extents);
+        return result;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<ResultCode> ListChangesAsync(
+        long offset,
+        long length,
+        VolumeSnapshot since,
+        List<VolumeExtent> changes,
+        CancellationToken cancellation = default
+    )
+    {
+        if (!IsWithin(offset, length))
+        {
+            return ResultCode.Invalid;
+        }
+
+        ResultCode result = await _below.ListChangesAsync(_dataOffset + offset, length, since, changes, cancellation);
+        ToData(changes);
+        return result;
+    }
+
+    /// <inheritdoc/>
+    public long MemoryForExtents(long length) => _below.MemoryForExtents(length);
+
+    /// <inheritdoc/>
+    public ValueTask<ResultCode> FlushAsync() => _below.FlushAsync();
+
+    /// <summary>Forgets the key; no request is under way.</summary>
+    public void Dispose() => _cipher.Dispose();
+
+    private void ToData(List<VolumeExtent> extents)
+    {
+        for (int i = 0; i < extents.Count; i++)
+        {
+            extents[i] = extents[i] with { Offset = extents[i].Offset - _dataOffset };
+        }
+    }
+
+    private long Down(long offset) => offset & -_sector;
+
+    private long Up(long offset) => (offset + _sector - 1) & -_sector;
+
+    private bool IsWithin(long offset, long length) =>
+        offset >= 0 && length >= 0 && offset <= Size && length <= Size - offset;
+
+    private ulong NumberOf(long offset) => _firstNumber + (ulong)(offset / NumberedBytes);
+
+    // Adds the part of a piece that was asked for.
+    private void Add(VolumePiece piece, long at, long from, long to, VolumeRead into)
+    {
+        Invariant.Holds(at == Down(at) && piece.Length % _sector == 0);
+        int skipped = (int)Math.Max(0, from - at),
+            length = (int)Math.Min(piece.Length, to - at) - skipped,
+            stored = (int)Up(piece.Data.Length);
+        if (stored <= skipped)
+        {
+            into.Add(default, length);
+            return;
+        }
+
+        PageBuffer plain = BufferPool.Shared.Rent(stored);
+        ReadOnlySpan<byte> source = piece.Data.Span;
+        for (int sector = 0; sector < stored; sector += _sector)
+        {
+            Span<byte> target = plain.Span.Slice(sector, _sector);
+            ReadOnlySpan<byte> data = source[sector..Math.Min(sector + _sector, source.Length)];
+            if (!data[Math.Min(data.Length, _sector - CipherBlock)..].ContainsAnyExcept((byte)0))
+            {
+                // No encrypted sector ends in a block of zeroes. This is a hole, or a sector that was cut in two when
+                // an older release shrank the volume.
+                target.Clear();
+            }
+            else if (data.Length == _sector)
+            {
+                _cipher.Decrypt(NumberOf(at + sector), data, target);
+            }
+            else
+            {
+                // The volume ends here, or the object does with zeroes that were not stored.
+                data.CopyTo(target);
+                target[data.Length..].Clear();
+                _cipher.Decrypt(NumberOf(at + sector), target, target);
+            }
+        }
+
+        into.Add(plain.Slice(skipped, Math.Min(stored - skipped, length)), length);
+    }
+
+    private ValueTask<ResultCode> WriteWhole(long offset, BufferSegment data, CancellationToken cancellation)
+    {
+        PageBuffer secret = BufferPool.Shared.Rent(data.Length);
+        ReadOnlySpan<byte> source = data.Span;
+        for (int at = 0; at < source.Length; at += _sector)
+        {
+            _cipher.Encrypt(NumberOf(offset + at), source.Slice(at, _sector), secret.Span[at..]);
+        }
+
+        ValueTask<ResultCode> write = _below.WriteAsync(
+            _dataOffset + offset,
+            secret.Slice(0, data.Length),
+            cancellation
+        );
+        secret.Release(); // the volume holds it for as long as it needs it
+        return write;
+    }
+
+    // A part of one sector: the rest is read and written again.
+    private async ValueTask<ResultCode> WritePartAsync(long offset, BufferSegment data, CancellationToken cancellation)
+    {
+        long sector = Down(offset);
+        await WaitForPartsAsync(sector, sector + _sector);
+        var done = new TaskCompletionSource();
+        _parts.Add(sector, done);
+        var read = new VolumeRead();
+        PageBuffer whole = BufferPool.Shared.Rent(_sector);
+        try
+        {
+            await _below.FlushAsync(); // of writes to this sector that came before
+            ResultCode result = await ReadAsync(sector, _sector, read, cancellation);
+            if (result != ResultCode.Ok)
+            {
+                return result;
+            }
+
+            read.CopyTo(whole.Span);
+            data.Span.CopyTo(whole.Span[(int)(offset - sector)..]);
+            _cipher.Encrypt(NumberOf(sector), whole.Span[.._sector], whole.Span);
+            return await _below.WriteAsync(_dataOffset + sector, whole.Slice(0, _sector), cancellation);
+        }
+        finally
+        {
+            whole.Release();
+            read.Clear();
+            _parts.Remove(sector);
+            done.SetResult();
+        }
+    }
+
+    private async ValueTask WaitForPartsAsync(long from, long to)
+    {
+        while (_parts.FirstOrDefault(part => part.Key >= from && part.Key < to).Value is { } busy)
+        {
+            await busy.Task;
+        }
+    }
+}

@@ -1,0 +1,426 @@
+using Storage.Client;
+using Storage.Messaging;
+using Storage.Volumes;
+
+namespace Storage.Block;
+
+/// <summary>Where an exclusive lock stands.</summary>
+public enum VolumeLockState
+{
+    /// <summary>Not held, and not wanted.</summary>
+    Free,
+
+    /// <summary>Waited for.</summary>
+    Waiting,
+
+    /// <summary>Held: writes go out.</summary>
+    Held,
+
+    /// <summary>Writes under way end, then it is given up.</summary>
+    Releasing,
+
+    /// <summary>Taken away, as this owner was fenced or the volume is gone, or given up for good. Final.</summary>
+    Lost,
+}
+
+/// <summary>
+/// The exclusive lock of an open volume: taken at the first write, shown to be alive, handed over when somebody else
+/// wants it, and given up at the end. Whoever takes it from an owner that seems dead has fenced that owner first, so
+/// that of its writes none takes effect afterwards, not even when it comes back. Lives on the client's loop.
+/// </summary>
+public sealed class VolumeLock
+{
+    private static readonly TimeSpan s_pauseAfterFailure = TimeSpan.FromSeconds(1);
+
+    private readonly VolumeInfo _volume;
+    private readonly VolumeLockSteps _steps;
+    private readonly IVolumeAuthority _authority;
+    private readonly TimeProvider _time;
+    private readonly string _holder;
+    private readonly VolumeLockTimes _times;
+    private CancellationTokenSource? _pause;
+    private Task _work = Task.CompletedTask;
+    private VolumeLockRecord? _record;
+    private ulong _renewals;
+    private long _confirmed;
+    private long _letGo;
+    private bool _mustYield;
+    private bool _closing;
+
+    // When it last went from one who is alive to another, or was asked for; null if it never did.
+    private long? _contended;
+    private long _waitingSince;
+    private GatewayWatch? _lives;
+    private long _livesSeen;
+    private bool _looksAtOnce;
+
+    /// <summary>Creates the lock; nothing is asked of the cluster yet.</summary>
+    /// <param name="client">The client.</param>
+    /// <param name="volume">Which volume's.</param>
+    /// <param name="authority">The monitors, who fence.</param>
+    /// <param name="time">The loop's clock.</param>
+    /// <param name="owner">A number drawn at random for this object, not 0.</param>
+    /// <param name="holder">What to call the owner; at most <see cref="VolumeLockRecord.LongestHolder"/> bytes. A lock
+    /// under the same name is taken to be left over from an earlier life.</param>
+    /// <param name="times">The pace.</param>
+    public VolumeLock(
+        IObjectClient client,
+        VolumeInfo volume,
+        IVolumeAuthority authority,
+        TimeProvider time,
+        ulong owner,
+        string holder,
+        VolumeLockTimes? times = null
+    )
+    {
+        ArgumentOutOfRangeException.ThrowIfZero(owner);
+        _volume = volume;
+        _steps = new VolumeLockSteps(client, volume);
+        _authority = authority;
+        _time = time;
+        _holder = holder;
+        _times = times ?? new VolumeLockTimes();
+        Owner = owner;
+    }
+
+    /// <summary>The number that writes name.</summary>
+    public ulong Owner { get; }
+
+    /// <summary>Counts how often it was taken: while it is held and this is the same, nobody else was in
+    /// between.</summary>
+    public int Tenure { get; private set; }
+
+    /// <summary>Where it stands.</summary>
+    public VolumeLockState State { get; private set; }
+
+    /// <summary>Why it is lost: Blocklisted, or IoError if the volume is gone; until then Ok.</summary>
+    public ResultCode Failure { get; private set; }
+
+    /// <summary>Whether writes may go out now.</summary>
+    internal bool AllowsWrites =>
+        State == VolumeLockState.Held && _time.GetElapsedTime(_confirmed) < _times.LongestUnconfirmed;
+
+    /// <summary>The volume's answer to a change: Ok lets waiting writes go, anything else ends them.</summary>
+    internal Action<ResultCode, Exception?>? Changed { get; set; }
+
+    /// <summary>Looks at the volume when the lock was taken, before anything is written; throws if it is
+    /// gone.</summary>
+    internal Func<ValueTask>? Taken { get; set; }
+
+    /// <summary>As <see cref="VolumeStore.CallGateway"/>.</summary>
+    internal GatewayCall? CallGateway { get; init; }
+
+    private bool IsContended => _contended is { } since && _time.GetElapsedTime(since) < _times.Contention;
+
+    /// <summary>Waits for the volume's writes under way.</summary>
+    internal Func<ValueTask<ResultCode>>? Drain { get; set; }
+
+    /// <summary>Whether writes wait for the lock.</summary>
+    internal Func<bool>? IsNeeded { get; set; }
+
+    /// <summary>A write waits for it.</summary>
+    internal void Want()
+    {
+        if (State == VolumeLockState.Free && !_closing)
+        {
+            State = VolumeLockState.Waiting;
+            _work = WorkAsync();
+        }
+    }
+
+    /// <summary>Somebody else wants it: looks at once, and not with the next sign of life.</summary>
+    internal void Look()
+    {
+        if (State == VolumeLockState.Held)
+        {
+            _looksAtOnce = true; // also if it is looking just now: what it reads may be older
+            _pause?.Cancel();
+        }
+    }
+
+    /// <summary>An OSD has refused a write because its owner is fenced.</summary>
+    internal void OnFenced() => Lose(ResultCode.Blocklisted, null);
+
+    /// <summary>Lets the writes under way end and gives the lock up for good: those that wait for it, and later ones,
+    /// end with Blocklisted.</summary>
+    /// <returns>When somebody else may have it.</returns>
+    public async ValueTask ReleaseAsync()
+    {
+        _closing = true;
+        _pause?.Cancel();
+        await _work;
+        Lose(ResultCode.Blocklisted, null);
+    }
+
+    private async Task WorkAsync()
+    {
+        try
+        {
+            do
+            {
+                if (await TakeAsync())
+                {
+                    await HoldAsync();
+                    await GiveUpAsync();
+                }
+            } while (!_closing && State == VolumeLockState.Waiting);
+        }
+        catch (VolumeException)
+        {
+            Lose(ResultCode.IoError, null); // the volume is gone
+        }
+        catch (ObjectOperationException e) when (e.Result == ResultCode.Blocklisted)
+        {
+            Lose(ResultCode.Blocklisted, null); // the client itself was fenced
+        }
+#pragma warning disable CA1031 // the callers of the writes that wait are the ones to be told
+        catch (Exception e)
+        {
+            Lose(ResultCode.IoError, e);
+        }
+#pragma warning restore CA1031
+    }
+
+    // Until it is held (true), lost, or not wanted any more.
+    private async ValueTask<bool> TakeAsync()
+    {
+        _steps.ForgetWatched();
+        _lives = null;
+        _livesSeen = 0;
+        _waitingSince = _time.GetTimestamp();
+        while (!_closing)
+        {
+            try
+            {
+                if (await TryTakeAsync())
+                {
+                    await LookAtVolumeAsync();
+                    _mustYield = false;
+                    _confirmed = _time.GetTimestamp();
+                    State = VolumeLockState.Held;
+                    Tenure++;
+                    Changed?.Invoke(ResultCode.Ok, null);
+                    return true;
+                }
+            }
+            catch (ObjectOperationException e) when (e.Result != ResultCode.Blocklisted)
+            {
+                // The header cannot be read at the moment. Those that wait are told; a later write tries again.
+                Changed?.Invoke(e.Result, null);
+                await PauseAsync(s_pauseAfterFailure);
+                if (IsNeeded?.Invoke() != true)
+                {
+                    break;
+                }
+            }
+        }
+
+        State = VolumeLockState.Free;
+        return false;
+    }
+
+    private async ValueTask<bool> TryTakeAsync()
+    {
+        VolumeHead head = await _steps.ReadAsync(default);
+        VolumeLockRecord? held = head.Lock;
+        if (held?.Owner == Owner)
+        {
+            _record = held;
+            return true;
+        }
+
+        if (held is null && _mustYield && _time.GetElapsedTime(_letGo) < _times.Courtesy)
+        {
+            await PauseAsync(_times.ContendedPoll); // it was given up for somebody, who has not taken it yet
+            return false;
+        }
+
+        if (held is not null)
+        {
+            _mustYield = false;
+            if (held.Holder != _holder && !_steps.SeemsDead(held, _time, _times.Patience) && !await HasEndedAsync(held))
+            {
+                await AskForAsync(held, head.IsWanted);
+                return false;
+            }
+
+            await _steps.FenceAsync(_authority, held, default);
+        }
+
+        var mine = new VolumeLockRecord(Owner, ++_renewals, _time.GetUtcNow().ToUnixTimeMilliseconds(), _holder);
+        if (!await _steps.TryReplaceAsync(held, mine, default))
+        {
+            return false; // somebody was faster, or the owner was alive
+        }
+
+        _record = mine;
+        return true;
+    }
+
+    private async ValueTask AskForAsync(VolumeLockRecord held, bool isWanted)
+    {
+        if (!isWanted)
+        {
+            await _steps.AskForAsync(held, default);
+            if (!IsContended && CallGateway is { } call)
+            {
+                await (_lives ??= _steps.WatchGateways(_time, _times)).CallAsync(
+                    held.Holder,
+                    _volume.Name,
+                    call,
+                    default
+                );
+            }
+        }
+
+        // Who is alive lets go soon. Otherwise this may take a while.
+        _contended = _time.GetTimestamp();
+        await PauseAsync(_time.GetElapsedTime(_waitingSince) < _times.Contention ? _times.ContendedPoll : _times.Poll);
+    }
+
+    // A gateway that was killed need not be waited for: its port refuses connections, and it says nothing any more.
+    private async ValueTask<bool> HasEndedAsync(VolumeLockRecord held)
+    {
+        if (CallGateway is null || (_livesSeen != 0 && _time.GetElapsedTime(_livesSeen) < _times.Beat / 2))
+        {
+            return false;
+        }
+
+        _livesSeen = _time.GetTimestamp();
+        _lives ??= _steps.WatchGateways(_time, _times);
+        return await _lives.HasEndedAsync(held.Holder, _volume.Name, CallGateway, default);
+    }
+
+    // What commands did to the volume as the lock's owners is known before anything is written.
+    private async ValueTask LookAtVolumeAsync()
+    {
+        try
+        {
+            if (Taken is not null)
+            {
+                await Taken();
+            }
+        }
+        catch (VolumeException)
+        {
+            await _steps.TryReplaceAsync(_record, null, default);
+            throw;
+        }
+    }
+
+    // Shows signs of life until the lock is lost, wanted by somebody else, or not needed any more.
+    private async ValueTask HoldAsync()
+    {
+        long written = _time.GetTimestamp();
+        while (State == VolumeLockState.Held && !_closing)
+        {
+            TimeSpan rest = _times.Renewal - _time.GetElapsedTime(written);
+            if (!_looksAtOnce)
+            {
+                await PauseAsync(IsContended && _times.ContendedPoll < rest ? _times.ContendedPoll : rest);
+            }
+
+            _looksAtOnce = false;
+            if (State != VolumeLockState.Held || _closing)
+            {
+                return;
+            }
+
+            try
+            {
+                long began = _time.GetTimestamp();
+                bool renews = _time.GetElapsedTime(written) >= _times.Renewal;
+                bool renewed = renews && await RenewAsync();
+                written = renews ? began : written;
+                VolumeHead head = await _steps.ReadAsync(default);
+                if (head.Lock?.Owner != Owner)
+                {
+                    Lose(ResultCode.Blocklisted, null); // nobody takes it without fencing us
+                    return;
+                }
+
+                _record = head.Lock;
+                if (renewed && State == VolumeLockState.Held)
+                {
+                    _confirmed = began;
+                    Changed?.Invoke(ResultCode.Ok, null);
+                }
+
+                if (head.IsWanted && renewed == renews && State == VolumeLockState.Held)
+                {
+                    _mustYield = true;
+                    _contended = _time.GetTimestamp();
+                    return;
+                }
+            }
+            catch (ObjectOperationException e) when (e.Result != ResultCode.Blocklisted)
+            {
+                await PauseAsync(s_pauseAfterFailure);
+            }
+        }
+    }
+
+    private ValueTask<bool> RenewAsync()
+    {
+        // Of all times that it was held: else it would look like an old one.
+        VolumeLockRecord next = _record! with { Renewals = ++_renewals };
+        return _steps.TryReplaceAsync(_record, next, default);
+    }
+
+    private async ValueTask GiveUpAsync()
+    {
+        if (State != VolumeLockState.Held)
+        {
+            return;
+        }
+
+        // From here on writes wait; those under way end first, as ours.
+        State = VolumeLockState.Releasing;
+        if (Drain is not null)
+        {
+            await Drain();
+        }
+
+        if (State == VolumeLockState.Releasing)
+        {
+            await _steps.TryReplaceAsync(_record, null, default);
+            _letGo = _time.GetTimestamp();
+            _record = null;
+            State = !_closing && IsNeeded?.Invoke() == true ? VolumeLockState.Waiting : VolumeLockState.Free;
+        }
+    }
+
+    private void Lose(ResultCode result, Exception? failure)
+    {
+        if (State != VolumeLockState.Lost)
+        {
+            State = VolumeLockState.Lost;
+            Failure = result;
+            _pause?.Cancel();
+            Changed?.Invoke(result, failure);
+        }
+    }
+
+    private async ValueTask PauseAsync(TimeSpan length)
+    {
+        if (length <= TimeSpan.Zero)
+        {
+            return;
+        }
+
+        using var pause = new CancellationTokenSource();
+        _pause = pause;
+        try
+        {
+            await Task.Delay(length, _time, pause.Token);
+        }
+        catch (OperationCanceledException)
+        {
+            // The lock is to be given up, or is lost.
+        }
+        finally
+        {
+            _pause = null;
+        }
+    }
+}

@@ -1,0 +1,36 @@
+using System.Buffers.Binary;
+using Storage.Block;
+
+namespace Storage.Volumes;
+
+/// <summary>What a look at a volume's header object showed of those who use the volume.</summary>
+/// <param name="Lock">Who holds the exclusive lock.</param>
+/// <param name="IsWanted">Whether somebody else wants it.</param>
+/// <param name="Openers">Who has the volume open.</param>
+/// <param name="Maintenance">The lock's owner if that is a command that changes the volume as a whole; else 0. Nobody
+/// opens the volume meanwhile.</param>
+internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeOpeners Openers, ulong Maintenance)
+{
+    /// <summary>Attribute with <see cref="Maintenance"/>, u64; missing while no command holds the lock.</summary>
+    public const string MaintenanceAttribute = "maintenance";
+
+    public MirrorMark Mirror { get; private init; }
+
+    /// <summary>The command that changes the volume's passphrases (<see cref="KeySlotLock"/>); null if none
+    /// does.</summary>
+    public VolumeLockRecord? KeyLock { get; private init; }
+
+    public static VolumeHead Decode(VolumeName volume, IReadOnlyDictionary<string, byte[]> attributes) =>
+        new(
+            VolumeLockRecord.Decode(volume, attributes.GetValueOrDefault(VolumeLockRecord.Attribute)),
+            attributes.ContainsKey(VolumeLockRecord.WantedAttribute),
+            VolumeOpeners.Decode(volume, attributes.GetValueOrDefault(VolumeOpeners.Attribute)),
+            attributes.TryGetValue(MaintenanceAttribute, out byte[]? owner) && owner.Length == sizeof(ulong)
+                ? BinaryPrimitives.ReadUInt64LittleEndian(owner)
+                : 0
+        )
+        {
+            Mirror = MirrorMark.Decode(attributes),
+            KeyLock = VolumeLockRecord.Decode(volume, attributes.GetValueOrDefault(KeySlotLock.Attribute)),
+        };
+}

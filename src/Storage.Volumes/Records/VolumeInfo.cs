@@ -1,0 +1,270 @@
+using System.Globalization;
+using Storage.Volumes;
+using Storage.Wire;
+
+namespace Storage.Block;
+
+/// <summary>
+/// What is known of a volume. Its header object <c>volume_header.ID</c> keeps it in the attribute <c>volume</c>:
+/// version u8, state u8, object order u8, features u64, size i64, created i64 (milliseconds since 1970 UTC). The
+/// attribute <c>snapshots</c> holds its <see cref="VolumeSnapshots"/>, <c>openers</c> its <see cref="VolumeOpeners"/>,
+/// <c>limits</c> its <see cref="VolumeLimits"/>, <c>encryption</c> where the data of an encrypted one begins (i64),
+/// <c>rollback</c> the name of the snapshot to which it is being rolled back, <c>parent</c> what a clone was made of
+/// (<see cref="VolumeParent"/>); <c>lock</c> belongs to the exclusive lock's owner. The omap names the clones that were
+/// made of its snapshots (<see cref="VolumeClone"/>).
+/// </summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Id">Names its objects; 16 hexadecimal digits.</param>
+/// <param name="PoolId">Its pool.</param>
+/// <param name="Size">Bytes.</param>
+/// <param name="ObjectOrder">Its data objects have two to this power bytes.</param>
+/// <param name="CreatedUnixMilliseconds">When it was made.</param>
+/// <param name="IsRemoving">Its removal has begun: its data is no longer whole.</param>
+public sealed record VolumeInfo(
+    VolumeName Name,
+    string Id,
+    long PoolId,
+    long Size,
+    int ObjectOrder,
+    long CreatedUnixMilliseconds,
+    bool IsRemoving
+)
+{
+    internal const string HeaderAttribute = "volume";
+    internal const string RollbackAttribute = "rollback";
+    internal const string CacheAttribute = "cache";
+    internal const string GuaranteeAttribute = "guarantee";
+    internal const string GrowthAttribute = "growing_to";
+    internal const string MovedFromAttribute = "moved_from";
+
+    /// <summary>Its snapshots.</summary>
+    public VolumeSnapshots Snapshots { get; init; } = VolumeSnapshots.None;
+
+    /// <summary>The gateways that have it open.</summary>
+    internal VolumeOpeners Openers { get; init; } = VolumeOpeners.None;
+
+    /// <summary>Where its data begins if it holds a LUKS2 container, whose header stands before it; 0 if it is not
+    /// encrypted.</summary>
+    internal long DataOffset { get; init; }
+
+    /// <summary>Bytes that clients can use.</summary>
+    internal long UsableSize => Size - DataOffset;
+
+    /// <summary>The <see cref="Size"/> with which clients can use at least so many bytes.</summary>
+    internal long SizeFor(long usable) => DataOffset == 0 ? usable : DataOffset + LuksContainers.WholeSectors(usable);
+
+    /// <summary>How fast its clients may be.</summary>
+    internal VolumeLimits Limits { get; init; } = VolumeLimits.None;
+
+    /// <summary>Operations a second that it is promised (<see cref="GuaranteeAttribute"/>); 0 for none.</summary>
+    internal long GuaranteedOperations { get; init; }
+
+    /// <summary>Bytes that a gateway may acknowledge before they are durable (<see cref="CacheAttribute"/>); 0 for no
+    /// cache.</summary>
+    internal long CacheBytes { get; init; }
+
+    /// <summary>The session that has set an <see cref="UnflushedMark"/>; 0 if none has.</summary>
+    internal ulong UnflushedBy { get; init; }
+
+    /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
+    internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
+
+    /// <summary>The snapshot to which it is being rolled back, or was to be when that was interrupted: its data is then
+    /// a mixture, and the rollback has to be repeated. Null outside of one.</summary>
+    internal string? RollingBackTo { get; init; }
+
+    /// <summary>It is being filled from a stream, or that was interrupted: as with a rollback nobody uses it
+    /// meanwhile.</summary>
+    internal bool IsImporting => RollingBackTo == Importing;
+
+    /// <summary>In place of a snapshot's name in <see cref="RollingBackTo"/>.</summary>
+    internal const string Importing = ".import";
+
+    /// <summary>The command that is making it, or was when it was interrupted; null for a finished volume.</summary>
+    internal VolumeMaker? Maker
+    {
+        get => IsImporting ? field : null;
+        init;
+    }
+
+    /// <summary>The size for which it has reserved room in its namespace (<see cref="GrowthAttribute"/>); 0 unless it
+    /// is about to grow.</summary>
+    internal long GrowingTo { get; init; }
+
+    /// <summary>What is left of it in the pool that it was moved from, which may be gone by now
+    /// (<see cref="MovedFromAttribute"/>); null if it was never moved.</summary>
+    internal VolumePlace? MovedFrom { get; init; }
+
+    /// <summary>Its pool and id.</summary>
+    internal VolumePlace Place => new(PoolId, Id);
+
+    /// <summary>Where it was moved; what is left is its name, for guests that know it, and its data until the other one
+    /// has all of it. Null if it is here.</summary>
+    internal VolumePlace? MovedTo => VolumePlace.Parse(RollingBackTo);
+
+    /// <summary>The snapshot that this is about, whose size <see cref="Size"/> then is; null for the volume
+    /// itself.</summary>
+    public VolumeSnapshot? Snapshot { get; init; }
+
+    /// <summary>What a clone was made of; null for a volume that has all of its data itself.</summary>
+    internal VolumeParent? Parent { get; init; }
+
+    /// <summary>What it was a clone of until it was flattened, and which has yet to be told.</summary>
+    internal VolumeParent? FormerParent { get; init; }
+
+    /// <summary>The mirror that it belongs to.</summary>
+    internal MirrorMark Mirror { get; init; }
+
+    /// <summary>Clones were made of its snapshots, and may still be there.</summary>
+    internal bool HasClones { get; init; }
+
+    /// <summary>Whether it has an <see cref="ObjectMap"/>; too large a volume has none.</summary>
+    internal ObjectMapState Map
+    {
+        get => ObjectCount <= ObjectMap.MostObjects ? field : ObjectMapState.None;
+        init;
+    }
+
+    private const byte FormatVersion = 1;
+
+    // Features that a build has to know, or it would show or remove the wrong data.
+    private const ulong ParentFeature = 1;
+    private const ulong ClonesFeature = 2;
+    private const ulong MapFeature = 4;
+    private const ulong EncryptionFeature = 8;
+    private const ulong WholeMapFeature = 16;
+    private const ulong MirrorFeature = 32;
+    private const ulong CopyFeature = 64;
+    private const ulong KnownFeatures =
+        ParentFeature | ClonesFeature | MapFeature | EncryptionFeature | WholeMapFeature | MirrorFeature | CopyFeature;
+
+    /// <summary>Attribute with <see cref="DataOffset"/>.</summary>
+    internal const string EncryptionAttribute = "encryption";
+
+    /// <summary>Default <see cref="ObjectOrder"/>: 4 MiB.</summary>
+    public const int DefaultObjectOrder = 22;
+
+    /// <summary>The smallest <see cref="ObjectOrder"/>: 64 KiB.</summary>
+    public const int SmallestObjectOrder = 16;
+
+    /// <summary>The largest <see cref="ObjectOrder"/>: 8 MiB, which one read can return.</summary>
+    public const int LargestObjectOrder = 23;
+
+    /// <summary>The largest volume: 1 PiB.</summary>
+    public const long LargestSize = 1L << 50;
+
+    /// <summary>Bytes of a data object.</summary>
+    public long ObjectSize => 1L << ObjectOrder;
+
+    /// <summary>Data objects that the volume may have.</summary>
+    public long ObjectCount => (Size + ObjectSize - 1) >> ObjectOrder;
+
+    /// <summary>Name of the header object.</summary>
+    public string HeaderObject => HeaderObjectOf(Id);
+
+    internal static string HeaderObjectOf(string id) => "volume_header." + id;
+
+    /// <summary>Name of a data object.</summary>
+    /// <param name="index">Its index, from 0.</param>
+    /// <returns><c>volume_data.ID.INDEX</c> with 16 hexadecimal digits.</returns>
+    public string DataObject(long index) =>
+        string.Create(CultureInfo.InvariantCulture, $"{DataPrefix}{Id}.{index:x16}");
+
+    /// <summary>How the names of all volumes' data objects begin; a volume's id follows, a dot, and the
+    /// index.</summary>
+    internal const string DataPrefix = Cluster.VolumeObjects.DataPrefix;
+
+    internal static string DataPrefixOf(string id) => DataPrefix + id + ".";
+
+    // Whoever has it open is not part of it.
+    internal bool SaysTheSameAs(VolumeInfo other) =>
+        EncodeHeader().AsSpan().SequenceEqual(other.EncodeHeader())
+        && Snapshots.Encode().AsSpan().SequenceEqual(other.Snapshots.Encode())
+        && RollingBackTo == other.RollingBackTo
+        && Mirror == other.Mirror
+        && Parent == other.Parent
+        && FormerParent == other.FormerParent;
+
+    internal byte[] EncodeHeader()
+    {
+        var writer = new WireWriter(32);
+        writer.WriteByte(FormatVersion);
+        writer.WriteByte(IsRemoving ? (byte)1 : (byte)0);
+        writer.WriteByte((byte)ObjectOrder);
+        writer.WriteUInt64(
+            (Parent is null ? 0 : ParentFeature)
+                | (HasClones ? ClonesFeature : 0)
+                | (Mirror.IsSome ? MirrorFeature : 0)
+                | (Mirror.IsCopy ? CopyFeature : 0)
+                | (DataOffset == 0 ? 0 : EncryptionFeature)
+                | (Map == ObjectMapState.None ? 0 : MapFeature)
+                | (Map == ObjectMapState.Whole ? WholeMapFeature : 0)
+        );
+        writer.WriteInt64(Size);
+        writer.WriteInt64(CreatedUnixMilliseconds);
+        return writer.ToArray();
+    }
+
+    internal byte[] EncodeEncryption()
+    {
+        var writer = new WireWriter(sizeof(long));
+        writer.WriteInt64(DataOffset);
+        return writer.ToArray();
+    }
+
+    internal static VolumeInfo DecodeHeader(
+        VolumeName name,
+        string id,
+        long pool,
+        ReadOnlySpan<byte> header,
+        byte[]? encryption = null,
+        VolumeParent? parent = null
+    )
+    {
+        var reader = new WireReader(header);
+        reader.ReadVersion(FormatVersion, $"header of volume {name}");
+        byte state = reader.ReadByte();
+        int order = reader.ReadByte();
+        ulong features = reader.ReadUInt64();
+        long size = reader.ReadInt64();
+        long created = reader.ReadInt64();
+        reader.ExpectEnd();
+        if ((features & ~KnownFeatures) is not 0 and ulong unknown)
+        {
+            throw new MalformedDataException(
+                $"volume {name} uses features 0x{unknown:x} that this build does not know"
+            );
+        }
+
+        bool hasParent = (features & ParentFeature) != 0;
+        if (hasParent != parent is not null)
+        {
+            throw new MalformedDataException($"header of volume {name} has features 0x{features:x} and {parent}");
+        }
+
+        long dataOffset = (features & EncryptionFeature) == 0 ? 0 : new WireReader(encryption).ReadInt64();
+        if (
+            dataOffset < 0
+            || dataOffset > size
+            || state > 1
+            || order is < SmallestObjectOrder or > LargestObjectOrder
+            || size is < 0 or > LargestSize
+        )
+        {
+            throw new MalformedDataException(
+                $"header of volume {name} has state {state}, object order {order}, size {size}"
+            );
+        }
+
+        return new VolumeInfo(name, id, pool, size, order, created, state == 1)
+        {
+            DataOffset = dataOffset,
+            Parent = parent,
+            HasClones = (features & ClonesFeature) != 0,
+            Map =
+                (features & MapFeature) == 0 ? ObjectMapState.None
+                : (features & WholeMapFeature) == 0 ? ObjectMapState.Growing
+                : ObjectMapState.Whole,
+        };
+    }
+}

@@ -1,0 +1,165 @@
+using Storage.Block;
+using Storage.Invariants;
+using Storage.Wire;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// The gateways that have a volume open. Attribute <c>openers</c> of the header object, missing or empty for none:
+/// version u8, count i32, and per gateway a length-prefixed record: gateway (string), instance u64, session u64,
+/// snapshot u64, since i64, flags u8 (1: writes), clients i32, count i32 and that many addresses (strings). What a
+/// later build adds to a record is kept. Immutable.
+/// </summary>
+internal sealed class VolumeOpeners
+{
+    /// <summary>The most gateways that may have one volume open, its snapshots included.</summary>
+    public const int Most = 256;
+
+    internal const string Attribute = "openers";
+    private const byte FormatVersion = 1;
+    private const byte WritesFlag = 1;
+
+    private readonly byte[][] _records;
+
+    private VolumeOpeners(VolumeOpener[] all, byte[][] records, byte[] packed)
+    {
+        All = all;
+        _records = records;
+        Packed = packed;
+    }
+
+    /// <summary>Nobody.</summary>
+    public static VolumeOpeners None { get; } = new([], [], []);
+
+    /// <summary>The gateways, in the order in which they came.</summary>
+    public IReadOnlyList<VolumeOpener> All { get; }
+
+    /// <summary>Guests on different machines, or behind different gateways, may write to the volume by turns.</summary>
+    public bool HaveSeveralWriters =>
+        All.Where(opener => opener.Writes)
+            .SelectMany(opener => opener.Clients.Select(client => (opener.Gateway, VolumeOpener.HostOf(client))))
+            .Distinct()
+            .Skip(1)
+            .Any();
+
+    /// <summary>The attribute as it was read, or is to be written.</summary>
+    public byte[] Packed { get; }
+
+    /// <summary>Whether the gateway's session is among them.</summary>
+    internal bool Contains(ulong session) => All.Any(opener => opener.Session == session);
+
+    /// <summary>Puts an opener in place of the one with the same session, or behind the others.</summary>
+    /// <param name="opener">The opener.</param>
+    /// <returns>The new list.</returns>
+    public VolumeOpeners With(VolumeOpener opener)
+    {
+        VolumeOpener[] all = [.. All];
+        byte[][] records = [.. _records];
+        int at = Array.FindIndex(all, known => known.Session == opener.Session);
+        if (at < 0)
+        {
+            return Pack([.. all, opener], [.. records, Encode(opener)]);
+        }
+
+        (all[at], records[at]) = (opener, Encode(opener));
+        return Pack(all, records);
+    }
+
+    /// <summary>Leaves some out.</summary>
+    /// <param name="leaves">Whom.</param>
+    /// <returns>The new list, or this one if nobody is left out.</returns>
+    public VolumeOpeners Without(Func<VolumeOpener, bool> leaves)
+    {
+        int[] stay = [.. Enumerable.Range(0, All.Count).Where(index => !leaves(All[index]))];
+        return stay.Length == All.Count
+            ? this
+            : Pack([.. stay.Select(index => All[index])], [.. stay.Select(index => _records[index])]);
+    }
+
+    /// <summary>Reads the attribute.</summary>
+    /// <param name="volume">For messages.</param>
+    /// <param name="packed">Its value; null or empty for nobody.</param>
+    /// <returns>The list.</returns>
+    /// <exception cref="MalformedDataException">It is damaged, or of a later version.</exception>
+    public static VolumeOpeners Decode(VolumeName volume, byte[]? packed)
+    {
+        if (packed is null or [])
+        {
+            return None;
+        }
+
+        var reader = new WireReader(packed);
+        reader.ReadVersion(FormatVersion, $"openers of volume {volume}");
+        var records = new byte[reader.ReadCount(4)][];
+        var all = new VolumeOpener[records.Length];
+        for (int i = 0; i < all.Length; i++)
+        {
+            records[i] = reader.ReadBytes().ToArray();
+            all[i] = DecodeRecord(records[i]);
+        }
+
+        reader.ExpectEnd();
+        return new VolumeOpeners(all, records, packed);
+    }
+
+    private static VolumeOpeners Pack(VolumeOpener[] all, byte[][] records)
+    {
+        if (all.Length == 0)
+        {
+            return None;
+        }
+
+        var writer = new WireWriter();
+        writer.WriteByte(FormatVersion);
+        writer.WriteInt32(records.Length);
+        foreach (byte[] record in records)
+        {
+            writer.WriteBytes(record);
+        }
+
+        return new VolumeOpeners(all, records, writer.ToArray());
+    }
+
+    private static byte[] Encode(VolumeOpener opener)
+    {
+        Invariant.Holds(opener.Clients.Count <= VolumeOpener.MostClients);
+        var writer = new WireWriter();
+        writer.WriteString(opener.Gateway);
+        writer.WriteUInt64(opener.Instance);
+        writer.WriteUInt64(opener.Session);
+        writer.WriteUInt64(opener.Snapshot);
+        writer.WriteInt64(opener.SinceUnixMilliseconds);
+        writer.WriteByte(opener.Writes ? WritesFlag : (byte)0);
+        writer.WriteInt32(opener.ClientCount);
+        writer.WriteInt32(opener.Clients.Count);
+        foreach (string client in opener.Clients)
+        {
+            writer.WriteString(client);
+        }
+
+        writer.WriteInt32(opener.AbsentCount);
+        return writer.ToArray();
+    }
+
+    private static VolumeOpener DecodeRecord(ReadOnlySpan<byte> record)
+    {
+        var reader = new WireReader(record);
+        string gateway = reader.ReadString();
+        ulong instance = reader.ReadUInt64();
+        ulong session = reader.ReadUInt64();
+        ulong snapshot = reader.ReadUInt64();
+        long since = reader.ReadInt64();
+        bool writes = (reader.ReadByte() & WritesFlag) != 0;
+        int count = reader.ReadInt32();
+        var clients = new string[reader.ReadCount(4)];
+        for (int i = 0; i < clients.Length; i++)
+        {
+            clients[i] = reader.ReadString();
+        }
+
+        return new VolumeOpener(gateway, instance, session, snapshot, since, writes, count, clients)
+        {
+            AbsentCount = reader.ReadInt32(),
+        };
+    }
+}

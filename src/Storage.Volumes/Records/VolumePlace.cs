@@ -1,0 +1,23 @@
+using System.Globalization;
+
+namespace Storage.Volumes;
+
+/// <summary>Where a volume is. The old header of a moved volume has this text in place of a snapshot's name: older
+/// builds then refuse it as one that is being rolled back.</summary>
+/// <param name="PoolId">The pool.</param>
+/// <param name="Id">The volume's id there.</param>
+internal sealed record VolumePlace(long PoolId, string Id)
+{
+    private const string Mark = ".moved/";
+
+    public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Mark}{PoolId}/{Id}");
+
+    /// <returns>Null if the text is something else.</returns>
+    public static VolumePlace? Parse(string? text) =>
+        text is not null
+        && text.StartsWith(Mark, StringComparison.Ordinal)
+        && text[Mark.Length..].Split('/') is [string pool, string id]
+        && long.TryParse(pool, NumberStyles.None, CultureInfo.InvariantCulture, out long number)
+            ? new VolumePlace(number, id)
+            : null;
+}

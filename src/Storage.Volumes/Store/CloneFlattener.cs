@@ -1,0 +1,310 @@
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text;
+using Storage.Block;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// A clone gets all data of its own. Its guests may go on meanwhile: what the parent has is filled in where the clone
+/// has nothing, which changes nothing for who reads. The clone's own snapshots cannot be filled in: for their sake the
+/// clone gets a copy of its parent, as a volume without a name, and shares it with them.
+/// </summary>
+internal sealed class CloneFlattener(VolumeStore store)
+{
+    private const int CopiesUnderWay = 8;
+
+    /// <summary>Makes a clone independent of its parent: what it has not written to is copied. It may be in use. May be
+    /// called again after it was interrupted.</summary>
+    /// <param name="name">The clone.</param>
+    /// <param name="progress">Told the share done, 0 to 1; may be null.</param>
+    /// <param name="cancellation">Stops; the clone is as before, but for what it has copied.</param>
+    /// <returns>The volume, which needs no other.</returns>
+    /// <exception cref="VolumeException">No such volume.</exception>
+    internal async ValueTask<VolumeInfo> FlattenAsync(
+        VolumeName name,
+        Action<double>? progress = null,
+        CancellationToken cancellation = default
+    )
+    {
+        VolumeStore.RefuseSnapshot(name);
+
+        // No lock keeps the name from going to another clone of the same parent meanwhile, so this follows the id.
+        VolumeInfo clone = (await store.OpenAsync(name, null, cancellation)).Info;
+        while (true)
+        {
+            var volume = new Volume(store.Client, clone, null, store);
+            await store.RefreshAsync(volume, cancellation);
+            store.RefuseUnlessWhole(volume.Info);
+            VolumeInfo before = volume.Info;
+            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, before), name, cancellation);
+            if (before.FormerParent is not null)
+            {
+                await LeaveFormerParentAsync(volume, cancellation);
+                continue;
+            }
+
+            bool hasPast = before.Snapshots.All.Any(snapshot => snapshot.ParentOverlap > 0);
+            if (before.Parent is null || (hasPast && before.Parent.IsOwnCopy && before.Parent.PoolId == before.PoolId))
+            {
+                return before;
+            }
+
+            VolumeParent? next = null;
+            if (hasPast)
+            {
+                next = await CopyParentAsync(before, progress, cancellation);
+            }
+            else if (!await TryFillAsync(volume, progress, cancellation))
+            {
+                continue;
+            }
+
+            // Somebody may have taken a snapshot meanwhile, and gone back to it: then some of what was filled in is
+            // gone again.
+            VolumeInfo now = await store.RereadAsync(clone, cancellation);
+            store.RefuseUnlessWhole(now);
+            if (
+                now.Parent is { } same
+                && (same with { Overlap = 0 }) == (before.Parent with { Overlap = 0 })
+                && (next is not null || now.Snapshots.Newest == before.Snapshots.Newest)
+            )
+            {
+                // The next turn tells the parent, or whoever repeats this.
+                await store.TryReplaceHeaderAsync(
+                    now,
+                    now with
+                    {
+                        Parent = next is null ? null : next with { Overlap = same.Overlap },
+                        FormerParent = same,
+                    },
+                    cancellation,
+                    unlessCommand: true
+                );
+            }
+        }
+    }
+
+    // False if the clone was shrunk or rolled back meanwhile: then the parent shows less of it, or more.
+    private async ValueTask<bool> TryFillAsync(Volume clone, Action<double>? progress, CancellationToken cancellation)
+    {
+        VolumeParent parent = clone.Info.Parent!;
+        try
+        {
+            await CopyAsync(new ParentImage(store, parent), clone, OperationCode.Fill, progress, cancellation);
+            return true;
+        }
+        catch (VolumeException) when (clone.Info.Parent != parent)
+        {
+            return false;
+        }
+    }
+
+    private async ValueTask LeaveFormerParentAsync(Volume volume, CancellationToken cancellation)
+    {
+        // Whoever has it open looks for the parent no longer.
+        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Clones.LeaveAsync(volume.Info, volume.Info.FormerParent!, cancellation);
+        await store.TryReplaceHeaderAsync(volume.Info, volume.Info with { FormerParent = null }, cancellation);
+    }
+
+    // Makes the volume without a name that has what the parent has, or goes on with it.
+    private async ValueTask<VolumeParent> CopyParentAsync(
+        VolumeInfo clone,
+        Action<double>? progress,
+        CancellationToken cancellation
+    )
+    {
+        VolumeParent parent = clone.Parent!;
+        ulong barrier = (await store.FindPoolAsync(clone.Name, cancellation)).SnapshotBarrier;
+        long size = Math.Max(parent.Overlap, clone.Snapshots.All.Max(snapshot => snapshot.ParentOverlap));
+        string id = CopyIdOf(clone, parent);
+        var copy = new VolumeInfo(
+            store.Clones.NameWithout(clone.PoolId, id),
+            id,
+            clone.PoolId,
+            size,
+            clone.ObjectOrder,
+            clone.CreatedUnixMilliseconds,
+            false
+        );
+        copy = await store.Maps.WithMapAsync(copy, cancellation);
+        var header = new ObjectOperation()
+            .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, copy.EncodeHeader())
+            .AddAttribute(OperationCode.SetAttribute, VolumeSnapshots.Attribute, copy.Snapshots.Encode());
+        ResultCode result = await store.TryRunAsync(clone.PoolId, copy.HeaderObject, header, cancellation);
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"create a copy of the parent of volume {clone.Name}");
+        await CopyAsync(
+            new ParentImage(store, parent with { Overlap = size }),
+            new Volume(store.Client, copy, await store.MakeContextAsync(copy, barrier, cancellation), store),
+            OperationCode.Write,
+            progress,
+            cancellation
+        );
+        return new VolumeParent(clone.PoolId, id, 0, parent.Overlap);
+    }
+
+    // The copy that a clone had, or that it was about to get when a flattening was interrupted; nothing if there is
+    // none.
+    internal async ValueTask RemoveCopyAsync(long pool, string id, CancellationToken cancellation)
+    {
+        if (await store.ReadHeaderAsync(pool, store.Clones.NameWithout(pool, id), id, cancellation) is { } copy)
+        {
+            await store.Objects.RemoveObjectsAsync(new Volume(store.Client, copy, null, store), null, cancellation);
+            if (copy.MovedTo is null)
+            {
+                await store.DropAsync(copy, cancellation);
+                return;
+            }
+
+            // Its old name still leads to the volume.
+            await store.Maps.RemoveMapAsync(copy, cancellation);
+            await store.Clones.LeaveParentsAsync(copy with { IsRemoving = true }, cancellation);
+            await store.TryReplaceHeaderAsync(
+                copy,
+                copy with
+                {
+                    Size = copy.DataOffset,
+                    Parent = null,
+                    FormerParent = null,
+                },
+                cancellation
+            );
+        }
+    }
+
+    // Follows from the clone and its parent: who is interrupted need not have written it down.
+    internal static string CopyIdOf(VolumeInfo clone, VolumeParent parent)
+    {
+        string text = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{clone.Id}/{parent.PoolId}/{parent.VolumeId}/{parent.SnapshotId}"
+        );
+        return Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)).AsSpan(0, 8));
+    }
+
+    private async ValueTask CopyAsync(
+        ParentImage from,
+        Volume to,
+        OperationCode code,
+        Action<double>? progress,
+        CancellationToken cancellation
+    )
+    {
+        using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        var underWay = new Queue<Task>();
+        try
+        {
+            for (long at = 0; at < from.Size; at += VolumePieces.LookedAtOnce)
+            {
+                var extents = new List<VolumeExtent>();
+                ResultCode result = await from.ListExtentsAsync(
+                    at,
+                    Math.Min(VolumePieces.LookedAtOnce, from.Size - at),
+                    extents,
+                    cancellation
+                );
+                VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"read the parent of volume {to.Info.Name}");
+                foreach (
+                    IGrouping<long, VolumeExtent> one in Split(extents, to.Info)
+                        .GroupBy(extent => extent.Offset >> to.Info.ObjectOrder)
+                )
+                {
+                    if (underWay.Count == CopiesUnderWay)
+                    {
+                        await underWay.Dequeue();
+                    }
+
+                    underWay.Enqueue(CopyObjectAsync(from, to, one.Key, [.. one], code, giveUp.Token));
+                    progress?.Invoke((double)(one.Key << to.Info.ObjectOrder) / from.Size);
+                }
+            }
+
+            while (underWay.TryDequeue(out Task? last))
+            {
+                await last;
+            }
+        }
+        finally
+        {
+            giveUp.Cancel();
+            await Task.WhenAll(underWay)
+                .ConfigureAwait(
+                    ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+                );
+        }
+    }
+
+    // What holds data, cut where objects end.
+    private static IEnumerable<VolumeExtent> Split(List<VolumeExtent> extents, VolumeInfo volume)
+    {
+        foreach (VolumeExtent extent in extents.Where(extent => extent.IsAllocated))
+        {
+            long end = extent.Offset + extent.Length;
+            for (long at = extent.Offset, next; at < end; at = next)
+            {
+                next = Math.Min(end, (at | (volume.ObjectSize - 1)) + 1);
+                yield return new VolumeExtent(at, next - at, true);
+            }
+        }
+    }
+
+    private async Task CopyObjectAsync(
+        ParentImage from,
+        Volume to,
+        long index,
+        VolumeExtent[] extents,
+        OperationCode code,
+        CancellationToken cancellation
+    )
+    {
+        var operation = new ObjectOperation();
+        var read = new VolumeRead();
+        try
+        {
+            foreach (VolumeExtent extent in extents)
+            {
+                ResultCode brought = await from.ReadAsync(extent.Offset, (int)extent.Length, read, cancellation);
+                VolumeStore.ThrowUnless(brought == ResultCode.Ok, brought, $"read the parent of volume {to.Info.Name}");
+                read.CutOnlyAt(OwnBlocks.BlockSize); // a block is filled once, so as a whole
+                long at = extent.Offset & (to.Info.ObjectSize - 1);
+                foreach (VolumePiece piece in read.Pieces)
+                {
+                    if (!piece.Data.IsEmpty)
+                    {
+                        operation.AddData(code, at, piece.Data);
+                    }
+
+                    at += piece.Length;
+                }
+
+                read.Clear();
+            }
+
+            if (code == OperationCode.Fill)
+            {
+                operation.AddAttribute(OperationCode.RemoveAttribute, OwnBlocks.Attribute); // the rest is holes
+            }
+
+            if (operation.Count > 0)
+            {
+                await to.MarkAsync([index], cancellation);
+                ResultCode result = await store.Objects.ChangeDataAsync(
+                    to,
+                    index,
+                    operation,
+                    cancellation,
+                    evenIfFull: false,
+                    code == OperationCode.Fill ? from.Parent : null
+                );
+                VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"write {to.Info.DataObject(index)}");
+            }
+        }
+        finally
+        {
+            read.Clear();
+            operation.Clear();
+        }
+    }
+}

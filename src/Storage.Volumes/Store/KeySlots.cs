@@ -1,0 +1,73 @@
+using Storage.Block;
+using Storage.Coding;
+using Storage.Luks;
+
+namespace Storage.Volumes;
+
+/// <summary>The key slots of an encrypted volume, as they were read. Its methods do the slow part of a change, the work
+/// on passphrases. They need no lock and do no I/O, so they may run on any thread.</summary>
+/// <param name="volume">The volume.</param>
+/// <param name="area">What stands before its data.</param>
+internal sealed class KeySlots(VolumeInfo volume, byte[] area)
+{
+    /// <summary>The container's header.</summary>
+    public LuksHeader Header { get; } = LuksHeader.Read(area);
+
+    /// <summary>What each guess at a new passphrase is to cost; null for the default.</summary>
+    public LuksKeyCost? Cost { get; init; }
+
+    /// <summary>Finds the data's key.</summary>
+    /// <exception cref="VolumeException">The passphrase opens no slot.</exception>
+    public byte[] Unlock(byte[] passphrase) => Open(passphrase, most: 1).Key;
+
+    /// <summary>Prepares to add a passphrase.</summary>
+    /// <param name="known">A passphrase of the volume.</param>
+    /// <param name="added">Gives the new one; called only if the known one is right.</param>
+    /// <param name="replaces">The known one is to open the volume no longer.</param>
+    /// <returns>The change.</returns>
+    /// <exception cref="VolumeException">The known passphrase opens no slot, or the volume is a snapshot.</exception>
+    public KeySlotChange PrepareAddition(byte[] known, Func<byte[]> added, bool replaces)
+    {
+        RefuseSnapshot();
+        (byte[] key, IReadOnlyList<LuksSlot> slots) = Open(known, replaces ? LuksHeader.MostSlots : 1);
+        return new KeySlotChange(volume, slots, LuksSealedKey.Seal(key, added(), Cost), replaces);
+    }
+
+    /// <summary>Prepares to remove a passphrase from every slot that it opens.</summary>
+    /// <exception cref="VolumeException">It opens no slot, or the volume is a snapshot.</exception>
+    public KeySlotChange PrepareRemoval(byte[] passphrase)
+    {
+        RefuseSnapshot();
+        return new KeySlotChange(volume, Open(passphrase, LuksHeader.MostSlots).Slots, null, true);
+    }
+
+    /// <summary>Prepares to empty a slot.</summary>
+    /// <exception cref="LuksException">There is no such slot.</exception>
+    /// <exception cref="VolumeException">The volume is a snapshot.</exception>
+    public KeySlotChange PrepareRemoval(int slot)
+    {
+        RefuseSnapshot();
+        return new KeySlotChange(volume, [Header.GetSlot(slot)], null, true);
+    }
+
+    private void RefuseSnapshot() => VolumeStore.RefuseSnapshot(volume.Name with { Snapshot = volume.Snapshot?.Name });
+
+    private (byte[] Key, IReadOnlyList<LuksSlot> Slots) Open(byte[] passphrase, int most) =>
+        Header.Unlock(passphrase, area, most)
+        ?? throw new VolumeException(
+            VolumeProblem.Invalid,
+            $"that is no passphrase of volume {volume.Name}{UserText.PassphraseHint(passphrase)}."
+        );
+}
+
+/// <summary>A change of key slots that is prepared, for <see cref="VolumePassphrases.ApplyAsync"/>.</summary>
+/// <param name="Volume">The volume.</param>
+/// <param name="Known">The slots that the change rests on. It is refused if none of them is there any more.</param>
+/// <param name="Added">The new slot's content; null to add none.</param>
+/// <param name="RemovesKnown">The known slots go.</param>
+internal sealed record KeySlotChange(
+    VolumeInfo Volume,
+    IReadOnlyList<LuksSlot> Known,
+    LuksSealedKey? Added,
+    bool RemovesKnown
+);

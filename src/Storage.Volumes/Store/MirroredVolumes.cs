@@ -1,0 +1,228 @@
+using Storage.Block;
+using Storage.Cluster;
+
+namespace Storage.Volumes;
+
+/// <summary>What mirrors do to their volumes, and what others may not. Each step can be repeated.</summary>
+internal sealed class MirroredVolumes(VolumeStore store)
+{
+    /// <summary>Gives a volume to a mirror, makes it a copy or usable again, or gives it free.</summary>
+    /// <exception cref="VolumeException">It is another mirror's, or not finished, or is to be a copy and is in
+    /// use.</exception>
+    internal async ValueTask MarkAsync(VolumeInfo info, MirrorMark mark, CancellationToken cancellation)
+    {
+        if (info.Mirror.IsSome && mark.IsSome && info.Mirror.Id != mark.Id)
+        {
+            throw Mirrored(info);
+        }
+
+        if (mark.IsSome)
+        {
+            VolumeStore.RefuseMoved(info);
+        }
+
+        // No moment could be taken of such a volume, and a mirrored one cannot be removed to repeat its command.
+        if (mark.IsSome && !info.Mirror.IsSome && (info.IsImporting || info.IsRemoving || info.Maker is not null))
+        {
+            store.RefuseUnlessWhole(info);
+        }
+
+        if (mark.IsCopy)
+        {
+            var volume = new Volume(store.Client, info, null, store);
+            await store.RunLockedAsync(
+                volume,
+                async () =>
+                {
+                    await store.ChangeHeaderAsync(
+                        info.Name,
+                        now => now with { Mirror = mark },
+                        cancellation,
+                        volume.Maintenance
+                    );
+                    await store.MakeAllLookAsync(volume, cancellation);
+                },
+                cancellation
+            );
+        }
+        else if (info.Mirror != mark)
+        {
+            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, info), info.Name, cancellation);
+            await store.ReplaceHeaderAsync(info, info with { Mirror = mark }, null, cancellation, unlessCommand: true);
+        }
+    }
+
+    /// <summary>Makes an empty copy, and its namespace if there is none.</summary>
+    internal async ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation)
+    {
+        PoolInfo pool = await store.FindPoolAsync(wanted.Name, cancellation);
+        if (!VolumeName.MayHoldVolumes(pool))
+        {
+            throw new VolumeException($"pool {pool.Name} is not for volumes here: its application is not 'block'");
+        }
+
+        if (
+            wanted.Name.Namespace is { } inside
+            && await store.TryFindEntryAsync(
+                pool.Id,
+                new VolumeName(pool.Name, VolumeNamespace.Keys + inside),
+                cancellation
+            )
+                is null
+        )
+        {
+            await store.Namespaces.CreateNamespaceAsync(
+                new VolumeNamespace(pool.Name, inside, null, null),
+                cancellation
+            );
+        }
+
+        VolumeInfo info = await store.Maps.WithMapAsync(
+            wanted with
+            {
+                Id = store.NewId(),
+                PoolId = pool.Id,
+            },
+            cancellation
+        );
+        await store.Creation.CreateAsync(info, cancellation);
+    }
+
+    /// <summary>Removes a copy with its snapshots.</summary>
+    internal async ValueTask PurgeCopyAsync(VolumeInfo copy, CancellationToken cancellation)
+    {
+        foreach (VolumeSnapshot snapshot in copy.Snapshots.Visible)
+        {
+            await store.RemoveSnapshotAsync(copy.Name with { Snapshot = snapshot.Name }, cancellation);
+        }
+
+        await store.RemoveAsync(copy.Name, null, cancellation);
+    }
+
+    /// <summary>Removes a name that an interrupted removal has left without a volume.</summary>
+    internal async ValueTask EndRemovalAsync(VolumeName name, CancellationToken cancellation)
+    {
+        if (
+            store.Client.Map!.FindPool(name.Pool) is { } pool
+            && await store.TryFindEntryAsync(pool.Id, name, cancellation) is { } entry
+            && await store.ReadHeaderAsync(pool.Id, name, VolumeStore.DecodeEntry(name, entry), cancellation) is null
+        )
+        {
+            await store.RemoveAsync(name, null, cancellation);
+        }
+    }
+
+    /// <summary>Opens a copy for writing, with the size of the moment that it is to become.</summary>
+    internal async ValueTask<Volume> OpenCopyAsync(VolumeName name, long size, CancellationToken cancellation)
+    {
+        Volume volume = await store.OpenAsync(name, null, cancellation);
+        await store.Import.SetSizeAsync(volume, size, cancellation);
+        return volume;
+    }
+
+    /// <summary>Takes a snapshot of each volume, all at one instant.</summary>
+    /// <exception cref="VolumeException">It has failed; the caller removes what there is of it.</exception>
+    internal async ValueTask CreateSnapshotsAsync(
+        IReadOnlyList<VolumeName> names,
+        string snapshot,
+        CancellationToken cancellation
+    )
+    {
+        if (names is [var only])
+        {
+            await store.CreateSnapshotAsync(only with { Snapshot = snapshot }, cancellation); // no writer has to wait
+            return;
+        }
+
+        var volumes = new List<VolumeInfo>();
+        var parts = new List<(VolumeGroupMember, ulong)>();
+        foreach (VolumeName name in names)
+        {
+            await store.Openers.WaitForCommandAsync(
+                new VolumeLockSteps(store.Client, await store.GetAsync(name, cancellation)),
+                name,
+                cancellation
+            );
+            VolumeInfo volume = await store.GetWholeAsync(name, cancellation);
+            VolumeStore.RefuseTooManySnapshots(volume);
+            volumes.Add(volume);
+            parts.Add(
+                (
+                    new VolumeGroupMember(volume.PoolId, volume.Id),
+                    await store.Authority.CreateAsync(volume.PoolId, store.NewNumber(), cancellation)
+                )
+            );
+        }
+
+        if (
+            !await store.Groups.TryGatherAsync(
+                volumes,
+                new VolumeGroupSnapshot(snapshot, store.Time.GetUtcNow().ToUnixTimeMilliseconds(), false, parts),
+                cancellation
+            )
+        )
+        {
+            throw new VolumeException(
+                VolumeProblem.Conflict,
+                "no snapshot was taken: a volume was changed meanwhile, or the cluster is too slow"
+            );
+        }
+    }
+
+    /// <summary>Gives a snapshot another name, if it has the old one.</summary>
+    internal async ValueTask RenameSnapshotAsync(
+        VolumeName volume,
+        string from,
+        string to,
+        CancellationToken cancellation
+    ) =>
+        await store.ChangeHeaderAsync(
+            volume,
+            info =>
+                info.Snapshots.Find(from) is { } snapshot
+                    ? info with
+                    {
+                        Snapshots = info.Snapshots.With(snapshot with { Name = to }),
+                    }
+                    : info,
+            cancellation
+        );
+
+    /// <summary>Refuses what would take a volume away from under its mirror.</summary>
+    internal void RefuseMirrored(VolumeInfo info)
+    {
+        if (info.Mirror.IsSome && store.MirrorOwner == 0)
+        {
+            throw Mirrored(info);
+        }
+    }
+
+    private static VolumeException Mirrored(VolumeInfo info) =>
+        new(
+            VolumeProblem.InUse,
+            $"volume {info.Name} is mirrored, alone or in a group: 'storage mirror disable' ends that"
+        );
+
+    internal void RefuseCopy(VolumeInfo info)
+    {
+        if (info is { Mirror.IsCopy: true, Snapshot: null } && store.MirrorOwner == 0)
+        {
+            throw new VolumeException(
+                VolumeProblem.InUse,
+                $"volume {info.Name} is a mirror's copy: 'storage mirror promote' makes it usable, "
+                    + "'storage mirror test-failover' a clone of it"
+            );
+        }
+    }
+
+    internal void RefuseMirrorsSnapshot(VolumeInfo info, string snapshot)
+    {
+        if (info.Mirror.Owns(snapshot) && store.MirrorOwner == 0)
+        {
+            throw new VolumeException(
+                VolumeProblem.InUse,
+                $"snapshot {snapshot} is the mirror's, which removes it when it has a newer one"
+            );
+        }
+    }
+}

@@ -1,0 +1,102 @@
+using System.Text;
+using Storage.Block;
+using Storage.Client;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>What is left of volumes that were moved: an old name and a header, which lead to the new place.</summary>
+internal sealed class MovedVolumes(VolumeStore store)
+{
+    /// <summary>The refusal of an old name that leads nowhere.</summary>
+    internal static VolumeException Gone(VolumeName name) =>
+        new(VolumeProblem.NotFound, $"volume {name} was moved, and is gone there: remove what is left of its name");
+
+    /// <summary>Finds the present name of a volume that was moved.</summary>
+    /// <exception cref="VolumeException">It is gone, or in the trash, or has no name yet.</exception>
+    internal async ValueTask<VolumeName> FindNameAsync(
+        VolumeInfo old,
+        VolumePlace place,
+        CancellationToken cancellation = default
+    )
+    {
+        if (await new VolumeNames(store).FindAsync(place.PoolId, place.Id, cancellation) is { } found)
+        {
+            // A former name must not be followed: it may belong to another volume by now.
+            return found.IsFormer
+                ? throw new VolumeException(
+                    VolumeProblem.NotFound,
+                    $"volume {old.Name} was moved to {found.Name}, and that was removed: restore it from the trash, or "
+                        + "remove the old name too"
+                )
+                : found.Name;
+        }
+
+        throw await ReadAsync(place, cancellation) is null
+            ? Gone(old.Name)
+            : new VolumeException(
+                VolumeProblem.Interrupted,
+                $"volume {old.Name} is being moved: if nobody is at it, repeat 'storage volume move'"
+            );
+    }
+
+    /// <summary>Opens a volume only in the pool that its name says, for a caller who has checked the rights to that
+    /// pool.</summary>
+    /// <exception cref="VolumeException">It cannot be opened, or the name is the old one of a moved volume.</exception>
+    internal async ValueTask<Volume> OpenInPlaceAsync(VolumeName name, CancellationToken cancellation)
+    {
+        Volume volume = await store.OpenAsync(name, null, cancellation);
+        return volume.Info.Name.Pool == name.Pool
+            ? volume
+            : throw new VolumeException(VolumeProblem.NotFound, $"volume {name} was moved: use its new name");
+    }
+
+    /// <summary>Refuses the removal of what is left while it holds data that the moved volume lacks.</summary>
+    internal async ValueTask RefuseWhileNeededAsync(VolumeInfo info, CancellationToken cancellation)
+    {
+        if (
+            info.MovedTo is { } place
+            && await ReadAsync(place, cancellation) is { } moved
+            && (moved.Parent?.VolumeId == info.Id || moved.FormerParent?.VolumeId == info.Id)
+        )
+        {
+            throw new VolumeException(
+                VolumeProblem.InUse,
+                $"volume {info.Name} is still being moved: repeat 'storage volume move' to its end first"
+            );
+        }
+    }
+
+    /// <summary>Before what is left of a moved volume goes, whatever leads to it is made to lead to the new place:
+    /// groups, and the old name of an earlier move. Does nothing for other volumes.</summary>
+    internal async ValueTask HandOverAsync(VolumeInfo left, CancellationToken cancellation)
+    {
+        if (left.MovedTo is not { } place)
+        {
+            return;
+        }
+
+        await store.Groups.ReplaceMemberAsync(left.Place, place, cancellation);
+        while (
+            left.MovedFrom is { } first
+            && await ReadAsync(first, cancellation) is { } earlier
+            && earlier.MovedTo == left.Place
+        )
+        {
+            ObjectOperation note = new ObjectOperation().Add(OperationCode.AssertExists);
+            VolumeStore.Put(note, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(first.ToString()));
+            string header = VolumeInfo.HeaderObjectOf(place.Id);
+            ResultCode result = await store.TryRunAsync(place.PoolId, header, note, cancellation, evenIfFull: true);
+            VolumeStore.ThrowUnless(
+                result is ResultCode.Ok or ResultCode.NotFound or ResultCode.NoSuchPool,
+                result,
+                $"note where volume {left.Name} came from"
+            );
+            await store.TryReplaceHeaderAsync(earlier, earlier with { RollingBackTo = place.ToString() }, cancellation);
+        }
+    }
+
+    /// <summary>Reads a header by its place; null if it is gone, or its pool is.</summary>
+    internal ValueTask<VolumeInfo?> ReadAsync(VolumePlace place, CancellationToken cancellation) =>
+        store.ReadHeaderAsync(place.PoolId, store.Clones.NameWithout(place.PoolId, place.Id), place.Id, cancellation);
+}

@@ -1,0 +1,191 @@
+using Storage.Block;
+
+namespace Storage.Volumes;
+
+/// <summary>Who has volumes open.</summary>
+internal sealed class OpenerCalls(VolumeStore store)
+{
+    internal static readonly TimeSpan s_glance = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>Makes a process known that opens volumes for others.</summary>
+    /// <param name="name">Its name, unique and the same at each start, as in the locks that it holds; at most
+    /// <see cref="VolumeLockRecord.LongestHolder"/> bytes.</param>
+    /// <param name="address">Where it listens, HOST:PORT, as other machines reach it: who is refused there knows that
+    /// it has ended. Empty if there is no such address.</param>
+    /// <returns>The process, to be used on the client's loop.</returns>
+    internal VolumeGateway CreateGateway(string name, string address = "") =>
+        new(store, store.Client, store.Time, store.NewNumber(), name, address);
+
+    /// <summary>Has the clients of a volume come back, so that they see its new size: gateways end their connections in
+    /// good order.</summary>
+    /// <param name="name">The volume, or a snapshot of it.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>Those who had it open and were asked; dead gateways' clients have to come back anyway.</returns>
+    /// <exception cref="VolumeException">No such volume, or a gateway that is alive does not do what it is
+    /// asked.</exception>
+    internal ValueTask<IReadOnlyList<VolumeOpener>> ReconnectAsync(
+        VolumeName name,
+        CancellationToken cancellation = default
+    ) => AskAsync(name, GatewayRequest.Reconnect, cancellation);
+
+    /// <summary>Has gateways forget clients of a volume that are not connected and will not come back. Those that are
+    /// connected stay.</summary>
+    /// <param name="name">The volume, or a snapshot of it.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>Those who had it open and were asked.</returns>
+    /// <exception cref="VolumeException">No such volume, or a gateway that is alive does not do what it is
+    /// asked.</exception>
+    internal ValueTask<IReadOnlyList<VolumeOpener>> ForgetAbsentAsync(
+        VolumeName name,
+        CancellationToken cancellation = default
+    ) => AskAsync(name, GatewayRequest.Forget, cancellation);
+
+    internal async ValueTask<IReadOnlyList<VolumeOpener>> AskAsync(
+        VolumeName name,
+        GatewayRequest request,
+        CancellationToken cancellation
+    )
+    {
+        VolumeInfo info = await store.GetAsync(name, cancellation);
+        var asked = new List<VolumeOpener>();
+        foreach (
+            IGrouping<string, VolumeOpener> gateway in info.Openers.All.GroupBy(
+                opener => opener.Gateway,
+                StringComparer.Ordinal
+            )
+        )
+        {
+            if (await GatewayRequests.AddAsync(store.Client, info.PoolId, gateway.Key, request, info.Id, cancellation))
+            {
+                asked.AddRange(gateway);
+            }
+        }
+
+        Action<string>? notice = store.Waiting;
+        var gateways = new GatewayWatch(store.Client, info.PoolId, store.Time, store.LockTimes);
+        long began = store.Time.GetTimestamp();
+        foreach (VolumeOpener opener in asked.ToArray())
+        {
+            while (
+                await GatewayRequests.ContainsAsync(
+                    store.Client,
+                    info.PoolId,
+                    opener.Gateway,
+                    request,
+                    info.Id,
+                    cancellation
+                )
+            )
+            {
+                GatewayState state = await gateways.LookAsync(opener.Gateway, opener.Instance, cancellation);
+                if (state == GatewayState.Dead)
+                {
+                    asked.Remove(opener);
+                    break;
+                }
+
+                if (state == GatewayState.Alive && store.Time.GetElapsedTime(began) > store.LockTimes.Patience)
+                {
+                    throw new VolumeException(
+                        VolumeProblem.InUse,
+                        $"gateway {opener.Gateway}, which has volume {name} open, does not react: look at its log"
+                    );
+                }
+
+                if (notice is not null && store.Time.GetElapsedTime(began) > store.LockTimes.Poll * 2)
+                {
+                    notice($"waiting up to {store.LockTimes.Patience.TotalSeconds:0} s for gateway {opener.Gateway}");
+                    notice = null;
+                }
+
+                await Task.Delay(s_glance, store.Time, cancellation);
+            }
+        }
+
+        return asked;
+    }
+
+    /// <summary>When a gateway that has a volume open last showed that it is alive, by its own clock.</summary>
+    /// <param name="info">The volume.</param>
+    /// <param name="opener">One of those who have it open.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The time; null if it is known to have ended.</returns>
+    internal async ValueTask<DateTimeOffset?> GetLastSeenAsync(
+        VolumeInfo info,
+        VolumeOpener opener,
+        CancellationToken cancellation = default
+    ) =>
+        (await GatewayLife.ListAsync(store.Client, info.PoolId, opener.Gateway, cancellation)).FirstOrDefault(life =>
+            life.Instance == opener.Instance
+        )
+            is { } life
+            ? DateTimeOffset.FromUnixTimeMilliseconds(life.TimeUnixMilliseconds)
+            : null;
+
+    /// <summary>Waits until no command changes the volume as a whole, and gives up one that has died.</summary>
+    /// <exception cref="VolumeException">A command that is alive goes on doing so, or the volume is gone.</exception>
+    internal async ValueTask<VolumeHead> WaitForCommandAsync(
+        VolumeLockSteps steps,
+        VolumeName name,
+        CancellationToken cancellation
+    )
+    {
+        VolumeLockRecord? first = null;
+        while (true)
+        {
+            VolumeHead head = await steps.ReadAsync(cancellation);
+            if (head.Maintenance == 0)
+            {
+                return head;
+            }
+
+            if (head.Lock is not { } held || held.Owner != head.Maintenance)
+            {
+                // A build that knows nothing of commands took the lock over.
+                await steps.ForgetMaintenanceAsync(head.Maintenance, cancellation);
+                continue;
+            }
+
+            if (first is not null && first.Owner == held.Owner && first.Renewals != held.Renewals)
+            {
+                throw new VolumeException(
+                    VolumeProblem.InUse,
+                    $"volume {name} is being changed by {held.Holder}: try again when that is done"
+                );
+            }
+
+            first = held;
+            if (steps.SeemsDead(held, store.Time, store.LockTimes.Patience))
+            {
+                await steps.FenceAsync(store.Authority, held, cancellation);
+                await steps.TryReplaceAsync(held, null, cancellation);
+                continue;
+            }
+
+            await Task.Delay(s_glance, store.Time, cancellation);
+        }
+    }
+
+    // Whether all who read a snapshot have died; throws if one is alive.
+    internal static async ValueTask<bool> HaveAllDiedAsync(
+        GatewayWatch gateways,
+        VolumeInfo info,
+        VolumeSnapshot snapshot,
+        CancellationToken cancellation
+    )
+    {
+        bool dead = true;
+        foreach (VolumeOpener opener in info.Openers.All.Where(opener => opener.Snapshot == snapshot.Id))
+        {
+            GatewayState state = await gateways.LookAsync(opener.Gateway, opener.Instance, cancellation);
+            if (state == GatewayState.Alive && opener.ClientCount > 0)
+            {
+                throw MaintenanceLock.InUse($"snapshot {info.Name with { Snapshot = snapshot.Name }}", opener);
+            }
+
+            dead &= state == GatewayState.Dead;
+        }
+
+        return dead;
+    }
+}

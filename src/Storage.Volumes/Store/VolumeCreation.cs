@@ -1,0 +1,219 @@
+using System.Text;
+using Storage.Block;
+using Storage.Client;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// Gives new volumes their headers and names, so that a killed command leaves nothing that cannot be found again.
+/// A command first notes its intent in the directory, under <c>.creating/NAME@ID</c>. Then it writes the header. Then
+/// it enters the name, in one operation that needs the intent and removes it. Whoever finds the name taken, by its own
+/// volume or another, revokes the other intents for that name, removes their headers, and forgets them.
+/// </summary>
+internal sealed class VolumeCreation(VolumeStore store)
+{
+    /// <summary>How the keys of intents begin.</summary>
+    internal const string Keys = ".creating/";
+
+    private static readonly byte[] s_valid = [VolumeStore.EntryVersion, 0];
+    private static readonly byte[] s_revoked = [VolumeStore.EntryVersion, 1];
+
+    /// <summary>Creates a volume that needs nothing between its header and its name.</summary>
+    /// <exception cref="VolumeException">The name is taken, or its namespace is missing or full.</exception>
+    internal async ValueTask CreateAsync(VolumeInfo info, CancellationToken cancellation)
+    {
+        await BeginAsync(info, 0, cancellation);
+        await FinishAsync(info, 0, cancellation);
+    }
+
+    /// <summary>Notes the intent and writes the header.</summary>
+    /// <exception cref="VolumeException">The name is taken.</exception>
+    internal async ValueTask BeginAsync(VolumeInfo info, ulong maker, CancellationToken cancellation)
+    {
+        ObjectOperation note = new ObjectOperation()
+            .Add(OperationCode.CompareOmap, key: Encoding.UTF8.GetBytes(info.Name.Name))
+            .Add(OperationCode.SetOmap, key: KeyOf(info.Name.Name, info.Id), value: s_valid);
+        ResultCode result = await store.TryRunAsync(info.PoolId, VolumeStore.Directory, note, cancellation);
+        if (result == ResultCode.GuardFailed)
+        {
+            await RemoveAbandonedAsync(info.PoolId, info.Name, cancellation);
+            throw Exists(info.Name);
+        }
+
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"create volume {info.Name}");
+        await store.WriteHeaderAsync(info, cancellation, maker);
+    }
+
+    /// <summary>Enters the name. If that is refused, the volume is removed.</summary>
+    /// <exception cref="VolumeException">The name is taken, or its namespace is missing or full.</exception>
+    internal async ValueTask FinishAsync(VolumeInfo info, ulong maker, CancellationToken cancellation)
+    {
+        try
+        {
+            await EnterNameAsync(info, KeyOf(info.Name.Name, info.Id), maker, cancellation);
+        }
+        catch (Exception exception) when (exception is VolumeException or ObjectOperationException)
+        {
+            await GiveUpAsync(info, cancellation);
+            throw;
+        }
+
+        await RemoveAbandonedAsync(info.PoolId, info.Name, cancellation);
+    }
+
+    /// <summary>Removes what <see cref="BeginAsync"/> has made.</summary>
+    internal async ValueTask GiveUpAsync(VolumeInfo info, CancellationToken cancellation)
+    {
+        await store.DropAsync(info, cancellation);
+        await ForgetAsync(info.PoolId, info.Name.Name, info.Id, cancellation);
+    }
+
+    /// <summary>Enters the name of a moved volume. That needs no intent, because its source leads to it.</summary>
+    /// <exception cref="VolumeException">The name is taken, or its namespace is missing or full.</exception>
+    internal ValueTask EnterMovedAsync(VolumeInfo info, ulong owner, CancellationToken cancellation) =>
+        EnterNameAsync(info, null, owner, cancellation);
+
+    /// <summary>Removes what other commands have begun under a name that is taken now. A command that is still alive
+    /// is refused when it comes to enter the name.</summary>
+    internal async ValueTask RemoveAbandonedAsync(long pool, VolumeName name, CancellationToken cancellation)
+    {
+        string prefix = $"{Keys}{name.Name}@";
+        try
+        {
+            foreach (
+                (string key, byte[] state) in await store.Client.ReadOmapAsync(
+                    pool,
+                    VolumeStore.Directory,
+                    $"list the unfinished volumes named {name}",
+                    cancellation,
+                    prefix
+                )
+            )
+            {
+                await RemoveAbandonedAsync(pool, name, key[prefix.Length..], state, cancellation);
+            }
+        }
+        catch (Exception exception) when (VolumeRound.IsOfOne(exception))
+        {
+            // The caller's own outcome is settled, and it may lack the rights to another user's parent volume. The
+            // intent stays, so the next command for this name tries again.
+        }
+    }
+
+    /// <summary>Removes an intent whose command can no longer enter the name.</summary>
+    internal async ValueTask ForgetAsync(long pool, string name, string id, CancellationToken cancellation)
+    {
+        ResultCode result = await ChangeAsync(
+            pool,
+            new ObjectOperation().Add(OperationCode.RemoveOmap, key: KeyOf(name, id)),
+            cancellation
+        );
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"forget the unfinished volume {name}");
+    }
+
+    private static byte[] KeyOf(string name, string id) => Encoding.UTF8.GetBytes($"{Keys}{name}@{id}");
+
+    private static VolumeException Exists(VolumeName name) => new(VolumeProblem.Exists, $"volume {name} exists");
+
+    private async ValueTask RemoveAbandonedAsync(
+        long pool,
+        VolumeName name,
+        string id,
+        byte[] state,
+        CancellationToken cancellation
+    )
+    {
+        byte[] key = KeyOf(name.Name, id);
+        ObjectOperation revoke = new ObjectOperation()
+            .Add(OperationCode.CompareOmap, key: key, value: state)
+            .Add(OperationCode.SetOmap, key: key, value: s_revoked);
+        ResultCode result = await ChangeAsync(pool, revoke, cancellation);
+        if (result == ResultCode.GuardFailed)
+        {
+            return; // Its command has entered the name or given up, or another command is removing it.
+        }
+
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"revoke the unfinished volume {name}");
+        if (await store.ReadHeaderAsync(pool, name, id, cancellation) is { } header)
+        {
+            await store.DropAsync(header, cancellation);
+        }
+
+        await ForgetAsync(pool, name.Name, id, cancellation);
+    }
+
+    private async ValueTask EnterNameAsync(VolumeInfo info, byte[]? intent, ulong owner, CancellationToken cancellation)
+    {
+        byte[] key = Encoding.UTF8.GetBytes(info.Name.Name);
+        while (true)
+        {
+            ObjectOperation entry = new ObjectOperation()
+                .Add(OperationCode.CompareOmap, key: key)
+                .Add(OperationCode.SetOmap, key: key, value: VolumeStore.EncodeEntry(info.Id));
+            if (intent is not null)
+            {
+                entry
+                    .Add(OperationCode.CompareOmap, key: intent, value: s_valid)
+                    .Add(OperationCode.RemoveOmap, key: intent);
+            }
+
+            await store.Namespaces.AddToNamespaceAsync(entry, info, cancellation);
+            ResultCode result = await store.TryRunAsync(
+                info.PoolId,
+                VolumeStore.Directory,
+                entry,
+                cancellation,
+                owner: owner
+            );
+            if (result != ResultCode.GuardFailed)
+            {
+                VolumeStore.ThrowUnless(
+                    result == ResultCode.Ok,
+                    result,
+                    $"enter volume {info.Name} into the directory"
+                );
+                return;
+            }
+
+            // An operation that was sent again may find its own work in the way.
+            if (await store.TryFindEntryAsync(info.PoolId, info.Name, cancellation) is { } there)
+            {
+                if (VolumeStore.DecodeEntry(info.Name, there) == info.Id)
+                {
+                    return;
+                }
+
+                throw Exists(info.Name);
+            }
+
+            if (intent is not null && !await IsValidAsync(info, intent, cancellation))
+            {
+                if (await new VolumeNames(store).FindAsync(info.PoolId, info.Id, cancellation) is not null)
+                {
+                    return; // The name was entered, and somebody has renamed the volume since.
+                }
+
+                throw new VolumeException(
+                    VolumeProblem.Conflict,
+                    $"another volume had the name {info.Name} meanwhile: try again"
+                );
+            }
+        }
+    }
+
+    private async ValueTask<bool> IsValidAsync(VolumeInfo info, byte[] intent, CancellationToken cancellation) =>
+        await store.TryFindEntryAsync(
+            info.PoolId,
+            info.Name with
+            {
+                Name = Encoding.UTF8.GetString(intent),
+            },
+            cancellation
+        )
+            is { } state
+        && state.AsSpan().SequenceEqual(s_valid);
+
+    private ValueTask<ResultCode> ChangeAsync(long pool, ObjectOperation operation, CancellationToken cancellation) =>
+        store.TryRunAsync(pool, VolumeStore.Directory, operation, cancellation, evenIfFull: true);
+}

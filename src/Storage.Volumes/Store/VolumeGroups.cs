@@ -1,0 +1,720 @@
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// Groups of volumes. A snapshot of a group shows one instant: each volume's header says that one is being taken, then
+/// the pools' barriers move on, and every writer who learns of it waits. When all PGs of all volumes refuse those who
+/// have not learned of it, nothing is written anywhere: that is the instant. Only then the first volume goes on.
+/// </summary>
+internal sealed class VolumeGroups(VolumeStore store)
+{
+    private const int GatheringAttempts = 5;
+
+    // Of a group's record, in bytes: an operation carries it twice, to compare and to replace.
+    private const int LongestRecord = 1 << 20;
+    private const int MostMembers = 256;
+    private static readonly TimeSpan s_firstLook = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>Makes a group.</summary>
+    /// <param name="name">Its name; groups and volumes may have the same.</param>
+    /// <param name="volumes">Its volumes, which may be in several pools.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The group.</returns>
+    /// <exception cref="VolumeException">There is such a group, or no such volume.</exception>
+    internal async ValueTask<VolumeGroup> CreateGroupAsync(
+        VolumeName name,
+        IReadOnlyList<VolumeName> volumes,
+        CancellationToken cancellation = default
+    )
+    {
+        VolumeStore.RefuseSnapshot(name);
+        var group = new VolumeGroup(name, await FindMembersAsync(volumes, cancellation), []);
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        return await TryReplaceGroupAsync(pool.Id, name, null, group, cancellation)
+            ? group
+            : throw new VolumeException(VolumeProblem.Exists, $"group {name} exists");
+    }
+
+    /// <summary>Finds a group.</summary>
+    /// <exception cref="VolumeException">There is none.</exception>
+    internal async ValueTask<VolumeGroup> GetGroupAsync(VolumeName name, CancellationToken cancellation = default)
+    {
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        var operation = new ObjectOperation().Add(OperationCode.GetOmap, key: VolumeGroup.KeyOf(name));
+        using OperationResult result = await store.Client.ExecuteAsync(
+            pool.Id,
+            VolumeStore.Directory,
+            operation,
+            cancellation
+        );
+        if (result.Result == ResultCode.NotFound)
+        {
+            throw new VolumeException(VolumeProblem.NotFound, $"no group {name with { Snapshot = null }}");
+        }
+
+        result.ThrowIfFailed($"look up group {name}");
+        return VolumeGroup.Decode(name with { Snapshot = null }, result.InlineOf(0));
+    }
+
+    /// <summary>Lists a pool's groups, in bytewise order.</summary>
+    internal async ValueTask<IReadOnlyList<VolumeGroup>> ListGroupsAsync(
+        string pool,
+        CancellationToken cancellation = default
+    )
+    {
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
+            info.Id,
+            VolumeStore.Directory,
+            $"list the groups of pool {pool}",
+            cancellation,
+            VolumeGroup.Keys
+        );
+        return
+        [
+            .. entries.Select(entry =>
+                VolumeGroup.Decode(new VolumeName(pool, entry.Key[VolumeGroup.Keys.Length..]), entry.Value)
+            ),
+        ];
+    }
+
+    /// <summary>Finds a group's volumes, also those that were moved. Those that were removed are not among
+    /// them.</summary>
+    internal async ValueTask<IReadOnlyList<VolumeInfo>> ReadGroupAsync(
+        VolumeGroup group,
+        CancellationToken cancellation = default
+    )
+    {
+        var names = new VolumeNames(store);
+        var found = new List<VolumeInfo>();
+        foreach (VolumeGroupMember member in group.Members)
+        {
+            if (
+                await FindMemberAsync(names, member, cancellation) is { } volume
+                && !found.Exists(known => known.Place == volume.Place)
+            )
+            {
+                found.Add(volume);
+            }
+        }
+
+        return found;
+    }
+
+    /// <summary>Takes volumes into a group, or out of it. Snapshots that it has stay as they are.</summary>
+    /// <exception cref="VolumeException">No such group or volume.</exception>
+    internal async ValueTask<VolumeGroup> ChangeGroupAsync(
+        VolumeName name,
+        IReadOnlyList<VolumeName> added,
+        IReadOnlyList<VolumeName> removed,
+        CancellationToken cancellation = default
+    )
+    {
+        VolumeStore.RefuseSnapshot(name);
+        VolumeGroupMember[] more = await FindMembersAsync(added, cancellation);
+        HashSet<VolumeGroupMember> less = [.. await FindMembersAsync(removed, cancellation)];
+        if (less.Count > 0)
+        {
+            // The group may know a volume by the place that it was moved from.
+            var names = new VolumeNames(store);
+            foreach (VolumeGroupMember member in (await GetGroupAsync(name, cancellation)).Members)
+            {
+                if (await FindMemberAsync(names, member, cancellation) is { } volume && less.Contains(MemberOf(volume)))
+                {
+                    less.Add(member);
+                }
+            }
+        }
+
+        return await ChangeGroupAsync(
+            name,
+            group => group with { Members = [.. group.Members.Union(more).Except(less)] },
+            cancellation
+        );
+    }
+
+    /// <summary>Lets every group that has a moved volume know its new place. A volume does not know its groups, so the
+    /// groups of all pools are read.</summary>
+    internal async ValueTask ReplaceMemberAsync(VolumePlace from, VolumePlace to, CancellationToken cancellation)
+    {
+        VolumeGroupMember old = new(from.PoolId, from.Id),
+            moved = new(to.PoolId, to.Id);
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
+        foreach (PoolInfo pool in map.Pools.Where(one => VolumeName.MayHoldVolumes(one) || one.Application.Length == 0))
+        {
+            IReadOnlyList<VolumeGroup> groups;
+            try
+            {
+                groups = await ListGroupsAsync(pool.Name, cancellation);
+            }
+            catch (ObjectOperationException e) when (e.Result is ResultCode.NotPermitted or ResultCode.NoSuchPool)
+            {
+                continue; // an identity that is limited to some pools keeps its groups in those
+            }
+
+            foreach (VolumeGroup group in groups.Where(group => group.Members.Contains(old)))
+            {
+                await ChangeGroupAsync(
+                        group.Name,
+                        now =>
+                            now with
+                            {
+                                Members = [.. now.Members.Select(one => one == old ? moved : one).Distinct()],
+                            },
+                        cancellation
+                    )
+                    .OrNullAsync();
+            }
+        }
+    }
+
+    /// <summary>Removes a group; its volumes stay, and their snapshots with them.</summary>
+    /// <exception cref="VolumeException">No such group.</exception>
+    internal async ValueTask RemoveGroupAsync(VolumeName name, CancellationToken cancellation = default)
+    {
+        if (name.Snapshot is not null)
+        {
+            throw new VolumeException(
+                VolumeProblem.Invalid,
+                $"{name} names a snapshot: 'storage volume group snapshot {name} --remove' removes it"
+            );
+        }
+
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        while (!await TryReplaceGroupAsync(pool.Id, name, await GetGroupAsync(name, cancellation), null, cancellation))
+        {
+            // Somebody else changed it: look again.
+        }
+    }
+
+    /// <summary>Takes a snapshot of each of a group's volumes, all at one instant: if one of them has a write, it has
+    /// all that were acknowledged before that was sent, to whichever volume and through whichever gateway. Writes wait
+    /// meanwhile, usually for some hundredths of a second. May be called again after it was interrupted.</summary>
+    /// <param name="name">The group with the new snapshot's name.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The snapshot.</returns>
+    /// <exception cref="VolumeException">No such group, or it has no volumes, or the name is taken, or it took too
+    /// long.</exception>
+    internal async ValueTask<VolumeGroupSnapshot> CreateGroupSnapshotAsync(
+        VolumeName name,
+        CancellationToken cancellation = default
+    )
+    {
+        string wanted = VolumeStore.NeedSnapshot(name);
+        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        for (int attempt = 1; ; attempt++)
+        {
+            VolumeGroup group = await GetGroupAsync(name, cancellation);
+            if (group.Find(wanted) is { } known)
+            {
+                if (known.IsWhole)
+                {
+                    throw new VolumeException(VolumeProblem.Exists, $"snapshot {name} exists");
+                }
+
+                await GiveUpAsync(name, known, cancellation); // an attempt that was interrupted
+                group = await GetGroupAsync(name, cancellation);
+                if (group.Find(wanted) is not null)
+                {
+                    continue; // it was alive, and has finished
+                }
+            }
+
+            IReadOnlyList<VolumeInfo> volumes = await ReadForSnapshotAsync(group, wanted, cancellation);
+            var parts = new (VolumeGroupMember Volume, ulong SnapshotId)[volumes.Count];
+            for (int i = 0; i < parts.Length; i++)
+            {
+                VolumeInfo volume = volumes[i];
+                ulong id = await store.Authority.CreateAsync(volume.PoolId, store.NewNumber(), cancellation);
+                parts[i] = (new VolumeGroupMember(volume.PoolId, volume.Id), id);
+            }
+
+            // Written down first, so that whoever repeats this knows what was begun.
+            long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
+            var snapshot = new VolumeGroupSnapshot(wanted, now, false, parts);
+            PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+            if (!await TryReplaceGroupAsync(pool.Id, name, group, group.With(snapshot), cancellation))
+            {
+                continue;
+            }
+
+            VolumeGroupSnapshot whole = snapshot with { IsWhole = true };
+            if (
+                await TryGatherAsync(volumes, snapshot, cancellation)
+                && await TryReplaceSnapshotAsync(name, snapshot, whole, cancellation)
+            )
+            {
+                return whole;
+            }
+
+            await RemovePartsAsync(name, snapshot, cancellation);
+            if (attempt >= GatheringAttempts)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Conflict,
+                    $"no snapshot of group {group.Name} could be taken: its volumes were changed meanwhile, or the "
+                        + $"cluster took longer than the {store.LockTimes.LongestGathering.TotalSeconds:0} s for which "
+                        + "writes wait; try again"
+                );
+            }
+        }
+    }
+
+    /// <summary>Removes a group's snapshot from its volumes. May be called again after it was interrupted.</summary>
+    /// <exception cref="VolumeException">No such group or snapshot, or somebody has one of the snapshots
+    /// open.</exception>
+    internal async ValueTask RemoveGroupSnapshotAsync(VolumeName name, CancellationToken cancellation = default)
+    {
+        string wanted = VolumeStore.NeedSnapshot(name);
+        VolumeGroupSnapshot known = (await GetGroupAsync(name, cancellation)).Find(wanted)
+            ?? throw NoGroupSnapshot(name);
+        await RemovePartsAsync(name, known, cancellation);
+    }
+
+    // The command that began the snapshot may be alive. So its record is changed first: it then cannot declare a
+    // snapshot whole of which parts are being removed.
+    private async ValueTask GiveUpAsync(VolumeName name, VolumeGroupSnapshot begun, CancellationToken cancellation)
+    {
+        VolumeGroupSnapshot given = begun with { CreatedUnixMilliseconds = begun.CreatedUnixMilliseconds - 1 };
+        if (await TryReplaceSnapshotAsync(name, begun, given, cancellation))
+        {
+            await RemovePartsAsync(name, given, cancellation);
+        }
+    }
+
+    // False if the group's record of the snapshot is not as expected any more.
+    private async ValueTask<bool> TryReplaceSnapshotAsync(
+        VolumeName name,
+        VolumeGroupSnapshot before,
+        VolumeGroupSnapshot after,
+        CancellationToken cancellation
+    ) =>
+        after.SaysTheSameAs(
+            (
+                await ChangeGroupAsync(
+                    name,
+                    group => before.SaysTheSameAs(group.Find(before.Name)) ? group.With(after) : group,
+                    cancellation
+                )
+            ).Find(after.Name)
+        );
+
+    // By ids: another command may have taken a snapshot of the same name meanwhile, which stays.
+    private async ValueTask RemovePartsAsync(
+        VolumeName name,
+        VolumeGroupSnapshot doomed,
+        CancellationToken cancellation
+    )
+    {
+        var names = new VolumeNames(store);
+        foreach ((VolumeGroupMember member, ulong id) in doomed.Parts)
+        {
+            // What is in the trash goes with its snapshots, and takes them along when it comes back.
+            if (
+                await FindMemberAsync(names, member, cancellation) is { } volume
+                && volume.Snapshots.All.FirstOrDefault(one => one.Id == id && !one.IsKept) is { } snapshot
+            )
+            {
+                await store.RemoveSnapshotAsync(volume, snapshot.Name, cancellation);
+            }
+        }
+
+        await ChangeGroupAsync(
+            name,
+            group =>
+                group.Find(doomed.Name)?.Parts.SequenceEqual(doomed.Parts) == true ? group.Without(doomed.Name) : group,
+            cancellation
+        );
+    }
+
+    /// <summary>Makes the volumes of a group's snapshot what they were then. All are closed to guests before the
+    /// first one changes, and each stays closed until it is done. May be called again after it was
+    /// interrupted.</summary>
+    /// <param name="name">The group with the snapshot.</param>
+    /// <param name="progress">Told the share done, 0 to 1; may be null.</param>
+    /// <param name="cancellation">Stops; the volumes can then not be used until this was repeated.</param>
+    /// <returns>The volumes.</returns>
+    /// <exception cref="VolumeException">No such group or snapshot, or a volume or its snapshot is gone, or the group
+    /// has other volumes than at the snapshot, or somebody has one of them open: then all are as before.</exception>
+    internal async ValueTask<IReadOnlyList<VolumeInfo>> RollBackGroupAsync(
+        VolumeName name,
+        Action<double>? progress = null,
+        CancellationToken cancellation = default
+    )
+    {
+        string wanted = VolumeStore.NeedSnapshot(name);
+        VolumeGroup group = await GetGroupAsync(name, cancellation);
+        VolumeGroupSnapshot snapshot = group.Find(wanted) is { IsWhole: true } known
+            ? known
+            : throw NoGroupSnapshot(name);
+        var names = new VolumeNames(store);
+        var targets = new List<VolumeName>();
+        foreach ((VolumeGroupMember member, ulong id) in snapshot.Parts)
+        {
+            VolumeInfo? volume = await FindMemberAsync(names, member, cancellation);
+            VolumeSnapshot? part = volume?.Snapshots.All.FirstOrDefault(one => one.Id == id && !one.IsKept);
+            targets.Add(
+                part is null
+                    ? throw new VolumeException(
+                        VolumeProblem.NotFound,
+                        $"snapshot {name} is not whole any more: volume "
+                            + $"{volume?.Name ?? store.Clones.NameWithout(member.PoolId, member.VolumeId)} lacks it"
+                    )
+                    : volume!.Name with
+                    {
+                        Snapshot = part.Name,
+                    }
+            );
+        }
+
+        RefuseOtherMembers(name, [.. (await ReadGroupAsync(group, cancellation)).Select(one => one.Name)], targets);
+        await BeginRollbacksAsync(targets, cancellation);
+        var after = new List<VolumeInfo>();
+        foreach (VolumeName target in targets)
+        {
+            int done = after.Count;
+            after.Add(
+                await store.RollBackAsync(
+                    target,
+                    isOfGroup: true,
+                    share => progress?.Invoke((done + share) / targets.Count),
+                    cancellation
+                )
+            );
+        }
+
+        return after;
+    }
+
+    /// <summary>Waits until no snapshot of a group is being taken of an open volume.</summary>
+    internal async ValueTask WaitForGroupAsync(Volume volume)
+    {
+        long began = store.Time.GetTimestamp();
+        TimeSpan pause = s_firstLook;
+        while (true)
+        {
+            await store.RefreshAsync(volume);
+            if (!volume.IsGathering)
+            {
+                return;
+            }
+
+            if (store.Time.GetElapsedTime(began) > store.LockTimes.LongestGathering)
+            {
+                // Whoever takes the snapshot is dead or too slow, and finds out by this.
+                VolumeInfo info = volume.Info;
+                VolumeSnapshots given = info.Snapshots with
+                {
+                    All = [.. info.Snapshots.All.Select(snapshot => snapshot with { IsGathering = false })],
+                };
+                await store.TryReplaceHeaderAsync(info, info with { Snapshots = given }, default);
+                continue;
+            }
+
+            await Task.Delay(pause, store.Time);
+            pause = pause * 2 < OpenerCalls.s_glance ? pause * 2 : pause;
+        }
+    }
+
+    private async ValueTask<IReadOnlyList<VolumeInfo>> ReadForSnapshotAsync(
+        VolumeGroup group,
+        string wanted,
+        CancellationToken cancellation
+    )
+    {
+        var volumes = new List<VolumeInfo>();
+        foreach (VolumeInfo there in await ReadGroupAsync(group, cancellation))
+        {
+            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, there), there.Name, cancellation);
+            VolumeInfo volume = await store.GetWholeAsync(there.Name, cancellation);
+            if (volume.Snapshots.Find(wanted) is not null)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Exists,
+                    $"snapshot {volume.Name with { Snapshot = wanted }} exists, and does not belong to the group"
+                );
+            }
+
+            store.Mirrors.RefuseMirrorsSnapshot(volume, wanted);
+            VolumeStore.RefuseTooManySnapshots(volume);
+            volumes.Add(volume);
+        }
+
+        return volumes.Count > 0
+            ? volumes
+            : throw new VolumeException(VolumeProblem.Invalid, $"group {group.Name} has no volumes");
+    }
+
+    // False if a volume was changed meanwhile, or its writers did not wait so long.
+    internal async ValueTask<bool> TryGatherAsync(
+        IReadOnlyList<VolumeInfo> volumes,
+        VolumeGroupSnapshot snapshot,
+        CancellationToken cancellation
+    )
+    {
+        if (!await AllAsync(volumes.Select((volume, i) => TryAnnounceAsync(volume, snapshot.Parts[i].SnapshotId))))
+        {
+            return false;
+        }
+
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
+        foreach (IGrouping<long, VolumeInfo> pool in volumes.GroupBy(volume => volume.PoolId))
+        {
+            map = await store.MoveBarrierAsync([.. pool], cancellation);
+        }
+
+        await Task.WhenAll(volumes.Select(volume => store.ReachGroupsAsync(volume, map, cancellation).AsTask()));
+        return await AllAsync(volumes.Select((volume, i) => TryEndAsync(volume, snapshot.Parts[i].SnapshotId)));
+
+        static async ValueTask<bool> AllAsync(IEnumerable<Task<bool>> steps) =>
+            (await Task.WhenAll(steps)).All(isDone => isDone);
+
+        async Task<bool> TryAnnounceAsync(VolumeInfo volume, ulong id)
+        {
+            if (id <= volume.Snapshots.Newest)
+            {
+                return false; // another one was taken since; within a volume a later entry has a larger id
+            }
+
+            var part = new VolumeSnapshot(
+                id,
+                snapshot.Name,
+                volume.Size,
+                snapshot.CreatedUnixMilliseconds,
+                SnapshotState.Creating
+            )
+            {
+                ParentOverlap = volume.Parent?.Overlap ?? 0,
+                IsGathering = true,
+            };
+            VolumeInfo after = volume with { Snapshots = volume.Snapshots.Add(part) };
+            return await store.TryReplaceHeaderAsync(volume, after, cancellation, unlessCommand: true);
+        }
+
+        async Task<bool> TryEndAsync(VolumeInfo volume, ulong id)
+        {
+            while (true)
+            {
+                VolumeInfo? now = await store.ReadHeaderAsync(volume.PoolId, volume.Name, volume.Id, cancellation);
+                VolumeSnapshot? part = now?.Snapshots.All.FirstOrDefault(one => one.Id == id);
+                if (part is not { IsGathering: true })
+                {
+                    return false;
+                }
+
+                VolumeSnapshot taken = part with { State = SnapshotState.Ready, IsGathering = false };
+                VolumeInfo after = now! with { Snapshots = now.Snapshots.With(taken) };
+                if (await store.TryReplaceHeaderAsync(now, after, cancellation))
+                {
+                    return true;
+                }
+            }
+        }
+    }
+
+    // A volume that has left the group may serve something else by now, and one that has joined would not match the
+    // others after the rollback.
+    private static void RefuseOtherMembers(VolumeName snapshot, List<VolumeName> members, List<VolumeName> targets)
+    {
+        VolumeName group = snapshot with { Snapshot = null };
+        VolumeName[] then = [.. targets.Select(target => target with { Snapshot = null })];
+        string? difference =
+            then.Except(members).FirstOrDefault() is { } left
+                ? $"volume {left} has left the group since: add it again ('storage volume group add {group} {left}')"
+            : members.Except(then).FirstOrDefault() is { } joined
+                ? $"volume {joined} has joined since: take it out ('storage volume group rm {group} {joined}')"
+            : null;
+        if (difference is not null)
+        {
+            throw new VolumeException(
+                VolumeProblem.Conflict,
+                $"nothing was rolled back to {snapshot}, because {difference}, or roll single volumes back with "
+                    + "'storage volume snapshot rollback'"
+            );
+        }
+    }
+
+    // None of the volumes can be opened from here on. If one of them is in use, the others are given free again.
+    private async ValueTask BeginRollbacksAsync(List<VolumeName> targets, CancellationToken cancellation)
+    {
+        var begun = new List<VolumeName>();
+        try
+        {
+            foreach (VolumeName target in targets)
+            {
+                VolumeName whole = target with { Snapshot = null };
+                VolumeInfo before = await store.GetAsync(whole, cancellation);
+                var volume = new Volume(store.Client, before, null, store);
+                await store.RunLockedAsync(
+                    volume,
+                    async () =>
+                    {
+                        await store.ReserveForRollbackAsync(before, target.Snapshot!, cancellation);
+                        await store.ChangeHeaderAsync(
+                            whole,
+                            info =>
+                                info with
+                                {
+                                    RollingBackTo = VolumeStore.AtSnapshot(info, target.Snapshot!).Snapshot!.Name,
+                                },
+                            cancellation,
+                            volume.Maintenance
+                        );
+                    },
+                    cancellation
+                );
+                if (before.RollingBackTo is null)
+                {
+                    begun.Add(whole);
+                }
+            }
+        }
+        catch (VolumeException)
+        {
+            foreach (VolumeName whole in begun)
+            {
+                VolumeInfo info = await store.GetAsync(whole, cancellation);
+                await store.Namespaces.ReserveAsync(info, 0, cancellation);
+                await store.TryReplaceHeaderAsync(
+                    info,
+                    info with
+                    {
+                        RollingBackTo = null,
+                    },
+                    cancellation,
+                    unlessCommand: true
+                );
+            }
+
+            throw;
+        }
+    }
+
+    private async ValueTask<VolumeGroupMember[]> FindMembersAsync(
+        IReadOnlyList<VolumeName> volumes,
+        CancellationToken cancellation
+    )
+    {
+        var members = new VolumeGroupMember[volumes.Count];
+        for (int i = 0; i < members.Length; i++)
+        {
+            VolumeStore.RefuseSnapshot(volumes[i]);
+            VolumeInfo info = await store.GetAsync(volumes[i], cancellation);
+            while (info.MovedTo is { } place)
+            {
+                info = await store.GetAsync(await store.Moved.FindNameAsync(info, place, cancellation), cancellation);
+            }
+
+            members[i] = MemberOf(info);
+        }
+
+        return [.. members.Distinct()];
+    }
+
+    private static VolumeGroupMember MemberOf(VolumeInfo volume) => new(volume.PoolId, volume.Id);
+
+    // Null if it was removed, or is in the trash. A volume that was moved is followed to where it has a name.
+    private async ValueTask<VolumeInfo?> FindMemberAsync(
+        VolumeNames names,
+        VolumeGroupMember member,
+        CancellationToken cancellation
+    )
+    {
+        VolumeInfo? info = null;
+        for (VolumePlace? place = new(member.PoolId, member.VolumeId); place is not null; place = info.MovedTo)
+        {
+            if (await store.Moved.ReadAsync(place, cancellation) is not { IsRemoving: false } header)
+            {
+                return null;
+            }
+
+            if (await names.FindAsync(place.PoolId, place.Id, cancellation) is not { } found)
+            {
+                return info; // in the middle of a move, which refuses snapshots: the volume is not left out silently
+            }
+
+            if (found.IsFormer)
+            {
+                return null;
+            }
+
+            info = header with { Name = found.Name };
+        }
+
+        return info;
+    }
+
+    private async ValueTask<VolumeGroup> ChangeGroupAsync(
+        VolumeName name,
+        Func<VolumeGroup, VolumeGroup> change,
+        CancellationToken cancellation
+    )
+    {
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        while (true)
+        {
+            VolumeGroup before = await GetGroupAsync(name, cancellation);
+            VolumeGroup after = change(before);
+            if (await TryReplaceGroupAsync(pool.Id, name, before, after, cancellation))
+            {
+                return after;
+            }
+        }
+    }
+
+    // Null stands for no group.
+    private async ValueTask<bool> TryReplaceGroupAsync(
+        long pool,
+        VolumeName name,
+        VolumeGroup? before,
+        VolumeGroup? after,
+        CancellationToken cancellation
+    )
+    {
+        byte[] key = VolumeGroup.KeyOf(name);
+        byte[]? value = after?.Encode();
+        if (
+            (after?.Members.Count > MostMembers && after.Members.Count > (before?.Members.Count ?? 0))
+            || (value?.Length > LongestRecord && value.Length > before?.Encode().Length)
+        )
+        {
+            throw new VolumeException(
+                VolumeProblem.Full,
+                $"group {after!.Name} would have {after.Members.Count} volumes and {after.Snapshots.Count} snapshots; "
+                    + $"{MostMembers} volumes are allowed, and about 25000 snapshots of volumes: remove some first"
+            );
+        }
+
+        ObjectOperation operation = new ObjectOperation().Add(
+            OperationCode.CompareOmap,
+            key: key,
+            value: before?.Encode()
+        );
+        _ = value is null
+            ? operation.Add(OperationCode.RemoveOmap, key: key)
+            : operation.Add(OperationCode.SetOmap, key: key, value: value);
+        ResultCode result = await store.TryRunAsync(
+            pool,
+            VolumeStore.Directory,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
+        if (result == ResultCode.GuardFailed)
+        {
+            // What was sent again after an OSD had forgotten it finds its own work in the way.
+            var look = new ObjectOperation().Add(OperationCode.CompareOmap, key: key, value: value);
+            return await store.TryRunAsync(pool, VolumeStore.Directory, look, cancellation) == ResultCode.Ok;
+        }
+
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change group {name}");
+        return true;
+    }
+
+    private static VolumeException NoGroupSnapshot(VolumeName name) =>
+        new(VolumeProblem.NotFound, $"no snapshot {name.Snapshot} of group {name with { Snapshot = null }}");
+}

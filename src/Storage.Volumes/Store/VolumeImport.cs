@@ -1,0 +1,397 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Reactor;
+using Storage.Wire;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// Fills volumes from streams. Whatever fills one holds its lock, and until it is done nobody can open it.
+/// </summary>
+internal sealed class VolumeImport(VolumeStore store)
+{
+    private const long GrowthOfImport = 1L << 30;
+
+    /// <summary>Makes a volume of a stream's bytes. Blocks of zeroes take no space.</summary>
+    /// <param name="name">The volume, which does not exist, or whose import was interrupted.</param>
+    /// <param name="from">The stream.</param>
+    /// <param name="size">Bytes that it has; null if it is not known.</param>
+    /// <param name="progress">Told the share done, 0 to 1, if the size is known; may be null.</param>
+    /// <param name="skipHole">Moves the stream past the hole at its position, and returns the hole's bytes; null if
+    /// the stream does not know its holes.</param>
+    /// <param name="cancellation">Gives up; the volume then cannot be opened until the import was repeated.</param>
+    /// <returns>The volume.</returns>
+    /// <exception cref="VolumeException">The name is taken.</exception>
+    /// <exception cref="EndOfStreamException">There is less than the size.</exception>
+    internal async ValueTask<VolumeInfo> ImportAsync(
+        VolumeName name,
+        Stream from,
+        long? size = null,
+        Action<double>? progress = null,
+        Func<long>? skipHole = null,
+        CancellationToken cancellation = default
+    ) =>
+        await FillEmptyAsync(
+            name,
+            size ?? 0,
+            0,
+            async (volume, writes) =>
+            {
+                long at = 0;
+                for (int length = VolumePieces.LongestTransfer; length == VolumePieces.LongestTransfer; at += length)
+                {
+                    at += skipHole?.Invoke() ?? 0;
+                    if (size is null)
+                    {
+                        await MakeRoomAsync(volume, at + length, cancellation);
+                    }
+
+                    PageBuffer buffer = BufferPool.Shared.Rent(VolumePieces.LongestTransfer);
+                    try
+                    {
+                        length = await ReadUpToAsync(from, buffer, volume, cancellation);
+                        if (at + length > size)
+                        {
+                            throw new VolumeException(VolumeProblem.Invalid, $"the stream has more than {size} bytes");
+                        }
+
+                        if (at + length > volume.Size)
+                        {
+                            await SetSizeAsync(volume, at + length, cancellation);
+                        }
+                    }
+                    catch
+                    {
+                        buffer.Release();
+                        throw;
+                    }
+
+                    bool isHole = !buffer.Span[..length].ContainsAnyExcept((byte)0);
+                    await writes.AddAsync(at, buffer, isHole ? 0 : length);
+                    await DataObjects.KeepLockAsync(volume, cancellation);
+                    progress?.Invoke(size is > 0 ? (double)(at + length) / size.Value : 0);
+                }
+
+                return at < size ? throw new EndOfStreamException($"the stream ends after {at} of {size} bytes") : at;
+            },
+            cancellation
+        );
+
+    /// <summary>Brings a volume from what it was at a snapshot to what it was later somewhere else, by a stream of
+    /// <see cref="DiffWriter"/> or Ceph. Takes the snapshot that the stream names in the end.</summary>
+    /// <param name="name">The volume; made if the stream has all data and there is none.</param>
+    /// <param name="from">The stream.</param>
+    /// <param name="progress">Told the share done, 0 to 1; may be null.</param>
+    /// <param name="notice">Told what the operator should know of an import that succeeds; may be null.</param>
+    /// <param name="trustsBase">Go on although the first snapshot was copied from another than the stream's.</param>
+    /// <param name="doubt">Told each thing that could not be compared with the source; may be null.</param>
+    /// <param name="cancellation">Gives up; the volume then cannot be opened until the import was repeated.</param>
+    /// <returns>The volume.</returns>
+    /// <exception cref="VolumeException">The volume is not what the stream begins with, and stays as it is; or the
+    /// stream was cut off: then the message says where to go on.</exception>
+    /// <exception cref="MalformedDataException">The stream is damaged.</exception>
+    internal ValueTask<VolumeInfo> ImportChangesAsync(
+        VolumeName name,
+        Stream from,
+        Action<double>? progress = null,
+        Action<string>? notice = null,
+        bool trustsBase = false,
+        Action<string>? doubt = null,
+        CancellationToken cancellation = default
+    ) =>
+        new DiffImport(store, name, from, cancellation)
+        {
+            Progress = progress,
+            Notice = notice,
+            Doubt = doubt,
+            TrustsBase = trustsBase,
+        }.RunAsync();
+
+    /// <summary>Makes a volume of pieces.</summary>
+    /// <param name="name">The volume, which does not exist, or whose import was interrupted.</param>
+    /// <param name="size">Its bytes.</param>
+    /// <param name="dataOffset">Where the data begins, if it is encrypted; else 0.</param>
+    /// <param name="fill">Brings the pieces, in any order, each with its place; what it leaves out is zeroes. Called on
+    /// the loop.</param>
+    /// <param name="cancellation">Gives up; the volume then cannot be opened until this was repeated.</param>
+    /// <returns>The volume.</returns>
+    /// <exception cref="VolumeException">The name is taken.</exception>
+    internal async ValueTask<VolumeInfo> MakeOfPiecesAsync(
+        VolumeName name,
+        long size,
+        long dataOffset,
+        Func<Func<long, ReadOnlyMemory<byte>, Task>, Task> fill,
+        CancellationToken cancellation = default
+    ) =>
+        await FillEmptyAsync(
+            name,
+            size,
+            dataOffset,
+            async (volume, writes) =>
+            {
+                Task filling = fill((offset, data) => VolumePieces.AddCopyAsync(writes, offset, data));
+                await WaitAsync(volume, filling, cancellation);
+                await filling;
+                return size;
+            },
+            cancellation
+        );
+
+    /// <summary>Checks that an image may be imported under a name.</summary>
+    /// <returns>The volume whose import is to be repeated; null if the name is free.</returns>
+    /// <exception cref="VolumeException">The name is taken, or there is no such pool.</exception>
+    internal async ValueTask<VolumeInfo?> FindInterruptedAsync(VolumeName name, CancellationToken cancellation)
+    {
+        VolumeInfo? there = await TryGetAsync(name, cancellation);
+        if (there is not null)
+        {
+            RefuseUnlessReplaceable(there);
+        }
+
+        return there;
+    }
+
+    /// <summary>Finds a volume; null if its pool has none of that name.</summary>
+    internal async ValueTask<VolumeInfo?> TryGetAsync(VolumeName name, CancellationToken cancellation)
+    {
+        VolumeStore.RefuseSnapshot(name);
+        _ = await store.FindPoolAsync(name, cancellation);
+        try
+        {
+            return await store.GetAsync(name, cancellation);
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Creates a volume that nobody can open until it is filled.</summary>
+    internal ValueTask<VolumeInfo> CreateAsync(
+        VolumeName name,
+        long size,
+        long dataOffset,
+        CancellationToken cancellation
+    ) => store.CreateAsync(name, size, VolumeInfo.DefaultObjectOrder, dataOffset, VolumeInfo.Importing, cancellation);
+
+    /// <summary>Lets a function fill a volume that this command has just made (<see cref="VolumeMaker"/>) and return
+    /// its size, and opens the volume to others when all is written.</summary>
+    internal ValueTask<VolumeInfo> FillAsync(
+        VolumeInfo info,
+        Func<Volume, VolumeWrites, ValueTask<long>> fill,
+        CancellationToken cancellation
+    ) =>
+        RunLockedAsync(
+            info,
+            async volume =>
+            {
+                if (volume.Info.Maker is null)
+                {
+                    throw new VolumeException(
+                        VolumeProblem.Exists,
+                        $"an import has taken volume {info.Name} meanwhile"
+                    );
+                }
+
+                await MarkAsync(volume, ImportRecord.OfImage, cancellation);
+                await WriteAsync(volume, writes => fill(volume, writes), cancellation);
+                return await EndAsync(volume, now => now, cancellation);
+            },
+            cancellation
+        );
+
+    /// <summary>Takes a volume's lock, and lets a function work on the volume as it is then.</summary>
+    /// <exception cref="VolumeException">The volume is in use, or is neither whole nor being imported.</exception>
+    internal async ValueTask<VolumeInfo> RunLockedAsync(
+        VolumeInfo info,
+        Func<Volume, ValueTask<VolumeInfo>> work,
+        CancellationToken cancellation
+    )
+    {
+        ulong barrier = (await store.FindPoolAsync(info.Name, cancellation)).SnapshotBarrier;
+        info = await store.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation)
+            ?? throw new VolumeException(VolumeProblem.Conflict, $"volume {info.Name} was removed meanwhile");
+        var volume = new Volume(store.Client, info, await store.MakeContextAsync(info, barrier, cancellation), store);
+        await store.RunLockedAsync(
+            volume,
+            async () =>
+            {
+                await store.RefreshAsync(volume, cancellation);
+                store.RefuseUnlessWhole(
+                    volume.Info.IsImporting ? volume.Info with { RollingBackTo = null } : volume.Info
+                );
+                info = await work(volume);
+            },
+            cancellation
+        );
+        return info;
+    }
+
+    /// <summary>Shuts others out of a locked volume until <see cref="EndAsync"/>, also if this process dies.</summary>
+    internal async ValueTask BeginAsync(Volume volume, ImportRecord record, CancellationToken cancellation)
+    {
+        if (volume.Info.Maker is not null)
+        {
+            // An import takes the place of a copy or a creation that was interrupted.
+            await store.Copier.RemoveSourceSnapshotAsync(volume.Info, cancellation);
+            await ChangeAsync(volume, now => now with { Maker = null }, cancellation);
+        }
+
+        await MarkAsync(volume, record, cancellation);
+    }
+
+    private async ValueTask MarkAsync(Volume volume, ImportRecord record, CancellationToken cancellation)
+    {
+        // The record goes first: it counts only beside the mark, and the mark must never stand beside an older record.
+        await record.WriteAsync(store, volume, cancellation);
+        await ChangeAsync(volume, now => now with { RollingBackTo = VolumeInfo.Importing }, cancellation);
+        await store.MakeAllLookAsync(volume, cancellation);
+        await store.RefreshAsync(volume, cancellation);
+    }
+
+    /// <summary>Lets a function write, waits for its writes, and gives the volume the size that it returns.</summary>
+    internal async ValueTask WriteAsync(
+        Volume volume,
+        Func<VolumeWrites, ValueTask<long>> fill,
+        CancellationToken cancellation
+    )
+    {
+        var writes = new VolumeWrites(volume, VolumePieces.TransfersUnderWay);
+        long size;
+        try
+        {
+            size = await fill(writes);
+        }
+        finally
+        {
+            await writes.EndAsync();
+        }
+
+        writes.ThrowIfFailed();
+        await SetSizeAsync(volume, size, cancellation);
+    }
+
+    /// <summary>Opens a filled volume to others, in one step with a last change of its header.</summary>
+    internal async ValueTask<VolumeInfo> EndAsync(
+        Volume volume,
+        Func<VolumeInfo, VolumeInfo> change,
+        CancellationToken cancellation
+    )
+    {
+        VolumeInfo info = await ChangeAsync(volume, now => change(now) with { RollingBackTo = null }, cancellation);
+        await ImportRecord.RemoveAsync(store, volume, cancellation);
+        return info;
+    }
+
+    /// <summary>Changes the header of a locked volume.</summary>
+    internal ValueTask<VolumeInfo> ChangeAsync(
+        Volume volume,
+        Func<VolumeInfo, VolumeInfo> change,
+        CancellationToken cancellation
+    ) => store.ChangeHeaderAsync(volume.Info.Name, change, cancellation, volume.Maintenance);
+
+    // Snapshots tell that somebody still needs the volume.
+    private static void RefuseUnlessReplaceable(VolumeInfo there)
+    {
+        if (!there.IsImporting || there.Snapshots.All.Count > 0)
+        {
+            throw new VolumeException(VolumeProblem.Exists, $"volume {there.Name} exists");
+        }
+    }
+
+    private async ValueTask<VolumeInfo> FillEmptyAsync(
+        VolumeName name,
+        long size,
+        long dataOffset,
+        Func<Volume, VolumeWrites, ValueTask<long>> fill,
+        CancellationToken cancellation
+    )
+    {
+        VolumeStore.CheckSize(size);
+        if (dataOffset > 0)
+        {
+            await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        }
+
+        VolumeInfo? there = await FindInterruptedAsync(name, cancellation);
+        return await RunLockedAsync(
+            there ?? await CreateAsync(name, size, dataOffset, cancellation),
+            async volume =>
+            {
+                // Again, with the lock: a second import under this name may have ended, or died, meanwhile.
+                RefuseUnlessReplaceable(volume.Info);
+                bool isUsed =
+                    there is not null || await ImportRecord.ReadAsync(store, volume.Info, cancellation) is not null;
+                await BeginAsync(volume, ImportRecord.OfImage, cancellation);
+                if (isUsed)
+                {
+                    // It may have data where this image has none. The offset may never lie beyond the size.
+                    await ChangeAsync(volume, now => now with { DataOffset = 0 }, cancellation);
+                    await store.RefreshAsync(volume, cancellation);
+                    await SetSizeAsync(volume, 0, cancellation);
+                    await SetSizeAsync(volume, size, cancellation);
+                }
+
+                await WriteAsync(volume, writes => fill(volume, writes), cancellation);
+                return await EndAsync(volume, now => now with { DataOffset = dataOffset }, cancellation);
+            },
+            cancellation
+        );
+    }
+
+    // A volume of unknown size grows in large steps. A namespace's quota may have no room for those, so volumes in one
+    // grow by what has come.
+    private ValueTask MakeRoomAsync(Volume volume, long size, CancellationToken cancellation) =>
+        size > volume.Size && volume.Info.Name.Namespace is null
+            ? SetSizeAsync(volume, Math.Min(size + GrowthOfImport, VolumeInfo.LargestSize), cancellation)
+            : default;
+
+    // With a command's lock.
+    internal async ValueTask SetSizeAsync(Volume volume, long size, CancellationToken cancellation)
+    {
+        if (size < volume.Size)
+        {
+            await store.CutAsync(volume, size, cancellation);
+        }
+        else if (size > volume.Size)
+        {
+            VolumeStore.CheckSize(size);
+            VolumeInfo after = volume.Info with { Size = size };
+            await store.Namespaces.GrowInNamespaceAsync(after, cancellation);
+            await store.ReplaceHeaderAsync(volume.Info, after, volume.Maintenance, cancellation);
+        }
+
+        await store.RefreshAsync(volume, cancellation);
+    }
+
+    private async ValueTask<int> ReadUpToAsync(
+        Stream from,
+        PageBuffer buffer,
+        Volume volume,
+        CancellationToken cancellation
+    )
+    {
+        int done = 0;
+        for (int count = -1; count != 0 && done < VolumePieces.LongestTransfer; done += count)
+        {
+            Task<int> reading = from.ReadAsync(buffer.Memory[done..VolumePieces.LongestTransfer], cancellation)
+                .AsTask();
+            await WaitAsync(volume, reading, cancellation);
+            count = await reading;
+        }
+
+        return done;
+    }
+
+    // Whoever writes into the pipe may take its time: the lock is kept meanwhile.
+    internal async ValueTask WaitAsync(Volume? volume, Task reading, CancellationToken cancellation)
+    {
+        while (!reading.IsCompleted && volume?.Maintenance is not null)
+        {
+            using var stop = new CancellationTokenSource();
+            await Task.WhenAny(reading, Task.Delay(store.LockTimes.Renewal, store.Time, stop.Token));
+            stop.Cancel();
+            await DataObjects.KeepLockAsync(volume, cancellation);
+        }
+    }
+}

@@ -1,0 +1,90 @@
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Wire;
+
+namespace Storage.Volumes;
+
+/// <summary>A volume of a pool's directory.</summary>
+/// <param name="Name">Its name.</param>
+/// <param name="Info">Its header; null if that is damaged, or if an interrupted removal has left only the name.</param>
+/// <param name="Damage">Why the header cannot be read, which includes that a later release wrote it; else null.</param>
+internal sealed record ListedVolume(VolumeName Name, VolumeInfo? Info, string? Damage = null);
+
+/// <summary>Reads the headers of many volumes, several at a time and with one operation for each.</summary>
+/// <param name="store">The volumes.</param>
+internal sealed class VolumeListing(VolumeStore store)
+{
+    private const int UnderWay = 128;
+
+    /// <summary>Reads the volumes of a pool.</summary>
+    /// <param name="pool">The pool's name.</param>
+    /// <param name="prefix">How the names of interest begin: empty, or a namespace and a slash.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volumes in the order of their names, without those that were removed meanwhile.</returns>
+    /// <exception cref="VolumeException">There is no such pool.</exception>
+    public async ValueTask<IReadOnlyList<ListedVolume>> ReadAsync(
+        string pool,
+        string prefix,
+        CancellationToken cancellation
+    )
+    {
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
+            info.Id,
+            VolumeStore.Directory,
+            $"list the volumes of pool {pool}",
+            cancellation,
+            prefix
+        );
+        entries.RemoveAll(entry => entry.Key.StartsWith('.')); // the trash, groups and namespaces
+        List<ListedVolume?> volumes = await EachAsync(entries, entry =>
+            ReadAsync(info.Id, new VolumeName(pool, entry.Key), entry.Value, cancellation)
+        );
+        return [.. volumes.OfType<ListedVolume>()];
+    }
+
+    /// <summary>Calls a function for each item, several at a time.</summary>
+    /// <returns>The results, in the order of the items.</returns>
+    public static async ValueTask<List<TResult>> EachAsync<T, TResult>(
+        IEnumerable<T> items,
+        Func<T, Task<TResult>> read
+    )
+    {
+        var results = new List<TResult>();
+        foreach (T[] some in items.Chunk(UnderWay))
+        {
+            results.AddRange(await Task.WhenAll(some.Select(read)));
+        }
+
+        return results;
+    }
+
+    private async Task<ListedVolume?> ReadAsync(
+        long pool,
+        VolumeName name,
+        byte[] entry,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            // Without a header, the directory tells whether the volume is gone, or its name was given to another one.
+            VolumeInfo info = await store.ReadHeaderAsync(
+                pool,
+                name,
+                VolumeStore.DecodeEntry(name, entry),
+                cancellation
+            ) ?? await store.GetAsync(name, cancellation);
+            return new ListedVolume(name, info);
+        }
+        catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
+        {
+            return e.Problem == VolumeProblem.Removing ? new ListedVolume(name, null) : null;
+        }
+        catch (MalformedDataException e)
+        {
+            return new ListedVolume(name, null, e.Message);
+        }
+    }
+}

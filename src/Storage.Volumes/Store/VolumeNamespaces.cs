@@ -1,0 +1,298 @@
+using System.Text;
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// Namespaces. A volume's key in its pool's directory is NAMESPACE/NAME; whatever brings one there looks at the limits,
+/// and changes the namespace's own entry in the same step.
+/// </summary>
+internal sealed class VolumeNamespaces(VolumeStore store)
+{
+    /// <summary>Makes a namespace.</summary>
+    /// <exception cref="VolumeException">It exists, or its name is not valid, or there is no such pool.</exception>
+    internal async ValueTask CreateNamespaceAsync(VolumeNamespace wanted, CancellationToken cancellation = default)
+    {
+        if (!VolumeName.IsValidPart(wanted.Name))
+        {
+            throw new VolumeException(VolumeProblem.Invalid, $"namespace name '{wanted.Name}' is not valid");
+        }
+
+        if (!await TryReplaceAsync(null, wanted, cancellation))
+        {
+            throw new VolumeException(VolumeProblem.Exists, $"namespace {wanted} exists");
+        }
+    }
+
+    /// <summary>Changes a namespace's limits. Volumes that are beyond them stay.</summary>
+    /// <returns>The namespace as it is now.</returns>
+    /// <exception cref="VolumeException">There is none.</exception>
+    internal async ValueTask<VolumeNamespace> ChangeNamespaceAsync(
+        string pool,
+        string name,
+        Func<VolumeNamespace, VolumeNamespace> change,
+        CancellationToken cancellation = default
+    )
+    {
+        while (true)
+        {
+            VolumeNamespace before = await GetNamespaceAsync(pool, name, cancellation);
+            VolumeNamespace after = change(before);
+            if (await TryReplaceAsync(before, after, cancellation))
+            {
+                return after;
+            }
+        }
+    }
+
+    /// <summary>Changes how fast clients of a namespace's volumes together may be, also of those that are
+    /// open.</summary>
+    /// <returns>The new limits, when the gateways that have such volumes open know them.</returns>
+    /// <exception cref="VolumeException">There is no such namespace, or a gateway that is alive does not look at what
+    /// it is asked.</exception>
+    internal async ValueTask<VolumeLimits> ChangeGroupLimitsAsync(
+        string pool,
+        string name,
+        Func<VolumeLimits, VolumeLimits> change,
+        CancellationToken cancellation = default
+    )
+    {
+        VolumeNamespace after = await ChangeNamespaceAsync(
+            pool,
+            name,
+            before => before with { Limits = change(before.Limits) },
+            cancellation
+        );
+        await Task.WhenAll(
+            (await ReadMembersAsync(after, cancellation))
+                .Where(volume => volume.Openers.All.Count > 0)
+                .Select(volume => store.Openers.AskAsync(volume.Name, GatewayRequest.Look, cancellation).AsTask())
+        );
+        return after.Limits;
+    }
+
+    /// <summary>Removes a namespace without volumes.</summary>
+    /// <exception cref="VolumeException">There is none, or it has volumes.</exception>
+    internal async ValueTask RemoveNamespaceAsync(string pool, string name, CancellationToken cancellation = default)
+    {
+        while (true)
+        {
+            VolumeNamespace before = await GetNamespaceAsync(pool, name, cancellation);
+            IReadOnlyList<VolumeInfo> volumes = await ReadMembersAsync(before, cancellation);
+            if (volumes.Count > 0)
+            {
+                throw new VolumeException(
+                    VolumeProblem.InUse,
+                    $"namespace {before} has {volumes.Count} volumes: remove them first"
+                );
+            }
+
+            if (await TryReplaceAsync(before, null, cancellation))
+            {
+                return;
+            }
+        }
+    }
+
+    /// <summary>Lists a pool's namespaces with what is in them.</summary>
+    /// <exception cref="VolumeException">There is no such pool.</exception>
+    internal async ValueTask<IReadOnlyList<NamespaceUsage>> ListNamespacesAsync(
+        string pool,
+        CancellationToken cancellation = default
+    )
+    {
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        var usages = new List<NamespaceUsage>();
+        foreach (
+            (string key, byte[] value) in await store.Client.ReadOmapAsync(
+                info.Id,
+                VolumeStore.Directory,
+                $"list the namespaces of pool {pool}",
+                cancellation,
+                VolumeNamespace.Keys
+            )
+        )
+        {
+            var found = VolumeNamespace.Decode(pool, key, value);
+            IReadOnlyList<VolumeInfo> volumes = await ReadMembersAsync(found, cancellation);
+            usages.Add(new NamespaceUsage(found, volumes.Count, Sum(volumes.Select(volume => volume.UsableSize))));
+        }
+
+        return usages;
+    }
+
+    /// <summary>Adds to a step that brings a volume into a namespace what keeps the namespace's limits.</summary>
+    /// <param name="operation">The step on the pool's directory. Its guard fails if somebody else changed the namespace
+    /// meanwhile.</param>
+    /// <param name="volume">The volume with the name that it is to have.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="VolumeException">There is no such namespace, or it is full.</exception>
+    internal async ValueTask AddToNamespaceAsync(
+        ObjectOperation operation,
+        VolumeInfo volume,
+        CancellationToken cancellation
+    )
+    {
+        if (volume.Name.Namespace is not { } name)
+        {
+            return;
+        }
+
+        VolumeNamespace before = await GetNamespaceAsync(volume.Name.Pool, name, cancellation);
+        if (before.MostBytes is not null || before.MostVolumes is not null)
+        {
+            IReadOnlyList<VolumeInfo> others =
+            [
+                .. (await ReadMembersAsync(before, cancellation)).Where(other => other.Id != volume.Id),
+            ];
+            long bytes = Sum(others.Select(other => Math.Max(other.Size, other.GrowingTo) - other.DataOffset));
+            if (others.Count + 1 > before.MostVolumes)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Full,
+                    $"namespace {before} may have {before.MostVolumes} volumes, and has them"
+                );
+            }
+
+            if (volume.UsableSize > before.MostBytes - bytes)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Full,
+                    $"namespace {before} may have {before.MostBytes} bytes: {bytes} are in use, and volume "
+                        + $"{volume.Name} would have {volume.UsableSize}"
+                );
+            }
+        }
+
+        byte[] key = Encoding.UTF8.GetBytes(before.Key);
+        operation
+            .Add(OperationCode.CompareOmap, key: key, value: before.Encode())
+            .Add(OperationCode.SetOmap, key: key, value: (before with { Changes = before.Changes + 1 }).Encode());
+    }
+
+    // Before a volume's header says that it is larger. The room is reserved in the header first. Otherwise one volume
+    // could pass the check, and a second one pass it too before the first has grown. The new size ends the reservation.
+    internal async ValueTask GrowInNamespaceAsync(VolumeInfo after, CancellationToken cancellation)
+    {
+        if (after.Name.Namespace is null)
+        {
+            return;
+        }
+
+        await ReserveAsync(after, after.Size, cancellation);
+        try
+        {
+            ResultCode result;
+            do
+            {
+                var operation = new ObjectOperation();
+                await AddToNamespaceAsync(operation, after, cancellation);
+                result = await store.TryRunAsync(
+                    after.PoolId,
+                    VolumeStore.Directory,
+                    operation,
+                    cancellation,
+                    evenIfFull: true
+                );
+            } while (result == ResultCode.GuardFailed);
+
+            VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the namespace of volume {after.Name}");
+        }
+        catch (VolumeException)
+        {
+            await ReserveAsync(after, 0, cancellation);
+            throw;
+        }
+    }
+
+    /// <summary>Reserves room for a volume's growth, in place of what it had reserved; 0 gives that back.</summary>
+    internal async ValueTask ReserveAsync(VolumeInfo volume, long size, CancellationToken cancellation)
+    {
+        ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
+        VolumeStore.Put(operation, VolumeInfo.GrowthAttribute, HeaderNumber.Encode((ulong)size));
+        ResultCode result = await store.TryRunAsync(
+            volume.PoolId,
+            volume.HeaderObject,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {volume.Name}");
+    }
+
+    // 8192 thin volumes of the largest size have more bytes than a long can count.
+    private static long Sum(IEnumerable<long> sizes) =>
+        sizes.Aggregate(0L, (sum, size) => size > long.MaxValue - sum ? long.MaxValue : sum + size);
+
+    internal async ValueTask<VolumeNamespace> GetNamespaceAsync(
+        string pool,
+        string name,
+        CancellationToken cancellation
+    )
+    {
+        var key = new VolumeName(pool, VolumeNamespace.Keys + name);
+        PoolInfo info = await store.FindPoolAsync(key, cancellation);
+        return await store.TryFindEntryAsync(info.Id, key, cancellation) is { } entry
+            ? VolumeNamespace.Decode(pool, key.Name, entry)
+            : throw new VolumeException(
+                VolumeProblem.NotFound,
+                $"no namespace {pool}/{name}; 'storage volume namespace create' makes one"
+            );
+    }
+
+    private async ValueTask<IReadOnlyList<VolumeInfo>> ReadMembersAsync(
+        VolumeNamespace of,
+        CancellationToken cancellation
+    )
+    {
+        PoolInfo pool = await store.FindPoolAsync(new VolumeName(of.Pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
+            pool.Id,
+            VolumeStore.Directory,
+            $"list the volumes of namespace {of}",
+            cancellation,
+            of.Name + "/"
+        );
+        VolumeInfo?[] volumes = await Task.WhenAll(
+            entries.Select(entry =>
+            {
+                var name = new VolumeName(of.Pool, entry.Key);
+                return store
+                    .ReadHeaderAsync(pool.Id, name, VolumeStore.DecodeEntry(name, entry.Value), cancellation)
+                    .AsTask();
+            })
+        );
+        return [.. volumes.OfType<VolumeInfo>()];
+    }
+
+    private async ValueTask<bool> TryReplaceAsync(
+        VolumeNamespace? before,
+        VolumeNamespace? after,
+        CancellationToken cancellation
+    )
+    {
+        VolumeNamespace known = (before ?? after)!;
+        PoolInfo pool = await store.FindPoolAsync(new VolumeName(known.Pool, ""), cancellation);
+        byte[] key = Encoding.UTF8.GetBytes(known.Key);
+        var operation = new ObjectOperation().Add(OperationCode.CompareOmap, key: key, value: before?.Encode() ?? []);
+        _ = after is null
+            ? operation.Add(OperationCode.RemoveOmap, key: key)
+            : operation.Add(
+                OperationCode.SetOmap,
+                key: key,
+                value: (after with { Changes = known.Changes + 1 }).Encode()
+            );
+        ResultCode result = await store.TryRunAsync(
+            pool.Id,
+            VolumeStore.Directory,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
+        VolumeStore.ThrowUnless(result is ResultCode.Ok or ResultCode.GuardFailed, result, $"change namespace {known}");
+        return result == ResultCode.Ok;
+    }
+}

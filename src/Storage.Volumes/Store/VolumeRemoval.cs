@@ -1,0 +1,198 @@
+using System.Text;
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>Removes volumes for good. Everything that can refuse is checked first. Then the header says that the volume
+/// is being removed, and from there on any later call goes on with the removal. The name goes last.</summary>
+internal sealed class VolumeRemoval(VolumeStore store)
+{
+    /// <summary>Removes a volume with all its data. May be called again after it was interrupted.</summary>
+    /// <param name="name">Its name, or the <see cref="TrashedVolume.Key"/> of one in the trash.</param>
+    /// <param name="withSnapshots">Also if it has snapshots, which go too.</param>
+    /// <param name="progress">Told the share done, 0 to 1; may be null.</param>
+    /// <param name="cancellation">Stops; the volume then stays in the state of being removed.</param>
+    /// <param name="expected">The entry that the directory must still have under that name; null for any.</param>
+    /// <param name="onlyUnfinished">Refuses if the volume is not being imported or made any more.</param>
+    /// <returns>When nothing is left of it.</returns>
+    /// <exception cref="VolumeException">There is no such volume, or it has snapshots, or somebody has it or one of its
+    /// snapshots open: then nothing was changed.</exception>
+    internal async ValueTask RemoveAsync(
+        VolumeName name,
+        bool withSnapshots,
+        Action<double>? progress,
+        CancellationToken cancellation,
+        byte[]? expected = null,
+        bool onlyUnfinished = false
+    )
+    {
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        byte[] entry = await ReadEntryAsync(pool.Id, name, expected, cancellation);
+        bool isKept = false;
+        if (await store.ReadHeaderAsync(pool.Id, name, VolumeStore.DecodeEntry(name, entry), cancellation) is { } info)
+        {
+            await CheckAsync(info, withSnapshots, cancellation);
+            var volume = new Volume(store.Client, info, null, store);
+            await store.RunLockedAsync(
+                volume,
+                async () =>
+                {
+                    await ReadEntryAsync(pool.Id, name, entry, cancellation);
+                    if (onlyUnfinished && !(await store.RereadAsync(info, cancellation)).IsImporting)
+                    {
+                        throw new VolumeException(
+                            VolumeProblem.Exists,
+                            $"volume {name} exists: it was finished meanwhile"
+                        );
+                    }
+
+                    await MarkAsync(volume, withSnapshots, cancellation);
+                    isKept = await RemoveMarkedAsync(volume, entry, progress, cancellation);
+                },
+                cancellation
+            );
+        }
+
+        if (!isKept)
+        {
+            byte[] key = Encoding.UTF8.GetBytes(name.Name);
+            ObjectOperation forget = new ObjectOperation()
+                .Add(OperationCode.CompareOmap, key: key, value: entry)
+                .Add(OperationCode.RemoveOmap, key: key);
+            ResultCode result = await store.TryRunAsync(
+                pool.Id,
+                VolumeStore.Directory,
+                forget,
+                cancellation,
+                evenIfFull: true
+            );
+            VolumeStore.ThrowUnless(
+                result is ResultCode.Ok or ResultCode.GuardFailed,
+                result,
+                $"remove volume {name} from the directory"
+            );
+        }
+
+        progress?.Invoke(1);
+    }
+
+    /// <summary>Removes a volume whose making was interrupted.</summary>
+    /// <exception cref="VolumeException">The command that makes it is alive, or has finished while this one waited for
+    /// its lock.</exception>
+    internal ValueTask RemoveUnfinishedAsync(VolumeInfo volume, CancellationToken cancellation) =>
+        RemoveAsync(
+            volume.Name,
+            withSnapshots: false,
+            null,
+            cancellation,
+            VolumeStore.EncodeEntry(volume.Id),
+            onlyUnfinished: true
+        );
+
+    // A volume that was restored and put into the trash again has the same key, and another time of expiry.
+    private async ValueTask<byte[]> ReadEntryAsync(
+        long pool,
+        VolumeName name,
+        byte[]? expected,
+        CancellationToken cancellation
+    )
+    {
+        byte[] entry = await store.FindEntryAsync(pool, name, cancellation);
+        return expected is null || entry.AsSpan().SequenceEqual(expected)
+            ? entry
+            : throw new VolumeException(
+                VolumeProblem.Conflict,
+                $"volume {name} was changed by somebody else meanwhile"
+            );
+    }
+
+    private async ValueTask CheckAsync(VolumeInfo info, bool withSnapshots, CancellationToken cancellation)
+    {
+        store.Mirrors.RefuseMirrored(info);
+        if (!withSnapshots && info is { IsRemoving: false, Maker: null })
+        {
+            store.RefuseWithDependents(info);
+        }
+
+        await store.Moved.RefuseWhileNeededAsync(info, cancellation);
+    }
+
+    // Nobody opens the volume or its snapshots from here on, so nobody sees it with half of its data.
+    private async ValueTask MarkAsync(Volume volume, bool withSnapshots, CancellationToken cancellation)
+    {
+        var gateways = new GatewayWatch(store.Client, volume.Info.PoolId, store.Time, store.LockTimes);
+        while (await store.RereadAsync(volume.Info, cancellation) is { IsRemoving: false } info)
+        {
+            await CheckAsync(info, withSnapshots, cancellation);
+            bool isUnused = true;
+            foreach (VolumeSnapshot snapshot in info.Snapshots.Visible)
+            {
+                isUnused &= await OpenerCalls.HaveAllDiedAsync(gateways, info, snapshot, cancellation);
+            }
+
+            if (!isUnused)
+            {
+                await Task.Delay(OpenerCalls.s_glance, store.Time, cancellation);
+                await DataObjects.KeepLockAsync(volume, cancellation);
+                continue;
+            }
+
+            await store.Moved.HandOverAsync(info, cancellation);
+            VolumeInfo marked = info with { IsRemoving = true };
+            if (await store.TryReplaceHeaderAsync(info, marked, cancellation, volume.Maintenance))
+            {
+                return;
+            }
+        }
+    }
+
+    // True if clones need the volume: it has lost its name then, and the rest goes with the last clone.
+    private async ValueTask<bool> RemoveMarkedAsync(
+        Volume locked,
+        byte[] entry,
+        Action<double>? progress,
+        CancellationToken cancellation
+    )
+    {
+        VolumeInfo info = await store.RereadAsync(locked.Info, cancellation);
+        await store.Copier.RemoveSourceSnapshotAsync(info, cancellation);
+        foreach (VolumeSnapshot snapshot in info.Snapshots.Visible)
+        {
+            await DataObjects.KeepLockAsync(locked, cancellation);
+            await store.RemoveSnapshotAsync(info, snapshot.Name, cancellation);
+            info = await store.RereadAsync(info, cancellation);
+        }
+
+        // Snapshots that clones need keep their data.
+        ulong barrier = (await store.FindPoolAsync(info.Name, cancellation)).SnapshotBarrier;
+        SnapshotContext? kept =
+            info.Snapshots.All.Count == 0 ? null : await store.MakeContextAsync(info, barrier, cancellation);
+        var volume = new Volume(store.Client, info, kept, store) { Maintenance = locked.Maintenance };
+        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Objects.RemoveObjectsAsync(volume, progress, cancellation);
+        if (await store.Clones.TryKeepAsync(info, entry, cancellation))
+        {
+            return true;
+        }
+
+        await store.Clones.LeaveParentsAsync(info, cancellation);
+        await store.Maps.RemoveMapAsync(info, cancellation);
+        ResultCode removed = await store.TryRunAsync(
+            info.PoolId,
+            info.HeaderObject,
+            new ObjectOperation().Add(OperationCode.Remove),
+            cancellation,
+            evenIfFull: true,
+            volume.Maintenance
+        );
+        VolumeStore.ThrowUnless(
+            removed is ResultCode.Ok or ResultCode.NotFound,
+            removed,
+            $"remove the header of volume {info.Name}"
+        );
+        return false;
+    }
+}

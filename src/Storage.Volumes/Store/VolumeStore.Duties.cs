@@ -1,0 +1,51 @@
+using Storage.Volumes;
+
+namespace Storage.Block;
+
+// What is no part of the public interface has a class for each duty.
+public sealed partial class VolumeStore
+{
+    internal VolumeClones Clones => field ??= new(this);
+
+    internal LuksContainers Containers => field ??= new(this);
+
+    internal VolumeCopier Copier => field ??= new(this);
+
+    internal VolumeCreation Creation => field ??= new(this);
+
+    internal VolumeExport Export => field ??= new(this);
+
+    internal CloneFlattener Flattener => field ??= new(this);
+
+    internal VolumeGroups Groups => field ??= new(this);
+
+    internal VolumeImport Import => field ??= new(this);
+
+    internal VolumeListing Listing => field ??= new(this);
+
+    internal ObjectMaps Maps => field ??= new(this);
+
+    internal VolumeMetadata Metadata => field ??= new(this);
+
+    internal MirroredVolumes Mirrors => field ??= new(this);
+
+    internal MovedVolumes Moved => field ??= new(this);
+
+    internal VolumeMover Mover => field ??= new(this);
+
+    internal VolumeNamespaces Namespaces => field ??= new(this);
+
+    internal DataObjects Objects => field ??= new(this);
+
+    internal OpenerCalls Openers => field ??= new(this);
+
+    internal VolumePassphrases Passphrases => field ??= new(this);
+
+    internal VolumeRemoval Removal => field ??= new(this);
+
+    internal VolumeSettings Settings => field ??= new(this);
+
+    internal VolumeTrash Trash => field ??= new(this);
+
+    internal UsageSurvey Usage => field ??= new(this);
+}

@@ -1,0 +1,282 @@
+using System.Text;
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>
+/// The trash of each pool: volumes that lost their name, and come back under it or another one until somebody purges
+/// them.
+/// </summary>
+internal sealed class VolumeTrash(VolumeStore store)
+{
+    /// <summary>Puts a volume into the trash, or removes it for good if it holds nothing to keep: its removal or its
+    /// making was interrupted, or it is the old name of a volume that was moved.</summary>
+    /// <param name="name">The volume, which nobody may have open.</param>
+    /// <param name="keep">How long at least; null removes it for good in any case.</param>
+    /// <param name="withSnapshots">Also if it has snapshots, which go along.</param>
+    /// <param name="progress">Told the share done of a removal for good, 0 to 1; may be null.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volume in the trash; null if it is gone.</returns>
+    /// <exception cref="VolumeException">No such volume, or it has snapshots, or somebody has it open.</exception>
+    internal async ValueTask<TrashedVolume?> TrashOrRemoveAsync(
+        VolumeName name,
+        TimeSpan? keep,
+        bool withSnapshots,
+        Action<double>? progress = null,
+        CancellationToken cancellation = default
+    )
+    {
+        VolumeStore.RefuseSnapshot(name);
+        VolumeInfo? info = await store.GetAsync(name, cancellation).OrNullAsync();
+        if (keep is { } time && info is not null && IsWorthKeeping(info))
+        {
+            return await TrashAsync(name, time, withSnapshots, cancellation);
+        }
+
+        // Only the volume that was looked at skips the trash, and only if its import has not ended meanwhile.
+        byte[]? entry = info is null ? null : VolumeStore.EncodeEntry(info.Id);
+        bool onlyUnfinished = keep is not null && info is { IsImporting: true };
+        await store.Removal.RemoveAsync(name, withSnapshots, progress, cancellation, entry, onlyUnfinished);
+        return null;
+    }
+
+    // The snapshots of a volume whose import was interrupted are whole.
+    private static bool IsWorthKeeping(VolumeInfo info) =>
+        info is { IsRemoving: false, MovedTo: null, Maker: null }
+        && (!info.IsImporting || info.Snapshots.Visible.Count > 0);
+
+    /// <summary>Takes a volume's name away, and keeps the volume.</summary>
+    /// <param name="name">The volume, which nobody may have open.</param>
+    /// <param name="keep">How long at least.</param>
+    /// <param name="withSnapshots">Also if it has snapshots, which go along.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volume in the trash.</returns>
+    /// <exception cref="VolumeException">No such volume, or it has snapshots, or somebody has it open.</exception>
+    internal async ValueTask<TrashedVolume> TrashAsync(
+        VolumeName name,
+        TimeSpan keep,
+        bool withSnapshots = false,
+        CancellationToken cancellation = default
+    )
+    {
+        VolumeStore.RefuseSnapshot(name);
+        VolumeInfo info = await store.GetAsync(name, cancellation);
+        Check(info);
+        DateTimeOffset now = store.Time.GetUtcNow();
+        var trashed = new TrashedVolume(name, info.Id, now, now + keep);
+        var volume = new Volume(store.Client, info, null, store);
+        await store.RunLockedAsync(
+            volume,
+            async () =>
+            {
+                Check(await store.RereadAsync(info, cancellation));
+                await MoveEntryAsync(volume, trashed.Key, trashed.Encode(), cancellation);
+            },
+            cancellation
+        );
+        return trashed;
+
+        void Check(VolumeInfo found)
+        {
+            if (!IsWorthKeeping(found))
+            {
+                store.RefuseUnlessWhole(found);
+            }
+
+            store.Mirrors.RefuseMirrored(found);
+            if (!withSnapshots)
+            {
+                store.RefuseWithDependents(found);
+            }
+        }
+    }
+
+    /// <summary>Lists a pool's trash.</summary>
+    /// <param name="pool">The pool's name.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volumes, the one that was removed last first.</returns>
+    /// <exception cref="VolumeException">There is no such pool.</exception>
+    internal async ValueTask<IReadOnlyList<TrashedVolume>> ListTrashAsync(
+        string pool,
+        CancellationToken cancellation = default
+    )
+    {
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
+            info.Id,
+            VolumeStore.Directory,
+            $"list the trash of pool {pool}",
+            cancellation,
+            TrashedVolume.Keys
+        );
+        return
+        [
+            .. entries
+                .Select(entry => TrashedVolume.Decode(new VolumeName(pool, entry.Key), entry.Value)!)
+                .OrderByDescending(volume => volume.Removed),
+        ];
+    }
+
+    /// <summary>Gives a volume of the trash its name back.</summary>
+    /// <param name="trashed">The volume.</param>
+    /// <param name="name">Another name of the same pool, if its own is taken; null for its own.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volume.</returns>
+    /// <exception cref="VolumeException">The name is taken, or the volume is not in the trash any more, or its purge
+    /// has begun.</exception>
+    internal async ValueTask<VolumeInfo> RestoreAsync(
+        TrashedVolume trashed,
+        VolumeName? name = null,
+        CancellationToken cancellation = default
+    )
+    {
+        name ??= trashed.Name;
+        VolumeStore.RefuseSnapshot(name);
+        if (name.Pool != trashed.Name.Pool)
+        {
+            throw new VolumeException(VolumeProblem.Invalid, $"the volume belongs to pool {trashed.Name.Pool}");
+        }
+
+        // With the lock, so that no purge goes on to remove a volume that has its name back.
+        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        var volume = new Volume(store.Client, await ReadWholeAsync(), null, store);
+        await store.RunLockedAsync(
+            volume,
+            async () =>
+            {
+                await ReadWholeAsync();
+                await MoveEntryAsync(volume, name, VolumeStore.EncodeEntry(trashed.Id), cancellation);
+            },
+            cancellation
+        );
+        await new VolumeNames(store).NoteAsync(pool.Id, trashed.Id, name, cancellation);
+        await store.Creation.RemoveAbandonedAsync(pool.Id, name, cancellation);
+        return await store.RereadAsync(volume.Info with { Name = name }, cancellation);
+
+        async ValueTask<VolumeInfo> ReadWholeAsync() =>
+            await store.ReadHeaderAsync(pool.Id, trashed.Key, trashed.Id, cancellation) is { IsRemoving: false } info
+                ? info
+                : throw new VolumeException(
+                    VolumeProblem.Removing,
+                    $"the purge of volume {trashed.Name} has begun, so its data is not whole any more: 'storage volume "
+                        + $"trash purge {trashed.Name with { Name = trashed.Id }}' removes the rest"
+                );
+    }
+
+    /// <summary>Removes a volume of the trash for good, its snapshots included. May be called again after it was
+    /// interrupted.</summary>
+    /// <param name="trashed">The volume.</param>
+    /// <param name="progress">Told the share done, 0 to 1; may be null.</param>
+    /// <param name="cancellation">Stops; the volume is then no longer whole.</param>
+    /// <returns>When it is gone.</returns>
+    internal ValueTask PurgeAsync(
+        TrashedVolume trashed,
+        Action<double>? progress = null,
+        CancellationToken cancellation = default
+    ) => store.Removal.RemoveAsync(trashed.Key, withSnapshots: true, progress, cancellation, trashed.Encode());
+
+    /// <summary>Removes what has expired in the trash. A volume or pool that fails does not stop the others.</summary>
+    /// <param name="failed">Told what could not be removed, and why. If null, that is thrown in the end.</param>
+    /// <param name="pool">The pool's name; null for all pools of volumes.</param>
+    /// <param name="progress">Told the share done of each volume, 0 to 1; may be null.</param>
+    /// <param name="cancellation">Stops.</param>
+    /// <returns>What is gone.</returns>
+    internal async ValueTask<IReadOnlyList<TrashedVolume>> PurgeExpiredAsync(
+        Action<string>? failed = null,
+        string? pool = null,
+        Action<double>? progress = null,
+        CancellationToken cancellation = default
+    )
+    {
+        ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
+        var gone = new List<TrashedVolume>();
+        var round = new VolumeRound(failed);
+        foreach (
+            string name in pool is null ? map.Pools.Where(VolumeName.MayHoldVolumes).Select(one => one.Name) : [pool]
+        )
+        {
+            await round.TryAsync($"the trash of pool {name} was not read", () => PurgePoolAsync(name));
+        }
+
+        round.ThrowIfFailed();
+        return gone;
+
+        async ValueTask PurgePoolAsync(string name)
+        {
+            foreach (TrashedVolume volume in await ListTrashAsync(name, cancellation))
+            {
+                if (volume.Expires <= store.Time.GetUtcNow())
+                {
+                    await round.TryAsync($"volume {volume.Name} stays in the trash", () => PurgeOneAsync(volume));
+                }
+            }
+        }
+
+        async ValueTask PurgeOneAsync(TrashedVolume volume)
+        {
+            try
+            {
+                await PurgeAsync(volume, progress, cancellation);
+                gone.Add(volume);
+            }
+            catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
+            {
+                // Somebody else has purged or restored it since it was listed.
+            }
+        }
+    }
+
+    // With a command's lock.
+    private async ValueTask MoveEntryAsync(Volume volume, VolumeName to, byte[] entry, CancellationToken cancellation)
+    {
+        (long pool, VolumeName from) = (volume.Info.PoolId, volume.Info.Name);
+        byte[] oldKey = Encoding.UTF8.GetBytes(from.Name),
+            newKey = Encoding.UTF8.GetBytes(to.Name);
+        byte[] there = await store.FindEntryAsync(pool, from, cancellation);
+        var operation = new ObjectOperation()
+            .Add(OperationCode.CompareOmap, key: newKey)
+            .Add(OperationCode.CompareOmap, key: oldKey, value: there)
+            .Add(OperationCode.SetOmap, key: newKey, value: entry)
+            .Add(OperationCode.RemoveOmap, key: oldKey);
+        if (
+            to.Namespace is not null
+            && await store.ReadHeaderAsync(pool, to, VolumeStore.DecodeEntry(to, entry), cancellation) is { } info
+        )
+        {
+            await store.Namespaces.AddToNamespaceAsync(operation, info, cancellation);
+        }
+
+        ResultCode result = await store.TryRunAsync(
+            pool,
+            VolumeStore.Directory,
+            operation,
+            cancellation,
+            evenIfFull: true,
+            volume.Maintenance
+        );
+        if (result == ResultCode.GuardFailed)
+        {
+            byte[]? taken = await store.TryFindEntryAsync(pool, to, cancellation);
+            if (taken is null)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Conflict,
+                    $"volume {from} or the namespace of {to} was changed by somebody else meanwhile: try again"
+                );
+            }
+
+            // What was sent again after an OSD had forgotten it finds its own work in the way.
+            if (taken.AsSpan().SequenceEqual(entry))
+            {
+                return;
+            }
+
+            throw new VolumeException(VolumeProblem.Exists, $"volume {to} exists");
+        }
+
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"move volume {from} to {to}");
+    }
+}

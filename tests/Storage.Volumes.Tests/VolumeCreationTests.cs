@@ -1,0 +1,222 @@
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Osd;
+using Xunit;
+using static Storage.Tests.Kit.Block.VolumeWorld;
+
+namespace Storage.Volumes.Tests;
+
+/// <summary>Commands that create a volume are killed or overtaken at each step, and leave no header without a
+/// name.</summary>
+public sealed class VolumeCreationTests
+{
+    private readonly VolumeWorld _world = new();
+
+    private VolumeStore Store => _world.Store;
+
+    [Theory]
+    [InlineData("create", "create")]
+    [InlineData("clone", "clone")]
+    [InlineData("copy", "copy")]
+    [InlineData("mirror", "mirror")]
+    [InlineData("clone", "create")]
+    [InlineData("create", "rename")]
+    [InlineData("create", "move")]
+    [InlineData("create", "untrash")]
+    public void WhatAKilledCommandLeftGoesWhenItsNameIsGivenAgain(string killed, string next) =>
+        _world.Run(async () =>
+        {
+            List<string> before = await BeginAsync();
+            bool hasEnded = false;
+            for (int steps = 0; !hasEnded && (steps < 12 || killed != "copy"); steps++)
+            {
+                if (next == "untrash")
+                {
+                    await MakeAsync(Store, "create");
+                    await Store.Trash.TrashOrRemoveAsync(Name("fast/new"), TimeSpan.FromDays(1), withSnapshots: true);
+                }
+
+                hasEnded = await _world.EndsWithinAsync(steps, store => MakeAsync(store, killed));
+                if (killed != next && (await Store.ListAsync("fast")).Count > 0)
+                {
+                    await _world.RemoveAsync("fast/new");
+                }
+
+                await IsRefusedAsync(MakeAsync(Store, next));
+                await _world.RemoveAsync("fast/new");
+                Assert.Equal(before, await StoredAsync());
+            }
+        });
+
+    [Theory]
+    [InlineData("create")]
+    [InlineData("clone")]
+    public void ACommandThatIsKilledWhileItCleansUpCanBeRepeatedToo(string command) =>
+        _world.Run(async () =>
+        {
+            List<string> before = await BeginAsync();
+            bool hasEnded = false;
+            for (int steps = 0; !hasEnded; steps++)
+            {
+                await _world.EndsWithinAsync(command == "clone" ? 5 : 2, store => MakeAsync(store, command));
+                Assert.Empty(await Store.ListAsync("fast"));
+                Assert.Contains(await StoredAsync(), name =>
+                    name.StartsWith("2 volume_header", StringComparison.Ordinal)
+                );
+                hasEnded = await _world.EndsWithinAsync(steps, store => MakeAsync(store, command));
+                await IsRefusedAsync(MakeAsync(Store, command));
+                await _world.RemoveAsync("fast/new");
+                Assert.Equal(before, await StoredAsync());
+            }
+        });
+
+    [Theory]
+    [InlineData("create", false)]
+    [InlineData("create", true)]
+    [InlineData("clone", false)]
+    [InlineData("clone", true)]
+    public void ACommandThatIsOvertakenMakesAWholeVolumeOrLeavesNothing(string command, bool winnerIsRenamed) =>
+        _world.Run(async () =>
+        {
+            List<string> before = await BeginAsync();
+            bool wasSuspended = true;
+            for (int step = 0; wasSuspended; step++)
+            {
+                int made = 0;
+                (wasSuspended, Task first) = await _world.SuspendAsync(
+                    step,
+                    store => MakeAsync(store, command),
+                    async () =>
+                    {
+                        made += await IsRefusedAsync(MakeAsync(Store, command)) ? 0 : 1;
+                        if (winnerIsRenamed)
+                        {
+                            await Store.RenameAsync(Name("fast/new"), Name("fast/renamed"));
+                        }
+                    }
+                );
+                made += await IsRefusedAsync(first) ? 0 : 1;
+                IReadOnlyList<VolumeName> volumes = await Store.ListAsync("fast");
+                Assert.NotEmpty(volumes);
+                Assert.Equal(made, volumes.Count);
+                foreach (VolumeName volume in volumes)
+                {
+                    Assert.Equal(command == "clone" ? 7 : 0, await _world.ReadAsync(volume.ToString()));
+                    await _world.RemoveAsync(volume.ToString());
+                }
+
+                Assert.Equal(before, await StoredAsync());
+            }
+        });
+
+    [Fact]
+    public void ACloneByAUserWhoMayOnlyReadTheParentLeavesNothing() =>
+        _world.Run(async () =>
+        {
+            List<string> before = await BeginAsync();
+            string parent = (await Store.GetAsync(Name("golden"))).HeaderObject;
+            VolumeStore reader = _world.NewStore(
+                before: (name, operation) =>
+                    name == parent && operation.IsWrite
+                        ? Task.FromException(new ObjectOperationException(ResultCode.NotPermitted, "read only"))
+                        : Task.CompletedTask
+            );
+            await Assert.ThrowsAsync<ObjectOperationException>(() => MakeAsync(reader, "clone"));
+            Assert.Equal(before, await StoredAsync());
+        });
+
+    [Fact]
+    public void AKilledCloneGoesWithItsParent() =>
+        _world.Run(async () =>
+        {
+            await BeginAsync();
+            Assert.False(await _world.EndsWithinAsync(5, store => MakeAsync(store, "clone")));
+            await _world.RemoveAsync("golden");
+            Assert.Empty(await StoredAsync());
+        });
+
+    [Fact]
+    public void AnUnfinishedCopyIsNotGivenToAMirrorAndCanBeRepeated() =>
+        _world.Run(async () =>
+        {
+            await BeginAsync();
+            Assert.False(await _world.EndsWithinAsync(12, store => MakeAsync(store, "copy")));
+            var mark = new MirrorMark(1, false);
+            VolumeInfo unfinished = await Store.GetAsync(Name("fast/new"));
+            VolumeException refusal = await RefusalAsync(() =>
+                Store.Mirrors.MarkAsync(unfinished, mark, default).AsTask()
+            );
+            Assert.Contains("repeat 'storage volume copy'", refusal.Message, StringComparison.Ordinal);
+            await MakeAsync(Store, "copy");
+            await Store.Mirrors.MarkAsync(await Store.GetAsync(Name("fast/new")), mark, default);
+        });
+
+    private static async Task MakeAsync(VolumeStore store, string command)
+    {
+        VolumeName name = Name("fast/new");
+        switch (command)
+        {
+            case "create":
+                await store.CreateAsync(name, ObjectBytes);
+                break;
+            case "clone":
+                await store.Clones.CloneAsync(Name("golden@s"), name);
+                break;
+            case "copy":
+                await store.Copier.CopyAsync(Name("golden@s"), name);
+                break;
+            case "mirror":
+                await store.Mirrors.CreateCopyAsync(new VolumeInfo(name, "", 0, ObjectBytes, 22, 0, false), default);
+                break;
+            case "rename":
+                await store.CreateAsync(Name("fast/old"), ObjectBytes);
+                await store.RenameAsync(Name("fast/old"), name);
+                break;
+            case "move":
+                await store.CreateAsync(Name("slow/old"), ObjectBytes);
+                await store.Mover.MoveAsync(Name("slow/old"), name);
+                await store.RemoveAsync(Name("slow/old"));
+                break;
+            default:
+                await store.Trash.RestoreAsync(Assert.Single(await store.Trash.ListTrashAsync("fast")));
+                break;
+        }
+    }
+
+    private async Task<List<string>> BeginAsync()
+    {
+        await _world.CreateAsync("golden", 7);
+        await Store.CreateSnapshotAsync(Name("golden@s"));
+        return await StoredAsync();
+    }
+
+    // Headers, object maps, the directories' keys, and the clones that headers name.
+    private async Task<List<string>> StoredAsync()
+    {
+        var stored = new List<string>();
+        foreach (long pool in (long[])[OsdCluster.Pool, 2, 3])
+        {
+            await foreach (ObjectId id in _world.Cluster.Client.EnumerateObjectsAsync(pool))
+            {
+                if (id.Snapshot != ObjectId.NoSnapshot || id.Name.StartsWith("volume_data", StringComparison.Ordinal))
+                {
+                    continue;
+                }
+
+                if (id.Name != VolumeStore.Directory)
+                {
+                    stored.Add($"{pool} {id.Name}");
+                }
+
+                stored.AddRange(
+                    (await Store.Client.ReadOmapAsync(pool, id.Name, "list", default)).Select(entry => entry.Key)
+                );
+            }
+        }
+
+        return [.. stored.Order(StringComparer.Ordinal)];
+    }
+}
