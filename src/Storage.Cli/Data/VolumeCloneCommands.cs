@@ -99,36 +99,6 @@ internal static class VolumeCloneCommands
                 }));
     }
 
-    public static Verb Flatten()
-    {
-        Argument<string> name = VolumeCommands.Name();
-        return new Verb(
-            "flatten",
-            "Copies to a clone what it shares with its parent, so that it needs the parent no longer. Guests may use "
-                + "it meanwhile; if interrupted, repeat it.",
-            "storage volume flatten vm1"
-        )
-        {
-            name,
-        }.Does(
-            async (run, cancellation) =>
-            {
-                VolumeName wanted = VolumeName.Parse(run.Get(name));
-                VolumeInfo info;
-                using (var progress = new Progress($"flattening {wanted}"))
-                {
-                    info = await VolumeCommands
-                        .RunOnLoopAsync(run, cancellation, volumes =>
-                            volumes.Flattener.FlattenAsync(wanted, progress.Report, cancellation).AsTask()
-                        )
-                        .ConfigureAwait(false);
-                }
-
-                VolumeCommands.Print(run, info, $"volume {wanted} needs no other volume");
-            }
-        );
-    }
-
     private static void Write(Utf8JsonWriter writer, IReadOnlyList<(VolumeSnapshot Snapshot, VolumeName? Clone)> clones)
     {
         writer.WriteStartArray();

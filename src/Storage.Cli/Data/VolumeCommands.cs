@@ -28,7 +28,7 @@ internal static class VolumeCommands
             VolumeMoveCommands.Copy(),
             VolumeCloneCommands.Clone(),
             VolumeCloneCommands.Children(),
-            VolumeCloneCommands.Flatten(),
+            Jobs.VolumeJobCommands.Flatten(),
             VolumeTransferCommands.Export(),
             VolumeTransferCommands.Import(),
             VolumeTransferCommands.ExportChanges(),

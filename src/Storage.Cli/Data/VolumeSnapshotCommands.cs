@@ -2,6 +2,7 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Block;
 using Storage.Cli.Commands;
+using Storage.Cli.Jobs;
 
 namespace Storage.Cli.Data;
 
@@ -15,7 +16,7 @@ internal static class VolumeSnapshotCommands
             Create(),
             List(),
             Remove(),
-            RollBack()
+            VolumeJobCommands.RollBack()
         );
 
     private static Argument<string> Name() =>
@@ -94,30 +95,6 @@ internal static class VolumeSnapshotCommands
                     {
                         run.Out.WriteLine($"snapshot {run.Get(name)} removed");
                     }
-                }));
-    }
-
-    private static Verb RollBack()
-    {
-        Argument<string> name = Name();
-        return new Verb(
-            "rollback",
-            "Makes a volume what it was at a snapshot; what was written since is lost. Detach it first.",
-            "storage volume snapshot rollback vm1@monday"
-        )
-        {
-            name,
-        }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
-                {
-                    VolumeInfo info;
-                    using (var progress = new Progress("rolling back"))
-                    {
-                        info = await volumes
-                            .RollBackAsync(VolumeName.Parse(run.Get(name)), progress.Report, cancellation)
-                            .ConfigureAwait(false);
-                    }
-
-                    VolumeCommands.Print(run, info, $"volume {info.Name} is what it was at {run.Get(name)}");
                 }));
     }
 }
