@@ -2,7 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using Storage.Block;
 using Storage.Coding;
-using Storage.Nbd;
+using Storage.Gateway;
 
 namespace Storage.Daemons;
 

@@ -2,6 +2,7 @@ using System.Net;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Gateway;
 using Storage.Volumes;
 
 namespace Storage.Nbd;

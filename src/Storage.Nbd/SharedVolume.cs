@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Storage.Block;
+using Storage.Gateway;
 using Storage.Luks;
 using Storage.Volumes;
 

@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Gateway;
 using Storage.Rpc.Admin;
 
 namespace Storage.Services;
@@ -19,6 +20,12 @@ public sealed class ServiceContext
 
     /// <summary>How others see this process, as in <c>nbd.0 at node1</c>.</summary>
     public required string Name { get; init; }
+
+    /// <summary>The passphrases of encrypted volumes that this process can look up; null if it has none.</summary>
+    public IVolumeKeys? Keys { get; init; }
+
+    /// <summary>Runs slow computations, such as Argon2, off the loop.</summary>
+    public CpuWorker Cpu { get; init; } = CpuWorker.ThreadPool;
 
     /// <summary>The client on the loop.</summary>
     public IObjectClient Client => Store.Client;
