@@ -13,7 +13,7 @@ internal abstract record LuksKeyCost
     private const int MostPasses = 1 << 16;
     private const int MostIterations = 1 << 30;
 
-    /// <summary>RFC 9106's choice for machines that do other things beside: 64 MiB, a tenth of a second.</summary>
+    /// <summary>RFC 9106's choice for machines that do other things beside: 64 MiB, under a second.</summary>
     public static LuksKeyCost Default { get; } = new Argon(new Argon2(Argon2Kind.Hybrid, 3, 64 << 10, 4), NewSalt());
 
     /// <summary>The same price with a salt of its own.</summary>

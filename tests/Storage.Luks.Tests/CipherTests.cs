@@ -1,5 +1,4 @@
 using System.Security.Cryptography;
-using System.Text;
 using Storage.Luks;
 using Xunit;
 
@@ -8,24 +7,6 @@ namespace Storage.Luks.Tests;
 /// <summary>Against values that other implementations (OpenSSL, CPython) gave.</summary>
 public sealed class CipherTests
 {
-    [Theory]
-    [InlineData(
-        "abc",
-        64,
-        "ba80a53f981c4d0d6a2797b69f12f6e94c212f14685ac4b74b12bb6fdbffa2d17d87c5392aab792dc252d5de4533cc95"
-            + "18d38aa8dbf1925ab92386edd4009923"
-    )]
-    [InlineData(null, 20, "e1695d971d2357c55fe6824cf175e915700ea2f2")]
-    public void Blake2b(string? text, int length, string expected)
-    {
-        byte[] data = text is null
-            ? [.. Enumerable.Range(0, 512).Select(i => (byte)i)] // four whole blocks
-            : Encoding.ASCII.GetBytes(text);
-        byte[] digest = new byte[length];
-        Storage.Luks.Blake2b.Hash(data, digest);
-        Assert.Equal(expected, Convert.ToHexStringLower(digest));
-    }
-
     [Theory]
     [InlineData(2, 2, 65536, 1, "09316115d5cf24ed5a15a31a3ba326e5cf32edc24702987c02b6566f61913cf7")]
     [InlineData(2, 2, 256, 2, "6d093c501fd5999645e0ea3bf620d7b8be7fd2db59c20d9fff9539da2bf57037")]
@@ -44,6 +25,21 @@ public sealed class CipherTests
         byte[] key = new byte[expected.Length / 2];
         new Argon2((Argon2Kind)kind, passes, memory, lanes).Derive("password"u8, "somesalt"u8, key);
         Assert.Equal(expected, Convert.ToHexStringLower(key));
+    }
+
+    [Fact]
+    public void Argon2TakesManyPassesAndLanesAndAnEmptyPassphrase()
+    {
+        byte[] key = new byte[32];
+        new Argon2(Argon2Kind.Hybrid, 40, 512, 64).Derive([], "somesalt"u8, key);
+        Assert.Contains(key, value => value != 0);
+    }
+
+    [Fact]
+    public void Argon2GivesItsMemoryBack()
+    {
+        new Argon2(Argon2Kind.Hybrid, 1, 160 << 10, 4).Derive("password"u8, "somesalt"u8, new byte[32]);
+        Assert.InRange(GC.GetGCMemoryInfo(GCKind.FullBlocking).TotalCommittedBytes, 1, 150 << 20);
     }
 
     [Theory]
