@@ -35,7 +35,7 @@ internal static class PoolMirrors
             if (
                 !taken.Contains(name.ToString())
                 && await site.Volumes.GetAsync(name, cancellation).OrNullAsync()
-                    is { IsRemoving: false, RollingBackTo: null } volume
+                    is { IsRemoving: false, IsIdle: true } volume
             )
             {
                 await TryAsync(name, false, [volume]);

@@ -114,7 +114,7 @@ public sealed class VolumeInterruptionTests
             await store.CreateSnapshotAsync(s_snapshot);
             await store.CreateSnapshotAsync(s_disk with { Snapshot = "tuesday" });
             await WriteAsync(store, 0, 9);
-            for (int steps = 0; (await store.GetAsync(s_disk)).RollingBackTo is null; steps++)
+            for (int steps = 0; (await store.GetAsync(s_disk)).IsIdle; steps++)
             {
                 await Assert.ThrowsAnyAsync<Exception>(() => NewStore(steps).RollBackAsync(s_snapshot).AsTask());
             }

@@ -137,7 +137,7 @@ internal static class VolumeCommands
             { Maker.CopyOf: not null } => "being copied",
             { Maker: not null } => "being created",
             { IsImporting: true } => "being imported",
-            { RollingBackTo: { } snapshot } => $"being rolled back to {snapshot}",
+            { State: VolumeState.RollingBack(string snapshot) } => $"being rolled back to {snapshot}",
             _ => null,
         };
 

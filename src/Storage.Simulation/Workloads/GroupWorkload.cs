@@ -8,6 +8,7 @@ using Storage.Simulation.Clusters;
 using Storage.Simulation.Processes;
 using Storage.Simulation.Running;
 using Storage.Simulation.Tracing;
+using Storage.Volumes;
 
 namespace Storage.Simulation.Workloads;
 
@@ -62,7 +63,7 @@ internal sealed class GroupWorkload(
         VolumeName volume = VolumeOf(number);
         try
         {
-            if ((await store.GetAsync(volume)).RollingBackTo is { } interrupted)
+            if ((await store.GetAsync(volume)).State is VolumeState.RollingBack(string interrupted))
             {
                 await store.RollBackAsync(volume with { Snapshot = interrupted });
             }

@@ -9,7 +9,7 @@ namespace Storage.Block;
 /// version u8, state u8, object order u8, features u64, size i64, created i64 (milliseconds since 1970 UTC). The
 /// attribute <c>snapshots</c> holds its <see cref="VolumeSnapshots"/>, <c>openers</c> its <see cref="VolumeOpeners"/>,
 /// <c>limits</c> its <see cref="VolumeLimits"/>, <c>encryption</c> where the data of an encrypted one begins (i64),
-/// <c>rollback</c> the name of the snapshot to which it is being rolled back, <c>parent</c> what a clone was made of
+/// <c>rollback</c> the operation that has it (<see cref="VolumeState"/>), <c>parent</c> what a clone was made of
 /// (<see cref="VolumeParent"/>); <c>lock</c> belongs to the exclusive lock's owner. The omap names the clones that were
 /// made of its snapshots (<see cref="VolumeClone"/>).
 /// </summary>
@@ -31,7 +31,6 @@ public sealed record VolumeInfo(
 )
 {
     internal const string HeaderAttribute = "volume";
-    internal const string RollbackAttribute = "rollback";
     internal const string CacheAttribute = "cache";
     internal const string GuaranteeAttribute = "guarantee";
     internal const string GrowthAttribute = "growing_to";
@@ -69,23 +68,17 @@ public sealed record VolumeInfo(
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
 
-    /// <summary>The snapshot to which it is being rolled back, or was to be when that was interrupted: its data is then
-    /// a mixture, and the rollback has to be repeated. Null outside of one.</summary>
-    internal string? RollingBackTo { get; init; }
+    /// <summary>The operation that has it to itself, or had when that was interrupted.</summary>
+    internal VolumeState State { get; init; } = VolumeState.Idle;
 
-    /// <summary>It is being filled from a stream, or that was interrupted: as with a rollback nobody uses it
-    /// meanwhile.</summary>
-    internal bool IsImporting => RollingBackTo == Importing;
+    /// <summary>No operation has it (<see cref="State"/>). It may still be <see cref="IsRemoving"/>.</summary>
+    internal bool IsIdle => State == VolumeState.Idle;
 
-    /// <summary>In place of a snapshot's name in <see cref="RollingBackTo"/>.</summary>
-    internal const string Importing = ".import";
+    /// <summary>It is being filled with data (<see cref="State"/>).</summary>
+    internal bool IsImporting => State is VolumeState.Importing;
 
-    /// <summary>The command that is making it, or was when it was interrupted; null for a finished volume.</summary>
-    internal VolumeMaker? Maker
-    {
-        get => IsImporting ? field : null;
-        init;
-    }
+    /// <summary>The copy or creation that is filling it (<see cref="State"/>); null otherwise.</summary>
+    internal VolumeMaker? Maker => (State as VolumeState.Importing)?.Maker;
 
     /// <summary>The size for which it has reserved room in its namespace (<see cref="GrowthAttribute"/>); 0 unless it
     /// is about to grow.</summary>
@@ -98,9 +91,8 @@ public sealed record VolumeInfo(
     /// <summary>Its pool and id.</summary>
     internal VolumePlace Place => new(PoolId, Id);
 
-    /// <summary>Where it was moved; what is left is its name, for guests that know it, and its data until the other one
-    /// has all of it. Null if it is here.</summary>
-    internal VolumePlace? MovedTo => VolumePlace.Parse(RollingBackTo);
+    /// <summary>Where it was moved (<see cref="State"/>); null if it is here.</summary>
+    internal VolumePlace? MovedTo => (State as VolumeState.Moved)?.To;
 
     /// <summary>The snapshot that this is about, whose size <see cref="Size"/> then is; null for the volume
     /// itself.</summary>
@@ -180,7 +172,7 @@ public sealed record VolumeInfo(
     internal bool SaysTheSameAs(VolumeInfo other) =>
         EncodeHeader().AsSpan().SequenceEqual(other.EncodeHeader())
         && Snapshots.Encode().AsSpan().SequenceEqual(other.Snapshots.Encode())
-        && RollingBackTo == other.RollingBackTo
+        && State == other.State
         && Mirror == other.Mirror
         && Parent == other.Parent
         && FormerParent == other.FormerParent;

@@ -2,8 +2,7 @@ using System.Globalization;
 
 namespace Storage.Volumes;
 
-/// <summary>Where a volume is. The old header of a moved volume has this text in place of a snapshot's name: older
-/// builds then refuse it as one that is being rolled back.</summary>
+/// <summary>Where a volume is. Headers store it as the text <c>.moved/POOL/ID</c>.</summary>
 /// <param name="PoolId">The pool.</param>
 /// <param name="Id">The volume's id there.</param>
 internal sealed record VolumePlace(long PoolId, string Id)

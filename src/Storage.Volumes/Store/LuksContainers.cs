@@ -45,9 +45,8 @@ internal sealed class LuksContainers(VolumeStore store)
             size,
             objectOrder,
             offset,
-            VolumeInfo.Importing,
-            cancellation,
-            new VolumeMaker(null)
+            new VolumeState.Importing(new VolumeMaker(null)),
+            cancellation
         );
         return await store.Import.FillAsync(
             info,

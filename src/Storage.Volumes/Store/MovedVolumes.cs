@@ -92,7 +92,7 @@ internal sealed class MovedVolumes(VolumeStore store)
                 result,
                 $"note where volume {left.Name} came from"
             );
-            await store.TryReplaceHeaderAsync(earlier, earlier with { RollingBackTo = place.ToString() }, cancellation);
+            await store.TryReplaceHeaderAsync(earlier, earlier with { State = left.State }, cancellation);
         }
     }
 

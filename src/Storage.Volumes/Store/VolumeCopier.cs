@@ -44,9 +44,8 @@ internal sealed class VolumeCopier(VolumeStore store)
             source.Size,
             VolumeInfo.DefaultObjectOrder,
             source.DataOffset,
-            VolumeInfo.Importing,
-            cancellation,
-            new VolumeMaker(source.Place)
+            new VolumeState.Importing(new VolumeMaker(source.Place)),
+            cancellation
         );
         try
         {

@@ -559,7 +559,9 @@ internal sealed class VolumeGroups(VolumeStore store)
                             info =>
                                 info with
                                 {
-                                    RollingBackTo = VolumeStore.AtSnapshot(info, target.Snapshot!).Snapshot!.Name,
+                                    State = new VolumeState.RollingBack(
+                                        VolumeStore.AtSnapshot(info, target.Snapshot!).Snapshot!.Name
+                                    ),
                                 },
                             cancellation,
                             volume.Maintenance
@@ -567,7 +569,7 @@ internal sealed class VolumeGroups(VolumeStore store)
                     },
                     cancellation
                 );
-                if (before.RollingBackTo is null)
+                if (before.IsIdle)
                 {
                     begun.Add(whole);
                 }
@@ -583,7 +585,7 @@ internal sealed class VolumeGroups(VolumeStore store)
                     info,
                     info with
                     {
-                        RollingBackTo = null,
+                        State = VolumeState.Idle,
                     },
                     cancellation,
                     unlessCommand: true

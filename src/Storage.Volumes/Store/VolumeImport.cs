@@ -172,7 +172,15 @@ internal sealed class VolumeImport(VolumeStore store)
         long size,
         long dataOffset,
         CancellationToken cancellation
-    ) => store.CreateAsync(name, size, VolumeInfo.DefaultObjectOrder, dataOffset, VolumeInfo.Importing, cancellation);
+    ) =>
+        store.CreateAsync(
+            name,
+            size,
+            VolumeInfo.DefaultObjectOrder,
+            dataOffset,
+            new VolumeState.Importing(),
+            cancellation
+        );
 
     /// <summary>Lets a function fill a volume that this command has just made (<see cref="VolumeMaker"/>) and return
     /// its size, and opens the volume to others when all is written.</summary>
@@ -218,7 +226,7 @@ internal sealed class VolumeImport(VolumeStore store)
             {
                 await store.RefreshAsync(volume, cancellation);
                 store.RefuseUnlessWhole(
-                    volume.Info.IsImporting ? volume.Info with { RollingBackTo = null } : volume.Info
+                    volume.Info.IsImporting ? volume.Info with { State = VolumeState.Idle } : volume.Info
                 );
                 info = await work(volume);
             },
@@ -234,7 +242,7 @@ internal sealed class VolumeImport(VolumeStore store)
         {
             // An import takes the place of a copy or a creation that was interrupted.
             await store.Copier.RemoveSourceSnapshotAsync(volume.Info, cancellation);
-            await ChangeAsync(volume, now => now with { Maker = null }, cancellation);
+            await ChangeAsync(volume, now => now with { State = new VolumeState.Importing() }, cancellation);
         }
 
         await MarkAsync(volume, record, cancellation);
@@ -244,7 +252,7 @@ internal sealed class VolumeImport(VolumeStore store)
     {
         // The record goes first: it counts only beside the mark, and the mark must never stand beside an older record.
         await record.WriteAsync(store, volume, cancellation);
-        await ChangeAsync(volume, now => now with { RollingBackTo = VolumeInfo.Importing }, cancellation);
+        await ChangeAsync(volume, now => now with { State = new VolumeState.Importing(now.Maker) }, cancellation);
         await store.MakeAllLookAsync(volume, cancellation);
         await store.RefreshAsync(volume, cancellation);
     }
@@ -278,7 +286,7 @@ internal sealed class VolumeImport(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        VolumeInfo info = await ChangeAsync(volume, now => change(now) with { RollingBackTo = null }, cancellation);
+        VolumeInfo info = await ChangeAsync(volume, now => change(now) with { State = VolumeState.Idle }, cancellation);
         await ImportRecord.RemoveAsync(store, volume, cancellation);
         return info;
     }

@@ -216,7 +216,7 @@ internal sealed class VolumeMover(VolumeStore store)
             source,
             source with
             {
-                RollingBackTo = null,
+                State = VolumeState.Idle,
             },
             volume.Maintenance,
             cancellation
@@ -279,7 +279,7 @@ internal sealed class VolumeMover(VolumeStore store)
             before,
             before with
             {
-                RollingBackTo = place.ToString(),
+                State = new VolumeState.Moved(place),
             },
             volume.Maintenance,
             cancellation

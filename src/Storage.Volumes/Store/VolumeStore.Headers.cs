@@ -122,14 +122,11 @@ public sealed partial class VolumeStore
             Mirror = MirrorMark.Decode(attributes),
             UnflushedBy = HeaderNumber.Decode(attributes.GetValueOrDefault(UnflushedMark.Attribute)),
             FormerParent = VolumeParent.Decode(name, attributes.GetValueOrDefault(VolumeParent.FormerAttribute)),
-            Maker = VolumeMaker.Decode(attributes.GetValueOrDefault(VolumeMaker.Attribute)),
             GrowingTo = (long)HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.GrowthAttribute)),
             MovedFrom = attributes.TryGetValue(VolumeInfo.MovedFromAttribute, out byte[]? place)
                 ? VolumePlace.Parse(Encoding.UTF8.GetString(place))
                 : null,
-            RollingBackTo = attributes.TryGetValue(VolumeInfo.RollbackAttribute, out byte[]? snapshot)
-                ? Encoding.UTF8.GetString(snapshot)
-                : null,
+            State = VolumeState.Decode(attributes),
         };
     }
 
@@ -183,11 +180,7 @@ public sealed partial class VolumeStore
         RefuseSizeBelowKeys(after);
         var operation = new ObjectOperation()
             .Add(OperationCode.AssertExists)
-            .AddAttribute(
-                OperationCode.CompareAttribute,
-                VolumeInfo.RollbackAttribute,
-                Encoding.UTF8.GetBytes(before.RollingBackTo ?? "")
-            )
+            .AddAttribute(OperationCode.CompareAttribute, VolumeState.Attribute, before.State.Encode())
             .AddAttribute(OperationCode.CompareAttribute, VolumeInfo.HeaderAttribute, before.EncodeHeader())
             .AddAttribute(OperationCode.CompareAttribute, VolumeSnapshots.Attribute, before.Snapshots.Encode())
             .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, after.EncodeHeader())
@@ -226,14 +219,14 @@ public sealed partial class VolumeStore
             Put(operation, VolumeParent.FormerAttribute, VolumeParent.Encode(after.FormerParent));
         }
 
-        if (before.RollingBackTo != after.RollingBackTo)
+        if (before.State != after.State)
         {
-            Put(operation, VolumeInfo.RollbackAttribute, Encoding.UTF8.GetBytes(after.RollingBackTo ?? ""));
+            Put(operation, VolumeState.Attribute, after.State.Encode());
         }
 
         if (before.IsImporting != after.IsImporting || before.Maker != after.Maker)
         {
-            Put(operation, VolumeMaker.Attribute, []);
+            Put(operation, VolumeMaker.Attribute, after.Maker?.Encode() ?? []);
         }
 
         if (before.Size != after.Size)

@@ -150,7 +150,7 @@ public sealed partial class VolumeStore
 
             snapshot = same;
             Mirrors.RefuseMirrorsSnapshot(info, wanted);
-            if (info.RollingBackTo == wanted && !info.IsRemoving)
+            if (info.State == new VolumeState.RollingBack(wanted) && !info.IsRemoving)
             {
                 throw new VolumeException(
                     VolumeProblem.InUse,
@@ -221,11 +221,7 @@ public sealed partial class VolumeStore
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.CompareAttribute, VolumeSnapshots.Attribute, info.Snapshots.Encode())
             .AddAttribute(OperationCode.CompareAttribute, VolumeOpeners.Attribute, info.Openers.Packed)
-            .AddAttribute(
-                OperationCode.CompareAttribute,
-                VolumeInfo.RollbackAttribute,
-                Encoding.UTF8.GetBytes(info.RollingBackTo ?? "")
-            )
+            .AddAttribute(OperationCode.CompareAttribute, VolumeState.Attribute, info.State.Encode())
             .AddAttribute(
                 OperationCode.SetAttribute,
                 VolumeSnapshots.Attribute,
@@ -296,7 +292,7 @@ public sealed partial class VolumeStore
             async () =>
             {
                 VolumeInfo locked = await RereadAsync(before, cancellation);
-                if (isOfGroup && locked.RollingBackTo != wanted)
+                if (isOfGroup && locked.State != new VolumeState.RollingBack(wanted))
                 {
                     throw new VolumeException(
                         VolumeProblem.Conflict,
@@ -314,7 +310,7 @@ public sealed partial class VolumeStore
                     info =>
                     {
                         _ = AtSnapshot(info, wanted);
-                        return info with { RollingBackTo = wanted };
+                        return info with { State = new VolumeState.RollingBack(wanted) };
                     },
                     cancellation,
                     volume.Maintenance
@@ -333,7 +329,13 @@ public sealed partial class VolumeStore
                 );
                 after = await ChangeHeaderAsync(
                     whole,
-                    info => info with { Size = snapshot.Size, Parent = ParentAt(info, snapshot), RollingBackTo = null },
+                    info =>
+                        info with
+                        {
+                            Size = snapshot.Size,
+                            Parent = ParentAt(info, snapshot),
+                            State = VolumeState.Idle,
+                        },
                     cancellation,
                     volume.Maintenance
                 );

@@ -78,16 +78,15 @@ public sealed partial class VolumeStore
         long size,
         int objectOrder = VolumeInfo.DefaultObjectOrder,
         CancellationToken cancellation = default
-    ) => CreateAsync(name, size, objectOrder, 0, null, cancellation);
+    ) => CreateAsync(name, size, objectOrder, 0, VolumeState.Idle, cancellation);
 
     internal async ValueTask<VolumeInfo> CreateAsync(
         VolumeName name,
         long size,
         int objectOrder,
         long dataOffset,
-        string? rollingBackTo,
-        CancellationToken cancellation,
-        VolumeMaker? maker = null
+        VolumeState state,
+        CancellationToken cancellation
     )
     {
         CheckSize(size);
@@ -113,8 +112,7 @@ public sealed partial class VolumeStore
         )
         {
             DataOffset = dataOffset,
-            RollingBackTo = rollingBackTo,
-            Maker = maker,
+            State = state,
         };
         info = await Maps.WithMapAsync(info, cancellation);
         await Creation.CreateAsync(info, cancellation);
@@ -140,9 +138,9 @@ public sealed partial class VolumeStore
             header.AddAttribute(OperationCode.SetAttribute, VolumeParent.Attribute, VolumeParent.Encode(info.Parent));
         }
 
-        if (info.RollingBackTo is { } mark)
+        if (!info.IsIdle)
         {
-            header.AddAttribute(OperationCode.SetAttribute, VolumeInfo.RollbackAttribute, Encoding.UTF8.GetBytes(mark));
+            header.AddAttribute(OperationCode.SetAttribute, VolumeState.Attribute, info.State.Encode());
         }
 
         if (info.Maker is { } command)
@@ -523,7 +521,7 @@ public sealed partial class VolumeStore
             );
         }
 
-        if (info.RollingBackTo is { } snapshot && info.Snapshot is null)
+        if (info.State is VolumeState.RollingBack(string snapshot) && info.Snapshot is null)
         {
             throw new VolumeException(
                 VolumeProblem.Interrupted,
