@@ -120,6 +120,9 @@ internal sealed class LuksHeader
         }
     }
 
+    /// <summary>Draws a key for the data of a new container.</summary>
+    public static byte[] NewKey() => RandomNumberGenerator.GetBytes(KeyLength);
+
     /// <summary>Makes a container without data.</summary>
     /// <param name="key">The data's key, of <see cref="KeyLength"/> bytes.</param>
     /// <param name="passphrase">Opens the first slot.</param>
@@ -241,6 +244,30 @@ internal sealed class LuksHeader
         return found is not null ? (found, opened)
             : unusable is null ? null
             : throw unusable;
+    }
+
+    /// <summary>What it takes to try a passphrase on every slot. The maker of the container has chosen that.</summary>
+    /// <exception cref="LuksException">The header is damaged.</exception>
+    public LuksEffort EffortToUnlock()
+    {
+        JsonNode digest = DigestOf(_json);
+        var check = LuksEffort.OfPbkdf2(
+            LuksJson.Number(digest, "iterations", 1, 1 << 30),
+            LuksJson.Bytes(digest, "digest").Length
+        );
+        return DataSlots.Aggregate(default(LuksEffort), (sum, slot) => sum.Then(EffortOf(slot)).Then(check));
+
+        LuksEffort EffortOf(int slot)
+        {
+            try
+            {
+                return LuksKeyCost.Read(LuksJson.Part(EntryOf(slot), "kdf")).Effort;
+            }
+            catch (LuksException)
+            {
+                return default; // Unlock passes over such a slot too
+            }
+        }
     }
 
     /// <summary>A slot as it is now.</summary>

@@ -16,6 +16,9 @@ internal abstract record LuksKeyCost
     /// <summary>RFC 9106's choice for machines that do other things beside: 64 MiB, under a second.</summary>
     public static LuksKeyCost Default { get; } = new Argon(new Argon2(Argon2Kind.Hybrid, 3, 64 << 10, 4), NewSalt());
 
+    /// <summary>What making the key takes.</summary>
+    public abstract LuksEffort Effort { get; }
+
     /// <summary>The same price with a salt of its own.</summary>
     public abstract LuksKeyCost Renewed();
 
@@ -58,6 +61,8 @@ internal abstract record LuksKeyCost
 
     private sealed record Argon(Argon2 Function, byte[] Salt) : LuksKeyCost
     {
+        public override LuksEffort Effort => new(Function.MemoryKiB, (long)Function.MemoryKiB * Function.Passes);
+
         public override LuksKeyCost Renewed() => this with { Salt = NewSalt() };
 
         public override void Derive(ReadOnlySpan<byte> passphrase, Span<byte> key) =>
@@ -76,6 +81,8 @@ internal abstract record LuksKeyCost
 
     private sealed record Pbkdf2(HashAlgorithmName Hash, int Iterations, byte[] Salt) : LuksKeyCost
     {
+        public override LuksEffort Effort => LuksEffort.OfPbkdf2(Iterations, LuksHeader.KeyLength);
+
         public override LuksKeyCost Renewed() => this with { Salt = NewSalt() };
 
         public override void Derive(ReadOnlySpan<byte> passphrase, Span<byte> key) =>

@@ -33,6 +33,9 @@ public sealed class ServiceContext
     /// <summary>The loop's clock.</summary>
     public TimeProvider Time => Store.Time;
 
+    /// <summary>Derives keys from callers' passphrases.</summary>
+    internal Passphrases Passphrases => field ??= new(Cpu);
+
     /// <summary>Decides what callers may do.</summary>
     public CallerRights Rights => field ??= new(Client);
 }

@@ -1,10 +1,9 @@
 using System.CommandLine;
 using System.Security.Cryptography;
-using System.Text;
 using System.Text.Json.Nodes;
 using Storage.Block;
 using Storage.Cli.Commands;
-using Storage.Coding;
+using Storage.Cli.Volumes;
 using Storage.Luks;
 using Storage.Volumes;
 
@@ -13,28 +12,13 @@ namespace Storage.Cli.Data;
 /// <summary><c>volume key</c>: passphrases of encrypted volumes.</summary>
 internal static class VolumeKeyCommands
 {
-    private const int LongestPassphrase = 8 << 20; // as of cryptsetup
+    public static Option<bool> Encrypt => PassphraseOptions.Encrypt;
 
-    public static Option<bool> Encrypt { get; } =
-        new("--encrypt") { Description = "Encrypt it (LUKS2, AES-256-XTS); gateways then need its key." };
+    public static Option<string?> KeyFile => PassphraseOptions.KeyFile;
 
-    public static Option<string?> KeyFile { get; } =
-        new("--key-file")
-        {
-            Description = "File whose content is the passphrase, every byte of it; '-' reads standard input.",
-            HelpName = "FILE",
-        };
+    public static Option<string?> NewKeyFile => PassphraseOptions.NewKeyFile;
 
-    public static Option<string?> NewKeyFile { get; } =
-        new("--new-key-file") { Description = "As --key-file, for the new passphrase.", HelpName = "FILE" };
-
-    public static Option<bool> Sparse { get; } =
-        new("--sparse")
-        {
-            Description =
-                "With --encrypt: zeroes of a plain volume take no space in the copy. Gateways read them as zeroes, but "
-                + "cryptsetup reads noise there in an export.",
-        };
+    public static Option<bool> Sparse => PassphraseOptions.Sparse;
 
     public static Command Build() =>
         StorageCommand.Group(
@@ -238,43 +222,6 @@ internal static class VolumeKeyCommands
 
     private static JsonArray Numbers(IEnumerable<int> slots) => [.. slots.Select(slot => (JsonNode)slot)];
 
-    internal static byte[] ReadPassphrase(string? file, string prompt, bool twice = false)
-    {
-        if (file is not null)
-        {
-            return UserText.ReadFileOrInput(file, LongestPassphrase) is { Length: > 0 } content
-                ? content
-                : throw new OperatorException($"the passphrase in {file} is empty.");
-        }
-
-        if (Console.IsInputRedirected)
-        {
-            throw new OperatorException("name a file with the passphrase (--key-file FILE, or - for standard input).");
-        }
-
-        string typed = Ask(prompt);
-        return !twice || Ask("once more") == typed
-            ? Encoding.UTF8.GetBytes(typed)
-            : throw new OperatorException("the two differ; nothing was done.");
-    }
-
-    private static string Ask(string prompt)
-    {
-        Console.Error.Write($"{prompt}: ");
-        var text = new StringBuilder();
-        while (Console.ReadKey(intercept: true) is { Key: not ConsoleKey.Enter } key)
-        {
-            if (key.Key == ConsoleKey.Backspace)
-            {
-                text.Length = Math.Max(0, text.Length - 1);
-            }
-            else if (!char.IsControl(key.KeyChar))
-            {
-                text.Append(key.KeyChar);
-            }
-        }
-
-        Console.Error.WriteLine();
-        return text.Length > 0 ? text.ToString() : throw new OperatorException("an empty passphrase protects nothing.");
-    }
+    internal static byte[] ReadPassphrase(string? file, string prompt, bool twice = false) =>
+        PassphraseOptions.Read(file, prompt, twice).ToByteArray();
 }
