@@ -1,9 +1,10 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
+using Storage.Cluster;
 using Storage.Coding;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Hosting;
-using Storage.Daemons.Web;
+using Storage.Daemons.Monitors;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
 using Storage.Monitor;
 
 namespace Storage.Daemons;
@@ -17,7 +18,7 @@ internal sealed class ClusterProcess(
     DaemonContext context,
     ClusterFile cluster,
     DaemonLogging logging,
-    Func<MonitorView, RequestDelegate> dashboard
+    Func<ClusterObserver, RequestDelegate> dashboard
 ) : IDaemon
 {
     private readonly Stack<IDaemon> _daemons = new();

@@ -3,13 +3,15 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Consensus;
-using Storage.Daemons.Faults;
-using Storage.Daemons.Hosting;
-using Storage.Daemons.Mirrors;
+using Storage.Daemons.Monitors;
 using Storage.Daemons.Web;
+using Storage.Hosting;
+using Storage.Hosting.Faults;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
+using Storage.MirrorTransport;
 using Storage.Monitor;
 using Storage.Monitor.Admin;
 using Storage.Reactor;
@@ -24,12 +26,12 @@ internal sealed class MonitorProcess(
     MonitorOptions options,
     DaemonLogging logging,
     string? faultFolder,
-    Func<MonitorView, RequestDelegate> dashboard
+    Func<ClusterObserver, RequestDelegate> dashboard
 ) : IDaemon
 {
     private FaultSocket? _faults;
     private DaemonWeb? _web;
-    private MonitorView? _view;
+    private ClusterObserver? _view;
     private MirrorService? _mirrors;
     private IdentityKeeper? _keeper;
     private LoopThread? _thread;
@@ -50,7 +52,7 @@ internal sealed class MonitorProcess(
             context,
             options.Self.AdminAddress,
             options.BindHost,
-            WebPort.Of(options.Self.Address, options.Self.AdminAddress)
+            PortLayout.WebAddressOf(options.Self.Address, options.Self.AdminAddress)
         );
         FaultPoints? points = faultFolder is null ? null : new FaultPoints(_thread.Loop);
         _daemon = await _thread
@@ -152,7 +154,7 @@ internal sealed class MonitorProcess(
 
     private void ServeWeb(MonitorDaemon daemon, LoopThread thread)
     {
-        _view = new MonitorView(context, folder, daemon) { TakesFaults = faultFolder is not null };
+        _view = new ClusterObserver(context, folder, daemon) { TakesFaults = faultFolder is not null };
         _view.Start();
         _mirrors = new MirrorService(_view, daemon);
         _mirrors.Start();

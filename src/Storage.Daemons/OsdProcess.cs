@@ -1,11 +1,13 @@
 using Microsoft.Extensions.Logging;
 using Storage.Client;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Faults;
-using Storage.Daemons.Hosting;
-using Storage.Daemons.Nodes;
-using Storage.Daemons.Smart;
+using Storage.Cluster;
 using Storage.Daemons.Web;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
+using Storage.Hosting.Faults;
+using Storage.Hosting.Folders;
+using Storage.Machine.Disks;
+using Storage.Machine.Smart;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.ObjectStore.Device;
@@ -33,37 +35,6 @@ internal sealed class OsdProcess(
     private OsdDiskSigns? _signs;
     private int _recounted = -1; // percent
     private SmartWatch? _smart;
-
-    /// <summary>Opens the store in a folder; on the loop.</summary>
-    public static Task<DiskObjectStore> OpenStoreAsync(
-        ReactorLoop loop,
-        string folder,
-        FaultPoints? faults = null,
-        Action<IBlockDevice>? opened = null,
-        DiskStoreOptions? options = null
-    )
-    {
-        OsdDisk.RequireDatabase(folder);
-        FolderSpace.Require(OsdDisk.IsOnDisk(folder) ? Path.Combine(folder, DiskObjectStore.DatabaseName) : folder);
-        string path = Path.Combine(folder, DiskObjectStore.BlockFileName);
-        IBlockDevice device = BlockDevices.Open(loop, path);
-        opened?.Invoke(device);
-        if (faults is not null)
-        {
-            device = faults.Device = new FaultyBlockDevice(loop, device);
-        }
-
-        return DiskObjectStore.OpenAsync(
-            loop,
-            device,
-            Path.Combine(folder, DiskObjectStore.DatabaseName),
-            (options ?? new DiskStoreOptions()) with
-            {
-                Discard = BlockDevices.IsRawDevice(path),
-                OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),
-            }
-        );
-    }
 
     private void LogRecount(double share)
     {
@@ -103,7 +74,7 @@ internal sealed class OsdProcess(
         await _thread
             .InvokeAsync(async () =>
             {
-                _store = await OpenStoreAsync(
+                _store = await OsdFolder.OpenStoreAsync(
                     _thread.Loop,
                     folder,
                     points,

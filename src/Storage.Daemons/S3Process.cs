@@ -2,10 +2,10 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Coding;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Faults;
-using Storage.Daemons.Hosting;
 using Storage.Daemons.Web;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
+using Storage.Hosting.Faults;
 using Storage.S3;
 using Storage.Security;
 

@@ -2,9 +2,11 @@ using Microsoft.AspNetCore.Components.Web;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
 using Microsoft.Extensions.DependencyInjection;
-using Storage.Daemons;
+using Storage.Daemons.Monitors;
 using Storage.Daemons.Web;
 using Storage.Dashboard.Pages;
+using Storage.Hosting;
+using Storage.Services;
 
 namespace Storage.Dashboard;
 
@@ -14,7 +16,7 @@ namespace Storage.Dashboard;
 /// </summary>
 /// <param name="view">The monitor.</param>
 /// <param name="describe">What a command's help says that it does.</param>
-internal sealed class DashboardSite(MonitorView view, Func<string[], string> describe)
+internal sealed class DashboardSite(ClusterObserver view, Func<string[], string> describe)
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
     private static readonly Dictionary<string, Type> s_pages = new()

@@ -2,13 +2,15 @@ using System.Collections.Concurrent;
 using System.Security.Cryptography;
 using Microsoft.AspNetCore.Http;
 using Storage.Cluster;
+using Storage.Daemons.Monitors;
 using Storage.Daemons.Web;
+using Storage.Nodes.Administration;
 
 namespace Storage.Dashboard;
 
 /// <summary>Who has logged in at this monitor. The map is asked at each request, so a new password or a withdrawal
 /// counts at once.</summary>
-internal sealed class Logins(MonitorView view)
+internal sealed class Logins(ClusterObserver view)
 {
     private const int MostPerUser = 20;
     private static readonly TimeSpan s_lifetime = TimeSpan.FromHours(12);

@@ -1,6 +1,6 @@
 using Storage.Cluster;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Local;
+using Storage.Hosting.Configuration;
+using Storage.Local;
 
 namespace Storage.Dashboard;
 
@@ -26,7 +26,7 @@ internal static class Recipes
             """;
         return
         [
-            ("QEMU", $"qemu-system-x86_64 -m 1G -drive {Guide.GuestDrive(gateway, volume)}{tls}"),
+            ("QEMU", $"qemu-system-x86_64 -m 1G -drive {GettingStarted.GuestDrive(gateway, volume)}{tls}"),
             ("libvirt", libvirt),
             (
                 "Proxmox VE",

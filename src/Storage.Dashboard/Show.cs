@@ -1,6 +1,5 @@
 using Microsoft.AspNetCore.Http;
 using Storage.Coding;
-using Storage.Daemons.Configuration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Dashboard;

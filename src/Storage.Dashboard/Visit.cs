@@ -1,7 +1,6 @@
 using Microsoft.AspNetCore.Http;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Web;
+using Storage.Daemons.Monitors;
+using Storage.Hosting.Configuration;
 
 namespace Storage.Dashboard;
 
@@ -9,7 +8,7 @@ namespace Storage.Dashboard;
 /// <param name="Call">The request.</param>
 /// <param name="View">The monitor that answers it.</param>
 /// <param name="User">Null if nobody has logged in.</param>
-internal sealed record Visit(HttpContext Call, MonitorView View, Visitor? User)
+internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? User)
 {
     /// <summary>Ends when a page has waited too long for the cluster.</summary>
     public CancellationToken Patience { get; init; }

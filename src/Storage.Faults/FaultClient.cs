@@ -2,10 +2,9 @@ using System.Diagnostics;
 using System.Net.Sockets;
 using System.Text.Json;
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Faults;
-using Storage.Daemons.Local;
+using Storage.Hosting.Configuration;
+using Storage.Hosting.Faults;
+using Storage.Nodes.Processes;
 
 namespace Storage.Faults;
 

@@ -3,10 +3,9 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Faults;
-using Storage.Daemons.Local;
+using Storage.Hosting.Configuration;
+using Storage.Hosting.Faults;
+using Storage.Nodes.Processes;
 
 namespace Storage.Faults;
 

@@ -1,6 +1,5 @@
 using System.Globalization;
 using Storage.Coding;
-using Storage.Daemons;
 
 namespace Storage.Faults;
 

@@ -1,6 +1,6 @@
 using System.Text.Json.Serialization;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Local;
+using Storage.Hosting.Configuration;
+using Storage.Nodes.Processes;
 
 namespace Storage.Faults;
 

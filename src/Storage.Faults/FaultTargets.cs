@@ -1,8 +1,7 @@
 using System.Globalization;
 using Grpc.Core;
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
+using Storage.Hosting.Configuration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Faults;

@@ -1,7 +1,5 @@
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Local;
+using Storage.Hosting.Configuration;
 
 namespace Storage.Faults;
 

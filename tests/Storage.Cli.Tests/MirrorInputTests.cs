@@ -2,8 +2,8 @@ using System.Buffers.Binary;
 using System.Text;
 using Storage.Cli.Commands;
 using Storage.Coding;
-using Storage.Daemons.Mirrors;
 using Storage.Mirror;
+using Storage.MirrorTransport;
 using Storage.Wire;
 using Xunit;
 

@@ -2,7 +2,6 @@ using System.Buffers.Binary;
 using System.Diagnostics;
 using Storage.Cli.Images;
 using Storage.Coding;
-using Storage.Daemons;
 using Storage.Tests.Kit.Tools;
 using Xunit;
 

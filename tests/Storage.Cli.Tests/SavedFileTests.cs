@@ -1,8 +1,7 @@
 using Storage.Coding;
 using Storage.Crush;
 using Storage.Crush.Testing;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
+using Storage.Hosting.Configuration;
 using Storage.Simulation.Running;
 using Xunit;
 

@@ -1,7 +1,6 @@
 using Storage.Block;
 using Storage.Cli.Data;
 using Storage.Coding;
-using Storage.Daemons;
 using Xunit;
 
 namespace Storage.Cli.Tests;

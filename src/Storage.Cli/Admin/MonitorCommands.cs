@@ -2,7 +2,8 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
-using Storage.Daemons.Local;
+using Storage.Local;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -110,7 +111,7 @@ internal static class MonitorCommands
                     throw new OperatorException("give --address and --admin-address of the new monitor.");
                 }
 
-                MonAddReply added = await LocalMonitors
+                MonAddReply added = await MonitorAddition
                     .AddAsync(
                         run.Admin,
                         run.Get(name),

@@ -3,6 +3,7 @@ using System.Globalization;
 using Grpc.Core;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;

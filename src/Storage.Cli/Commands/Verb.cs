@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Storage.Client;
 using Storage.Rpc;
+using Storage.Services;
 using Storage.Wire;
 
 namespace Storage.Cli.Commands;

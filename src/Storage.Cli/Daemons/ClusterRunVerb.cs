@@ -1,4 +1,5 @@
 using Storage.Cli.Commands;
+using Storage.Daemons;
 
 namespace Storage.Cli.Daemons;
 

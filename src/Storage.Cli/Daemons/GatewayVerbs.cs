@@ -1,5 +1,7 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
+using Storage.Cluster;
+using Storage.Hosting.Folders;
 
 namespace Storage.Cli.Daemons;
 

@@ -3,8 +3,10 @@ using System.Globalization;
 using Microsoft.AspNetCore.Http;
 using Storage.Cli.Commands;
 using Storage.Cluster;
-using Storage.Daemons.Web;
+using Storage.Daemons;
+using Storage.Daemons.Monitors;
 using Storage.Dashboard;
+using Storage.Hosting.Folders;
 using Storage.Monitor;
 
 namespace Storage.Cli.Daemons;
@@ -93,7 +95,7 @@ internal static class MonitorDaemonVerbs
             );
 
     /// <summary>The dashboard asks for confirmations in the words of the commands' help.</summary>
-    public static RequestDelegate Dashboard(MonitorView view)
+    public static RequestDelegate Dashboard(ClusterObserver view)
     {
         Command root = StorageCommand.Build();
         return new DashboardSite(view, verb =>

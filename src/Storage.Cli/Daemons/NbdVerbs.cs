@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
+using Storage.Daemons;
 using Storage.Nbd;
 
 namespace Storage.Cli.Daemons;

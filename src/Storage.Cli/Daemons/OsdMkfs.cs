@@ -3,6 +3,7 @@ using System.Globalization;
 using Grpc.Core;
 using Storage.Cli.Commands;
 using Storage.Cluster;
+using Storage.Hosting.Folders;
 using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Disk;
 using Storage.Rpc.Admin;

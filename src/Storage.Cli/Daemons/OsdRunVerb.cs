@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Runtime;
 using Storage.Cli.Commands;
 using Storage.Cluster;
+using Storage.Daemons;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Disk;
 using Storage.Osd;

@@ -5,6 +5,7 @@ using Spectre.Console;
 using Storage.Backup;
 using Storage.Block;
 using Storage.Cli.Commands;
+using Storage.Services;
 
 namespace Storage.Cli.Data;
 

@@ -2,9 +2,9 @@ using System.Globalization;
 using System.Text.Json;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Daemons.Faults;
 using Storage.Faults;
 using Storage.Faults.Scenarios;
+using Storage.Hosting.Faults;
 
 namespace Storage.Cli.Faults;
 

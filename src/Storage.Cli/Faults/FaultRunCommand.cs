@@ -4,7 +4,6 @@ using System.Text.Json;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Coding;
-using Storage.Daemons.Local;
 using Storage.Faults;
 using Storage.Faults.Running;
 using Storage.Faults.Scenarios;

@@ -3,8 +3,10 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
 using Storage.Cli.Nodes;
-using Storage.Daemons.Local;
-using Storage.Daemons.Web;
+using Storage.Cluster;
+using Storage.Local;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Processes;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Local;
@@ -220,7 +222,7 @@ internal static class LocalCommands
     {
         var portBase = new Option<int?>("--port-base")
         {
-            Description = $"First of the ports; default {LocalLayout.DefaultPortBase}.",
+            Description = $"First of the ports; default {PortLayout.DefaultPortBase}.",
         };
         var monitors = new Option<int?>("--mons") { Description = "Monitors; default 3." };
         var osds = new Option<int?>("--osds") { Description = "OSDs; default 3." };

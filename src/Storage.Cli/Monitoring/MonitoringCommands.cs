@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Text.Json.Nodes;
 using Storage.Cli.Commands;
 using Storage.Cluster;
-using Storage.Daemons.Web;
 using Storage.Monitoring;
+using Storage.Nodes.Administration;
 
 namespace Storage.Cli.Monitoring;
 

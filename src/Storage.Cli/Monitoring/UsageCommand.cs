@@ -6,7 +6,7 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Client;
-using Storage.Daemons.Web;
+using Storage.Daemons.Monitors;
 using Storage.Monitoring;
 
 namespace Storage.Cli.Monitoring;

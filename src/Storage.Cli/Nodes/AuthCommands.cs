@@ -5,7 +5,7 @@ using Grpc.Core;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cluster;
-using Storage.Daemons.Nodes;
+using Storage.Nodes;
 using Storage.Rpc.Admin;
 using Storage.Security;
 

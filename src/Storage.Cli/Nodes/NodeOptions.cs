@@ -1,7 +1,7 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
-using Storage.Daemons.Nodes;
+using Storage.Nodes;
 
 namespace Storage.Cli.Nodes;
 

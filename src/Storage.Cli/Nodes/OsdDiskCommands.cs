@@ -3,8 +3,8 @@ using System.Text.Json.Nodes;
 using Storage.Cli.Admin;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
-using Storage.Daemons.Disks;
-using Storage.Daemons.Nodes;
+using Storage.Machine.Disks;
+using Storage.Nodes.Osds;
 using static Storage.Cli.Nodes.NodeOptions;
 
 namespace Storage.Cli.Nodes;

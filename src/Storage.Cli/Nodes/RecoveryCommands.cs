@@ -4,7 +4,8 @@ using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Cluster;
 using Storage.Coding;
-using Storage.Daemons.Nodes;
+using Storage.Nodes;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 using Storage.Security;
 

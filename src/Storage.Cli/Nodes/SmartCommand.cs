@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Daemons.Smart;
+using Storage.Machine.Smart;
 using Storage.Messaging;
 
 namespace Storage.Cli.Nodes;

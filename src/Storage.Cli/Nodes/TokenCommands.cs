@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cluster;
-using Storage.Daemons.Nodes;
+using Storage.Nodes;
 using Storage.Rpc.Admin;
 using Storage.Security;
 

@@ -3,7 +3,8 @@ using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cluster;
-using Storage.Daemons.Nodes;
+using Storage.Nodes;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Nodes;

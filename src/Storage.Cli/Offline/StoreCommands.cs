@@ -6,6 +6,8 @@ using Storage.Cli.Daemons;
 using Storage.Cli.Data;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Hosting.Folders;
+using Storage.Machine.Disks;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Disk;
 using Storage.ObjectStore.Offline;
@@ -225,7 +227,7 @@ internal static class StoreCommands
         }.Does(
             (run, _) =>
             {
-                Storage.Daemons.Nodes.OsdDisk.GrowPartition(DaemonOptions.Folder(run));
+                OsdDisk.GrowPartition(DaemonOptions.Folder(run));
                 (long before, long after) = DiskObjectStore.Grow(
                     DaemonOptions.Folder(run),
                     run.Get(size) is { } text ? Amount.ParseBytes(text) : 0
@@ -368,7 +370,7 @@ internal static class StoreCommands
             {
                 // Reads would name chunks to be moved, and the disk may be dying.
                 options = (options ?? new DiskStoreOptions()) with { Defragmentation = DefragmentationMode.Off };
-                DiskObjectStore store = await OsdProcess.OpenStoreAsync(thread.Loop, folder, options: options);
+                DiskObjectStore store = await OsdFolder.OpenStoreAsync(thread.Loop, folder, options: options);
                 try
                 {
                     return await work(store);

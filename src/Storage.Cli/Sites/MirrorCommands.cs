@@ -3,10 +3,9 @@ using System.Text.Json.Nodes;
 using Storage.Block;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Mirrors;
 using Storage.Mirror;
+using Storage.MirrorTransport;
+using Storage.Services;
 using Storage.Volumes;
 
 namespace Storage.Cli.Sites;

@@ -2,11 +2,10 @@ using System.CommandLine;
 using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Cluster;
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Mirrors;
 using Storage.Mirror;
+using Storage.MirrorTransport;
 
 namespace Storage.Cli.Sites;
 

@@ -3,10 +3,8 @@ using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Client;
 using Storage.Cluster;
-using Storage.Daemons;
-using Storage.Daemons.Hosting;
-using Storage.Daemons.Mirrors;
 using Storage.Mirror;
+using Storage.MirrorTransport;
 using PoolCreateRequest = Storage.Rpc.Admin.PoolCreateRequest;
 
 namespace Storage.Cli.Sites;

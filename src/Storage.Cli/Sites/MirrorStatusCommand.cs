@@ -4,11 +4,10 @@ using Microsoft.Extensions.Logging.Abstractions;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
 using Storage.Mirror;
 using Storage.S3.Replication;
 using Storage.S3.Users;
+using Storage.Services;
 
 namespace Storage.Cli.Sites;
 

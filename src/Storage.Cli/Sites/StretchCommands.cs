@@ -1,8 +1,6 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Sites;

@@ -7,7 +7,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Storage.Cluster;
-using Storage.Daemons.Hosting;
+using Storage.Hosting;
 using Storage.Monitor.Admin;
 using Storage.Reactor.Metrics;
 using Storage.Security;

@@ -1,4 +1,4 @@
-using Storage.Daemons.Nodes;
+using Storage.Machine.Disks;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Disk;

@@ -1,7 +1,6 @@
 using System.Text.RegularExpressions;
 using Microsoft.AspNetCore.Http;
 using Storage.Coding;
-using Storage.Daemons;
 
 namespace Storage.Dashboard;
 

@@ -2,18 +2,17 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using Grpc.Core;
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Hosting;
-using Storage.Daemons.Local;
-using Storage.Daemons.Web;
+using Storage.Daemons.Monitors;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
+using Storage.Nodes.Processes;
 using Storage.Rpc.Admin;
 
 namespace Storage.Dashboard;
 
 /// <summary>Runs operators' commands, each in a process of its own, and none before the cluster's log says who has
 /// asked for it.</summary>
-internal sealed class Jobs(MonitorView view)
+internal sealed class Jobs(ClusterObserver view)
 {
     private const int MostRunning = 8;
     private const int MostKept = 100;

@@ -2,7 +2,6 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Net.Http.Headers;
 using Storage.Coding;
-using Storage.Daemons;
 using Storage.S3.Users;
 
 namespace Storage.Dashboard;

@@ -1,12 +1,12 @@
 using System.Collections.Concurrent;
 using System.Globalization;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
-using Storage.Daemons.Hosting;
 using Storage.Faults.Scenarios;
 using Storage.Faults.Workloads;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Histories.Recorded;
 

@@ -1,6 +1,4 @@
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
 
 namespace Storage.Faults.Scenarios;
 

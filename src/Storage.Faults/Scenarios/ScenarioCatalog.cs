@@ -1,6 +1,5 @@
 using Storage.Coding;
-using Storage.Daemons;
-using Storage.Daemons.Configuration;
+using Storage.Hosting.Configuration;
 
 namespace Storage.Faults.Scenarios;
 

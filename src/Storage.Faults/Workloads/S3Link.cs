@@ -4,7 +4,7 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 using System.Xml.Linq;
-using Storage.Daemons.Configuration;
+using Storage.Hosting.Configuration;
 
 namespace Storage.Faults.Workloads;
 

@@ -1,0 +1,45 @@
+using System.Diagnostics;
+using Microsoft.Extensions.Logging;
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Hosting;
+using Storage.Monitoring;
+using Storage.S3.Users;
+
+namespace Storage.Daemons.Monitors;
+
+/// <summary>A monitor's view of volumes and buckets, as a client of its own cluster. Safe for concurrent use.</summary>
+internal sealed class ClusterData(IObjectClient client, ILogger log)
+{
+    private const int RestPerWork = 100;
+    private static readonly TimeSpan s_shortestRest = TimeSpan.FromSeconds(30);
+
+    private TimeSpan _rest;
+
+    /// <summary>A store for one caller.</summary>
+    public VolumeStore Volumes => new(client, TimeProvider.System, ClientSession.NewRandom());
+
+    public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
+
+    public UsageArchive Usage => new(client, Buckets, CountAsync);
+
+    public Census? LastCensus { get; private set; }
+
+    /// <summary>The last census, or a new one if so much time has passed that counting takes a hundredth of
+    /// it.</summary>
+    public async Task<Census> CountAsync(CancellationToken cancellation)
+    {
+        if (LastCensus is { } last && (DateTimeOffset.UtcNow - last.Time).Duration() < _rest)
+        {
+            return last;
+        }
+
+        var watch = Stopwatch.StartNew();
+        LastCensus = await Census.TakeAsync(Volumes, Buckets, cancellation);
+
+        // At most a day: it may have waited for a PG.
+        _rest = new TimeSpan(Math.Clamp(watch.Elapsed.Ticks * RestPerWork, s_shortestRest.Ticks, TimeSpan.TicksPerDay));
+        return LastCensus;
+    }
+}

@@ -1,0 +1,258 @@
+using System.Diagnostics;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using Grpc.Core;
+using Microsoft.Extensions.Logging;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
+using Storage.Monitor;
+using Storage.Monitor.Admin;
+using Storage.Monitoring;
+using Storage.Reactor.Files;
+using Storage.Rpc.Admin;
+using Storage.Services;
+using static Storage.Rpc.Admin.Monitor;
+using UncountedBuckets = Storage.Monitor.Status.UncountedBuckets;
+
+namespace Storage.Daemons.Monitors;
+
+/// <summary>What a monitor's process knows beside the map, for scrapers and the dashboard: the last day, the daemons,
+/// and their data. Nothing here runs on the monitor's loop.</summary>
+internal sealed class ClusterObserver(DaemonContext context, string folder, MonitorDaemon daemon) : IAsyncDisposable
+{
+    private static readonly TimeSpan s_look = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_young = TimeSpan.FromHours(1);
+
+    private readonly CancellationTokenSource _ending = new();
+    private readonly Lock _lock = new();
+    private readonly string _file = Path.Combine(folder, "history.json");
+    private Task _chores = Task.CompletedTask;
+    private Task<(ClientSession Session, ClusterData Data)>? _client;
+    private long _closedBefore;
+    private volatile bool _wantsCensus;
+
+    public DaemonContext Context => context;
+
+    public string Folder => folder;
+
+    /// <summary>The monitor was started with <c>--fault-injection</c>.</summary>
+    public bool TakesFaults { get; init; }
+
+    public MonitorClient Admin { get; } = new(new InsideCalls(daemon));
+
+    /// <exception cref="OperatorException">There is none yet.</exception>
+    public ClusterMap Map =>
+        daemon.Map ?? throw new OperatorException($"{context.Name} has no map yet: the monitors have no quorum.");
+
+    public ClusterHistory History { get; } = new();
+
+    public ScrapeTargets Targets { get; } = new();
+
+    /// <summary>How to reach the cluster from here.</summary>
+    public ClusterFile Cluster =>
+        new()
+        {
+            Folder = context.Home.Folder,
+            Fsid = Map.Fsid,
+            Monitors = [.. Map.Monitors.Select(MonitorEntry.Of)],
+        };
+
+    public void Start() =>
+        _chores = Task.WhenAll(
+            RepeatAsync("the history", s_look, LookAsync, Load),
+            RepeatAsync("the history's file", TimeSpan.FromMinutes(10), _ => Task.Run(Save, CancellationToken.None)),
+            RepeatAsync("the census", s_look, CountAsync),
+            RepeatAsync("the list of uncounted buckets", TimeSpan.FromMinutes(1), PollUncountedAsync),
+            RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
+        );
+
+    /// <summary>Connects to the OSDs when it is first called.</summary>
+    public async Task<ClusterData> OpenDataAsync(CancellationToken cancellation)
+    {
+        lock (_lock)
+        {
+            _client = _client is null or { IsFaulted: true } ? Task.Run(ConnectAsync, CancellationToken.None) : _client;
+        }
+
+        (ClientSession session, ClusterData data) = await _client.WaitAsync(cancellation);
+        await session.Client.WaitForMapAsync(Map.Epoch, cancellation);
+        return data;
+    }
+
+    /// <summary>The last census, if there is one; a newer one is taken in the background.</summary>
+    public Census? AskForCensus()
+    {
+        _wantsCensus = true;
+        return _client is { IsCompletedSuccessfully: true } open ? open.Result.Data.LastCensus : null;
+    }
+
+    /// <summary>Asks all monitors who is connected to them.</summary>
+    public async Task FindTargetsAsync(CancellationToken cancellation)
+    {
+        IEnumerable<SessionInfo>[] all = await Task.WhenAll(Map.Monitors.Select(AskAsync));
+        Targets.Learn(all.SelectMany(some => some), Map, DateTimeOffset.UtcNow);
+
+        async Task<IEnumerable<SessionInfo>> AskAsync(Storage.Cluster.MonitorInfo monitor)
+        {
+            using AdminClient one = MapAdmin.Connect(
+                [monitor.AdminAddress.ToString()],
+                context.Home.Identity,
+                new AdminClientOptions { Timeout = TimeSpan.FromSeconds(2) }
+            );
+            try
+            {
+                return (
+                    await (monitor.Id == daemon.Id ? Admin : one).SessionsAsync(
+                        new SessionsRequest(),
+                        cancellationToken: cancellation
+                    )
+                ).Sessions;
+            }
+            catch (RpcException)
+            {
+                return []; // its daemons go to another one
+            }
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _ending.CancelAsync();
+        await _chores;
+        await TryAsync("the history's file", _ => Task.Run(Save, CancellationToken.None));
+        if (_client is { IsCompletedSuccessfully: true } open)
+        {
+            await open.Result.Session.DisposeAsync();
+        }
+
+        _ending.Dispose();
+    }
+
+    private async Task<(ClientSession, ClusterData)> ConnectAsync()
+    {
+        ClientSession session = await ClientSession.OpenInsideAsync(context, Cluster);
+        return (session, new ClusterData(session.Client, context.Log));
+    }
+
+    private async Task LookAsync(CancellationToken cancellation)
+    {
+        if (daemon.LeaderId != 0)
+        {
+            var watch = Stopwatch.StartNew();
+            ClusterPicture picture = await ClusterPicture.TakeAsync(Admin, cancellation);
+            History.Add(picture, DateTimeOffset.UtcNow);
+
+            // The leader goes through all PGs for this, so a large cluster is looked at less often.
+            await Task.Delay(
+                TimeSpan.FromMilliseconds(Math.Min(picture.Status.Pgs, watch.Elapsed.TotalMilliseconds * 50)),
+                cancellation
+            );
+        }
+    }
+
+    private async Task CountAsync(CancellationToken cancellation)
+    {
+        if (_wantsCensus)
+        {
+            _wantsCensus = false;
+            await (await OpenDataAsync(cancellation)).CountAsync(cancellation);
+        }
+    }
+
+    // In a younger cluster no bucket can have waited for too long, so its monitors need not connect to the OSDs.
+    private async Task PollUncountedAsync(CancellationToken cancellation)
+    {
+        List<string> names =
+            daemon.IsLeader && AgeAt(DateTimeOffset.UtcNow) > UncountedBuckets.Patience
+                ? await (await OpenDataAsync(cancellation)).Buckets.ListUncountedAsync(cancellation)
+                : [];
+        daemon.UncountedBuckets = daemon.UncountedBuckets.With(names, Stopwatch.GetElapsedTime(0));
+    }
+
+    private TimeSpan AgeAt(DateTimeOffset time) =>
+        time - DateTimeOffset.FromUnixTimeMilliseconds(Map.CreatedUnixMilliseconds);
+
+    // A minute late, so that gateways have written the hour's end. A cluster that lives for minutes gets no bucket.
+    private async Task CloseHoursAsync(CancellationToken cancellation)
+    {
+        DateTimeOffset now = DateTimeOffset.UtcNow.AddMinutes(-1);
+        if (daemon.IsLeader && UsageKey.HourOf(now) != _closedBefore && AgeAt(now) > s_young)
+        {
+            ClusterData data = await OpenDataAsync(cancellation);
+            await (data.Buckets.IndexPool is null ? Task.CompletedTask : data.Usage.CloseAsync(now, cancellation));
+            _closedBefore = UsageKey.HourOf(now);
+        }
+    }
+
+    private void Load()
+    {
+        if (
+            File.Exists(_file)
+            && JsonSerializer.Deserialize(File.ReadAllBytes(_file), KeptViewJson.Default.KeptView) is { } kept
+        )
+        {
+            (History.Minutes, Targets.All) = ([.. kept.Minutes], [.. kept.Targets]);
+        }
+    }
+
+    private void Save()
+    {
+        if (!History.Latest.IsEmpty)
+        {
+            WholeFile.Replace(
+                _file,
+                JsonSerializer.SerializeToUtf8Bytes(
+                    new KeptView(History.Minutes, Targets.All),
+                    KeptViewJson.Default.KeptView
+                )
+            );
+        }
+    }
+
+    private async Task RepeatAsync(
+        string what,
+        TimeSpan pause,
+        Func<CancellationToken, Task> work,
+        Action? first = null
+    )
+    {
+        await TryAsync(what, cancellation => Task.Run(() => first?.Invoke(), cancellation));
+        while (!_ending.IsCancellationRequested)
+        {
+            await TryAsync(what, async cancellation =>
+            {
+                await Task.Delay(pause, cancellation);
+                await work(cancellation);
+            });
+        }
+    }
+
+    // None of this is worth a monitor's life.
+    private async Task TryAsync(string what, Func<CancellationToken, Task> work)
+    {
+        try
+        {
+            await work(_ending.Token);
+        }
+        catch (Exception e)
+        {
+            context.Log.Log(
+                e is RpcException or OperationCanceledException
+                    ? Microsoft.Extensions.Logging.LogLevel.Debug
+                    : Microsoft.Extensions.Logging.LogLevel.Warning,
+                "{What} waits for the next try: {Reason}",
+                what,
+                Failures.Describe(e) ?? e.ToString()
+            );
+        }
+    }
+}
+
+/// <summary>What outlives a monitor's restart. Nothing needs it.</summary>
+internal sealed record KeptView(IReadOnlyList<ClusterSample> Minutes, IReadOnlyList<ScrapeTarget> Targets);
+
+[JsonSerializable(typeof(KeptView))]
+internal sealed partial class KeptViewJson : JsonSerializerContext;

@@ -1,0 +1,177 @@
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging;
+using Storage.Block;
+using Storage.Client;
+using Storage.Coding;
+using Storage.Daemons.Web;
+using Storage.Hosting;
+using Storage.Mirror;
+using Storage.MirrorTransport;
+using Storage.Monitor;
+using Storage.Monitor.Status;
+using Storage.Reactor.Metrics;
+using Storage.Services;
+
+namespace Storage.Daemons.Monitors;
+
+/// <summary>Mirroring in a monitor's process, on a thread of its own: each monitor answers peers, the leading one runs
+/// the <see cref="MirrorAgent"/>. Nothing starts before the cluster has a pool for mirrors.</summary>
+internal sealed class MirrorService(ClusterObserver view, MonitorDaemon daemon) : IAsyncDisposable
+{
+    // The two sites' records are not read at one instant, so they may seem to differ for a moment.
+    private const int LooksUntilSplit = 3;
+
+    // By then the leader has asked the peers, so a follower that takes over has nothing to make up for.
+    private const int LooksUntilLeaderHasAsked = 30;
+
+    private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_lookForPeers = TimeSpan.FromSeconds(5);
+
+    private readonly CancellationTokenSource _ending = new();
+    private readonly Lazy<Task<(ClientSession Session, MapAdmin Admin)>> _client = new(() => ConnectAsync(view));
+    private readonly PeerLinks _links = new();
+    private Task _running = Task.CompletedTask;
+    private MirrorStatus[] _statuses = [];
+    private Dictionary<string, int> _splitLooks = [];
+
+    // A site that comes back may have been replaced by its peer, and must not call itself healthy before it has asked.
+    private volatile bool _isUnchecked = true;
+    private int _looksAsFollower;
+
+    public void Start() => _running = RunAsync();
+
+    public async Task ServeAsync(HttpContext call)
+    {
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(call.RequestAborted, _ending.Token);
+        await (
+            MirrorSite.PoolIn(daemon.Map) is { } pool
+                ? OnSiteAsync(pool, site => new PeerEndpoint(site, call, Failures.Describe, either.Token).ServeAsync())
+                : DaemonWeb.AnswerAsync(call, 404, "this cluster has no peers")
+        );
+    }
+
+    public void Write(MetricPage page)
+    {
+        foreach (MirrorStatus mirror in _statuses)
+        {
+            (string, string)[] labels = VolumeName.Parse(mirror.Own.Name).Labels("mirror");
+            page.Gauge("storage_mirror_rpo_seconds", "Age of the newest whole copy; without one, of the mirror")
+                .Add(mirror.Exposure.TotalSeconds, labels);
+            page.Gauge("storage_mirror_promise_seconds", "The age from which on health warns")
+                .Add(mirror.Own.Plan.Promise.TotalSeconds, labels);
+            page.Gauge("storage_mirror_primary", "Whether this site is")
+                .Add(mirror.Own.Role == MirrorRole.Primary, labels);
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _ending.CancelAsync();
+
+        // Without OSDs a step does not end; the next leader takes it up as after a crash.
+        await Task.WhenAny(_running, Task.Delay(s_look));
+        if (_client is { IsValueCreated: true, Value.IsCompletedSuccessfully: true })
+        {
+            (ClientSession session, MapAdmin admin) = await _client.Value;
+            await session.Thread.InvokeAsync(admin.Dispose);
+            await session.Thread.InvokeAsync(_links.Dispose);
+            await session.DisposeAsync();
+        }
+    }
+
+    private static async Task<(ClientSession, MapAdmin)> ConnectAsync(ClusterObserver view)
+    {
+        ClientSession session = await ClientSession.OpenInsideAsync(view.Context, view.Cluster);
+        return (session, new MapAdmin(session.Inner, view.Context.Home.Identity));
+    }
+
+    private async Task OnSiteAsync(long pool, Func<MirrorSite, Task> work)
+    {
+        (ClientSession session, MapAdmin admin) = await _client.Value;
+        await session.Client.WaitForMapAsync(view.Map.Epoch, _ending.Token);
+        await session.Thread.InvokeAsync(() => work(_links.SiteOf(session.Inner, pool, () => admin.Client)));
+    }
+
+    private async Task RunAsync()
+    {
+        while (!_ending.IsCancellationRequested)
+        {
+            try
+            {
+                bool mayHavePeers = _isUnchecked || MirrorSite.PoolIn(daemon.Map) is not null;
+                await Task.Delay(mayHavePeers ? s_look : s_lookForPeers, _ending.Token);
+                if (daemon is { LeaderId: not 0, Map: { } map })
+                {
+                    _isUnchecked &=
+                        MirrorSite.PoolIn(map) is not null
+                        && (daemon.IsLeader || ++_looksAsFollower < LooksUntilLeaderHasAsked);
+                }
+
+                daemon.Mirrors = _isUnchecked ? MirrorHealth.Unchecked : null;
+                await (
+                    daemon.IsLeader && MirrorSite.PoolIn(daemon.Map) is { } pool
+                        ? OnSiteAsync(pool, LeadAsync)
+                        : Task.CompletedTask
+                );
+            }
+            catch (Exception e)
+            {
+                daemon.Mirrors = e is OperationCanceledException ? null : new MirrorHealth([], [], [Describe(e)]);
+            }
+        }
+    }
+
+    private async Task LeadAsync(MirrorSite site)
+    {
+        using var term = CancellationTokenSource.CreateLinkedTokenSource(_ending.Token);
+        var agent = new MirrorAgent(site, Describe);
+        Task running = agent.RunAsync(term.Token);
+        while (
+            daemon.IsLeader
+            && MirrorSite.PoolIn(daemon.Map) == site.Pool
+            && await Task.WhenAny(running, Task.Delay(s_look)) != running
+        )
+        {
+            Publish(agent);
+        }
+
+        _statuses = [];
+        await term.CancelAsync();
+        await running;
+    }
+
+    private void Publish(MirrorAgent agent)
+    {
+        _statuses = [.. agent.Statuses];
+        _splitLooks = _statuses
+            .Where(one => one.IsSplit)
+            .ToDictionary(one => one.Own.Name, one => _splitLooks.GetValueOrDefault(one.Own.Name) + 1);
+        _isUnchecked &= !agent.HasAskedAllPeers || _splitLooks.Values.Any(looks => looks < LooksUntilSplit);
+        daemon.Mirrors = new MirrorHealth(
+            [
+                .. _statuses
+                    .Where(one => one.IsLate)
+                    .Select(one =>
+                        $"{one.Own.Name} ({one.State}): "
+                        + (one.Age is { } age ? $"its copy is {Durations.Rough(age)} old" : "it has no whole copy")
+                    ),
+            ],
+            [
+                .. _statuses
+                    .Where(one => _splitLooks.GetValueOrDefault(one.Own.Name) >= LooksUntilSplit)
+                    .Select(one => $"{one.Own.Name}: {one.Advice}"),
+            ],
+            [.. agent.Problems.Select(one => $"{one.Name}: {one.Problem}")]
+        )
+        {
+            IsUnchecked = _isUnchecked,
+        };
+    }
+
+    private string Describe(Exception failure)
+    {
+        string? known = failure is OperationCanceledException ? "interrupted" : Failures.Describe(failure);
+        view.Context.Log.Log(known is null ? LogLevel.Warning : LogLevel.Debug, failure, "mirroring tries again");
+        return known ?? failure.Message;
+    }
+}

@@ -1,0 +1,186 @@
+using System.Security.Cryptography;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Hosting.Configuration;
+using Storage.Hosting.Faults;
+using Storage.Messaging;
+using Storage.Messaging.Tcp;
+using Storage.Reactor;
+using Storage.Reactor.Metrics;
+using Storage.Security;
+
+namespace Storage.Hosting;
+
+/// <summary>An object client on a loop of its own, for commands and gateways.</summary>
+internal sealed class ClientSession : IAsyncDisposable
+{
+    private readonly bool _ownsThread;
+
+    private ClientSession(LoopThread thread, ObjectClient inner, bool ownsThread)
+    {
+        Thread = thread;
+        _ownsThread = ownsThread;
+        Inner = inner;
+        Client = new LoopObjectClient(thread.Loop, inner);
+    }
+
+    public LoopThread Thread { get; }
+
+    /// <summary>Where faults get in; null where they may not.</summary>
+    public FaultPoints? Faults { get; private init; }
+
+    /// <summary>The client itself; used on the loop only.</summary>
+    public ObjectClient Inner { get; }
+
+    /// <summary>The client for any thread.</summary>
+    public LoopObjectClient Client { get; }
+
+    /// <summary>Keeps its identity valid; null for a command that has none.</summary>
+    public IdentityKeeper? Keeper { get; private init; }
+
+    /// <summary>Whom a command proves to be; null if it has no identity.</summary>
+    public Principal? Principal { get; private init; }
+
+    /// <summary>Starts the loop and the client of a command, which looks for a monitor in the background.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="failed">Told of a failure that ended the loop.</param>
+    /// <param name="refused">Told why a daemon does not take its identity, or the other way round; may be null.</param>
+    public static async Task<ClientSession> OpenAsync(
+        ClusterFile cluster,
+        Action<Exception> failed,
+        Action<string>? refused = null
+    )
+    {
+        IdentityFolder? identity = cluster.OpenIdentity();
+        var thread = new LoopThread("client", failed);
+        ObjectClient inner = await StartAsync(thread, cluster.MonitorAddresses, null, self =>
+            {
+                var transport = new TcpTransport(
+                    thread.Loop,
+                    self,
+                    cluster.Fsid,
+                    new TcpTransportOptions { Identity = identity }
+                );
+                transport.Refused += refused;
+                return transport;
+            })
+            .ConfigureAwait(false);
+        var session = new ClientSession(thread, inner, ownsThread: true)
+        {
+            Keeper = identity is null ? null : cluster.KeeperOf(identity),
+            Principal = identity?.Current?.Own.Principal,
+        };
+        session.Keeper?.Map = () => inner.Map;
+        session.Keeper?.Start();
+        return session;
+    }
+
+    /// <summary>Starts the client of a daemon, and waits until it has a map, for a few seconds at most.</summary>
+    /// <exception cref="OperatorException">The monitors belong to another cluster.</exception>
+    public static async Task<ClientSession> OpenAsync(
+        DaemonContext context,
+        DaemonFile file,
+        bool withFaults,
+        bool isExposed
+    )
+    {
+        var joining = new Joining(context, file.Fsid);
+        LoopThread thread = context.Shared?.Thread ?? new LoopThread("client", context.Fail, context.Warn);
+        FaultPoints? faults = withFaults ? new FaultPoints(thread.Loop) : null;
+        ObjectClient inner = await StartAsync(
+                thread,
+                context.Home.MonitorsOf(file),
+                context.Shared,
+                self => context.NewTransport(thread.Loop, self, joining, faults, isExposed),
+                context.Label.Host
+            )
+            .ConfigureAwait(false);
+        var session = new ClientSession(thread, inner, context.Shared is null)
+        {
+            Faults = faults,
+            Keeper = context.NewKeeper(() => inner.Map),
+        };
+        session.Keeper.Start();
+        await joining.AwaitAsync(thread, () => inner.Map is not null).ConfigureAwait(false);
+        return session;
+    }
+
+    /// <summary>A client in a daemon that is none, under the daemon's identity.</summary>
+    public static async Task<ClientSession> OpenInsideAsync(DaemonContext context, ClusterFile cluster)
+    {
+        var thread = new LoopThread("client", context.Fail);
+        ObjectClient inner = await StartAsync(thread, cluster.MonitorAddresses, null, self => new TcpTransport(
+            thread.Loop,
+            self,
+            cluster.Fsid,
+            new TcpTransportOptions { Identity = context.Home.Identity }
+        ));
+        return new ClientSession(thread, inner, ownsThread: true);
+    }
+
+    /// <summary>Adds how a gateway fares with the OSDs; on the loop.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        page.Gauge("storage_gateway_queue_operations", "Operations that wait for an OSD").Add(Inner.OperationsPending);
+        page.Gauge("storage_gateway_longest_wait_seconds", "Of any operation, within about the last half minute")
+            .Add(Inner.LongestWait.TotalSeconds);
+    }
+
+    private static async Task<ObjectClient> StartAsync(
+        LoopThread thread,
+        IReadOnlyList<NodeAddress> monitors,
+        SharedLoop? shared,
+        Func<PeerIdentity, TcpTransport> connect,
+        string? host = null
+    )
+    {
+        try
+        {
+            return await thread
+                .InvokeAsync(() =>
+                {
+                    TcpTransport transport = connect(new PeerIdentity(EntityKind.Client, RandomId(), RandomId()));
+                    var options = new ClientOptions
+                    {
+                        MonitorAddresses = monitors,
+                        ClientId = transport.Self.Id,
+                        Location = Environment.GetEnvironmentVariable("STORAGE_SITE") ?? host,
+                    };
+                    var client = new ObjectClient(
+                        thread.Loop,
+                        shared?.Join(transport) ?? transport,
+                        options,
+                        NewRandom()
+                    );
+                    transport.Map = () => client.Map;
+                    return Task.FromResult(client);
+                })
+                .ConfigureAwait(false);
+        }
+        catch when (shared is null)
+        {
+            thread.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>A number that no other process draws.</summary>
+    public static ulong RandomId() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(8)) | 1;
+
+    /// <summary>A source of jitter.</summary>
+    public static Random NewRandom() => new(BitConverter.ToInt32(RandomNumberGenerator.GetBytes(4)));
+
+    public async ValueTask DisposeAsync()
+    {
+        if (Keeper is not null)
+        {
+            await Keeper.DisposeAsync().ConfigureAwait(false);
+        }
+
+        await Thread.InvokeAsync(Inner.Dispose).ConfigureAwait(false);
+        if (_ownsThread)
+        {
+            Thread.Dispose();
+        }
+    }
+}

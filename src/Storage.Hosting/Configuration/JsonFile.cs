@@ -1,0 +1,54 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+using Storage.Coding;
+using Storage.Reactor.Files;
+
+namespace Storage.Hosting.Configuration;
+
+/// <summary>Small configuration files, replaced whole.</summary>
+internal static class JsonFile
+{
+    public static T? TryRead<T>(string path, JsonTypeInfo<T> type)
+        where T : class
+    {
+        if (!File.Exists(path))
+        {
+            return null;
+        }
+
+        try
+        {
+            return JsonSerializer.Deserialize(UserText.ToUtf8(UserText.ReadFile(path)).Span, type)
+                ?? throw new OperatorException($"{path} is empty.");
+        }
+        catch (JsonException e)
+        {
+            throw new OperatorException($"{path} is damaged: {JsonProblem.Describe(e)}", e);
+        }
+    }
+
+    public static void CheckVersion(string path, int version, int known)
+    {
+        if (version != known)
+        {
+            throw new OperatorException($"{path} has version {version}; this program knows version {known}.");
+        }
+    }
+
+    /// <summary>Writes a file so that either the old or the new content is there after a crash.</summary>
+    public static void Write<T>(string path, T value, JsonTypeInfo<T> type, bool ownerOnly = false) =>
+        WholeFile.Replace(path, [.. JsonSerializer.SerializeToUtf8Bytes(value, type), (byte)'\n'], ownerOnly);
+}
+
+/// <summary>JSON of the configuration files, generated at build time so that the command starts quickly.</summary>
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower,
+    WriteIndented = true,
+    UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow
+)]
+[JsonSerializable(typeof(ClusterFile))]
+[JsonSerializable(typeof(DaemonFile))]
+[JsonSerializable(typeof(NodeFile))]
+[JsonSerializable(typeof(S3Credentials))]
+internal sealed partial class ConfigurationJson : JsonSerializerContext;

@@ -1,0 +1,62 @@
+using System.Text.Json.Serialization;
+using Storage.Cluster;
+
+namespace Storage.Hosting.Configuration;
+
+/// <summary><c>node.json</c>, beside <c>cluster.json</c>: what a machine was told when it joined.</summary>
+/// <param name="Name">Of its CRUSH host, its monitor and its identity; stays when the machine's name changes.</param>
+/// <param name="Address">The IP address that others are told.</param>
+/// <param name="Bind">The one that daemons listen on.</param>
+/// <param name="PortBase">Ports follow from it as in a local cluster.</param>
+/// <param name="Names">More addresses and DNS names for its certificate.</param>
+/// <param name="Location">CRUSH buckets above its host, by type.</param>
+/// <param name="HasJoined">Whether the command that made it got to its end.</param>
+/// <param name="Version">Of this file.</param>
+internal sealed record NodeFile(
+    string Name,
+    string Address,
+    string Bind,
+    int PortBase,
+    IReadOnlyList<string> Names,
+    IReadOnlyDictionary<string, string> Location,
+    bool HasJoined = false,
+    int Version = NodeFile.FormatVersion
+)
+{
+    /// <summary>Where a node keeps its identity and its daemons' folders.</summary>
+    public const string DefaultFolder = "/var/lib/storage";
+
+    /// <summary>Where an operator's own files are; on a machine that is no node also its identity.</summary>
+    public const string SettingsFolder = "/etc/storage";
+
+    private const string FileName = "node.json";
+    private const int FormatVersion = 1;
+
+    /// <summary>All that its certificate names.</summary>
+    [JsonIgnore]
+    public IReadOnlyList<string> Addresses => [.. Names.Prepend(Address).Distinct()];
+
+    /// <summary>Its monitor, if it is to run one; without a number.</summary>
+    [JsonIgnore]
+    public MonitorInfo Monitor => new(0, Name, At(0), At(PortLayout.AdminOffset));
+
+    /// <summary>The folder that a command means which makes a node.</summary>
+    public static string FindFolder(string? data) =>
+        data is null && Environment.GetEnvironmentVariable(ClusterFile.EnvironmentVariable) is null or ""
+            ? DefaultFolder
+            : ClusterFile.FindFolder(data);
+
+    /// <summary>Reads a folder's file; null if it is no node's.</summary>
+    public static NodeFile? TryRead(string folder)
+    {
+        string path = Path.Combine(folder, FileName);
+        NodeFile? file = JsonFile.TryRead(path, ConfigurationJson.Default.NodeFile);
+        JsonFile.CheckVersion(path, file?.Version ?? FormatVersion, FormatVersion);
+        return file;
+    }
+
+    public NodeAddress At(int offset) => new(Address, PortBase + offset);
+
+    public void Write(string folder) =>
+        JsonFile.Write(Path.Combine(folder, FileName), this, ConfigurationJson.Default.NodeFile);
+}

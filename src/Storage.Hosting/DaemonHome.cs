@@ -1,0 +1,126 @@
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting.Configuration;
+using Storage.Rpc.Admin;
+using Storage.Security;
+
+namespace Storage.Hosting;
+
+/// <summary>The cluster's folder on a daemon's machine, where its identity is or will be: the daemon's own folder, the
+/// one above it or <c>$STORAGE_CLUSTER</c>, whichever has that cluster's <c>cluster.json</c>.</summary>
+internal sealed class DaemonHome
+{
+    private readonly bool _isInsecure;
+    private IReadOnlyList<Cluster.MonitorInfo>? _followed;
+
+    /// <param name="own">The daemon's folder, or the cluster's.</param>
+    /// <param name="fsid">Its cluster.</param>
+    /// <param name="isInsecure">It was given <c>--insecure-network</c>.</param>
+    public DaemonHome(string own, Guid fsid, bool isInsecure)
+    {
+        string[] places = [own, Path.GetFullPath(Path.Combine(own, "..")), ClusterFile.FindFolder(null)];
+        Folder = places.FirstOrDefault(place => Holds(place, fsid), own);
+        Own = File.Exists(Path.Combine(own, ClusterFile.FileName)) ? null : own;
+        Identity = new IdentityFolder(Folder);
+        Node = NodeFile.TryRead(Folder);
+        _isInsecure = isInsecure;
+    }
+
+    public string Folder { get; }
+
+    /// <summary>The daemon's own folder; null if it has none.</summary>
+    public string? Own { get; }
+
+    public IdentityFolder Identity { get; }
+
+    /// <summary>Null unless the machine has joined as a node.</summary>
+    public NodeFile? Node { get; }
+
+    /// <summary>HOST:PORT of its web server, or <c>off</c>; null for the usual place.</summary>
+    public string? WebListen { get; init; }
+
+    public bool MayLeaveLoopback => _isInsecure || Identity.Current is not null;
+
+    /// <summary>The monitors as the machine knows them.</summary>
+    public IReadOnlyList<MonitorEntry> Monitors =>
+        Identity.Current is null ? [] : ClusterFile.TryRead(Folder)?.Monitors ?? [];
+
+    /// <summary>The operator's own certificate and key for HTTPS; null if there is none.</summary>
+    public string? Certificate => OperatorsFile("https.pem") is var path && File.Exists(path) ? path : null;
+
+    /// <summary>Where a file is that the operator keeps.</summary>
+    public string OperatorsFile(string name) =>
+        Path.Combine(Folder == NodeFile.DefaultFolder ? NodeFile.SettingsFolder : Folder, name);
+
+    /// <summary>Whether a gateway at an address serves its clients without TLS: on request, and on loopback where it
+    /// always did.</summary>
+    public bool ServesPlain(NodeAddress listen) =>
+        _isInsecure
+        || (
+            AddressRules.IsLoopback(listen) && Node is null && Identity.Current?.Own.Principal.Role != EntityRole.Client
+        );
+
+    /// <summary>A daemon's monitors, with those that the machine has heard of since.</summary>
+    public IReadOnlyList<NodeAddress> MonitorsOf(DaemonFile file) =>
+        [
+            .. Monitors
+                .Select(monitor => AddressRules.Parse(monitor.Address))
+                .Union(Node is null ? file.MonitorAddresses() : []),
+        ];
+
+    /// <summary>A monitor's chore: it gets the authority's key from the others, and with it does without them where
+    /// their certificates have ended too.</summary>
+    public async Task HoldAuthorityAsync(IdentityKeeper keeper, CancellationToken cancellation)
+    {
+        if (Identity.Current is not { Own.Principal.Role: EntityRole.Monitor } own)
+        {
+            return;
+        }
+
+        if (!Identity.HoldsAuthority)
+        {
+            using AdminClient admin = keeper.Connect();
+            AuthorityGetReply reply = await admin.AuthorityGetAsync(
+                new AuthorityGetRequest(),
+                cancellationToken: cancellation
+            );
+            Identity.Keep(Authority.FromPem(reply.Pem));
+        }
+        else if (own.Own.Ends - DateTimeOffset.UtcNow < own.Own.Lifetime / 4)
+        {
+            Identity.Renew(Identity.ReadAuthority()!.Extend(own));
+        }
+    }
+
+    /// <summary>The NBD gateway's chore, whose map is never an old one from a disk: commands and the next start find
+    /// the monitors.</summary>
+    public void FollowMonitors(ClusterMap? map)
+    {
+        if (map is not null && map.Monitors != _followed && Identity.Current is not null)
+        {
+            MonitorEntry[] now = [.. map.Monitors.Select(MonitorEntry.Of)];
+            if (ClusterFile.TryRead(Folder) is { } cluster && !cluster.Monitors.SequenceEqual(now))
+            {
+                cluster.Change(file => file with { Monitors = now });
+            }
+
+            _followed = map.Monitors;
+        }
+    }
+
+    private static bool Holds(string folder, Guid fsid)
+    {
+        try
+        {
+            return ClusterFile.TryRead(folder)?.Fsid == fsid;
+        }
+        catch (Exception e)
+            when (e is OperatorException or UnauthorizedAccessException
+                && !File.Exists(Path.Combine(folder, IdentityFolder.IdentityName))
+            )
+        {
+            return false; // a daemon without an identity has never needed that file
+        }
+    }
+}

@@ -1,0 +1,14 @@
+namespace Storage.Hosting;
+
+/// <summary>What the command lines of all daemons have in common.</summary>
+/// <param name="Logging">How it logs.</param>
+/// <param name="StopLimit">How long a stop in order may take.</param>
+/// <param name="Home">Where its identity is.</param>
+internal sealed record DaemonSettings(DaemonLogging Logging, TimeSpan StopLimit, DaemonHome Home)
+{
+    /// <summary>Where nothing else is asked for; systemd waits for 90 s.</summary>
+    public static readonly TimeSpan DefaultStopLimit = TimeSpan.FromSeconds(60);
+
+    /// <summary>The most that may be asked for.</summary>
+    public static readonly TimeSpan LongestStopLimit = TimeSpan.FromDays(1);
+}

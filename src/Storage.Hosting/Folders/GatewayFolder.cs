@@ -1,0 +1,36 @@
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting.Configuration;
+
+namespace Storage.Hosting.Folders;
+
+/// <summary>How the data folder of an NBD or S3 gateway is made: it holds nothing but the configuration.</summary>
+internal static class GatewayFolder
+{
+    public static void Format(
+        string folder,
+        string role,
+        ClusterFile cluster,
+        string listen,
+        bool insecureNetwork = false,
+        string? domain = null
+    )
+    {
+        string address = AddressRules.ParseListen(listen, insecureNetwork || cluster.HasIdentity).ToString();
+        if (DaemonFile.Exists(folder))
+        {
+            throw new OperatorException($"{folder} holds a daemon already.");
+        }
+
+        Directory.CreateDirectory(folder);
+        new DaemonFile
+        {
+            Role = role,
+            Fsid = cluster.Fsid,
+            Listen = address,
+            Monitors = [.. cluster.Monitors.Select(monitor => monitor.Address)],
+            Region = role == "s3" ? cluster.S3Region : null,
+            Domain = domain,
+        }.Write(folder);
+    }
+}

@@ -1,0 +1,60 @@
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Hosting;
+
+/// <summary>Makes a gateway known to the monitors for as long as it serves. Disposing of it tells them that the gateway
+/// stops on purpose; a process that ends in any other way is reported as down.</summary>
+internal sealed class GatewayRegistration : IAsyncDisposable
+{
+    private readonly DaemonContext _context;
+    private readonly ClientSession _session;
+    private readonly GatewayBeacon _beacon;
+    private readonly string _name;
+
+    private GatewayRegistration(DaemonContext context, ClientSession session, GatewayReport self)
+    {
+        _context = context;
+        _session = session;
+        _name = self.Name;
+        _beacon = new GatewayBeacon(session.Inner, self);
+    }
+
+    /// <param name="context">The gateway's process.</param>
+    /// <param name="session">Its client.</param>
+    /// <param name="kind"><c>nbd</c> or <c>s3</c>.</param>
+    /// <param name="listen">Where it serves.</param>
+    public static async Task<GatewayRegistration> StartAsync(
+        DaemonContext context,
+        ClientSession session,
+        string kind,
+        NodeAddress listen
+    )
+    {
+        DaemonLabel label = context.Label;
+
+        // The name outlives a change of the node's address. Only gateways that share a port on one machine need
+        // their addresses to be told apart.
+        bool isUsual = listen.Host is "0.0.0.0" or "::" or "127.0.0.1" || listen.Host == context.Home.Node?.Bind;
+        string place = isUsual ? $"{label.Host}:{listen.Port}" : $"{label.Host}:{listen.Host}:{listen.Port}";
+        var registration = new GatewayRegistration(
+            context,
+            session,
+            new GatewayReport(GatewayRecord.NameOf(kind, place), label.Host, listen.ToString(), label.Build)
+        );
+        await session.Thread.InvokeAsync(registration._beacon.Start).ConfigureAwait(false);
+        return registration;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        if (!await _session.Thread.InvokeAsync(_beacon.StopAsync).ConfigureAwait(false))
+        {
+            _context.Warn(
+                "the monitors have not confirmed that this gateway stops on purpose. If health reports it as down, "
+                    + $"start it again or run 'storage gateway rm {_name}'"
+            );
+        }
+    }
+}

@@ -1,0 +1,74 @@
+using System.Globalization;
+using System.Runtime.InteropServices;
+
+namespace Storage.Hosting;
+
+/// <summary>
+/// SIGTERM, SIGINT and SIGQUIT: the first one asks the daemon to stop in order. If it has not done so in time, or a
+/// second one comes, the process ends as it is.
+/// </summary>
+internal sealed class StopSignals : IDisposable
+{
+    private readonly TaskCompletionSource _first = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly PosixSignalRegistration[] _registrations;
+    private readonly TimeSpan _limit;
+    private readonly Action<string> _ends;
+    private readonly Timer _overdue;
+
+    /// <summary>Takes the signals over.</summary>
+    /// <param name="limit">How long the process may go on after the first one.</param>
+    /// <param name="ends">Told why, before the process ends as it is.</param>
+    public StopSignals(TimeSpan limit, Action<string> ends)
+    {
+        _limit = limit;
+        _ends = ends;
+        _overdue = new Timer(_ =>
+            End(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"it did not stop within {_limit.TotalSeconds} s (--stop-timeout)"
+                )
+            )
+        );
+        _registrations =
+        [
+            .. new[] { PosixSignal.SIGTERM, PosixSignal.SIGINT, PosixSignal.SIGQUIT }.Select(signal =>
+                PosixSignalRegistration.Create(signal, OnSignal)
+            ),
+        ];
+    }
+
+    /// <summary>Completes with the first signal.</summary>
+    public Task First => _first.Task;
+
+    /// <summary>Cancelled with the first signal.</summary>
+    public CancellationToken Stopping => _stopping.Token;
+
+    public void Dispose()
+    {
+        Array.ForEach(_registrations, registration => registration.Dispose());
+        _overdue.Dispose();
+        _stopping.Dispose();
+    }
+
+    private void OnSignal(PosixSignalContext signal)
+    {
+        signal.Cancel = true;
+        if (_first.TrySetResult())
+        {
+            _overdue.Change(_limit, Timeout.InfiniteTimeSpan);
+            _ = _stopping.CancelAsync(); // not on the thread that handles signals: a second one has to get through
+        }
+        else
+        {
+            End($"a second {signal.Signal} came");
+        }
+    }
+
+    private void End(string reason)
+    {
+        _ends(reason);
+        Environment.Exit(DaemonHost.ExitFailed);
+    }
+}

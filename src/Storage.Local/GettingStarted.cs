@@ -1,0 +1,65 @@
+using System.Globalization;
+using Storage.Cluster;
+using Storage.Hosting.Configuration;
+using Storage.Nodes.Administration;
+
+namespace Storage.Local;
+
+/// <summary>What to try on a cluster that has just come up.</summary>
+internal static class GettingStarted
+{
+    public const string DemoVolume = "demo";
+
+    public static string Write(ClusterFile cluster, S3Credentials keys, bool isNew, string[] warnings, TimeSpan took)
+    {
+        string nbd = cluster.Daemons.First(daemon => daemon.Role == "nbd").Address;
+        string s3 = cluster.Daemons.First(daemon => daemon.Role == "s3").Address;
+        string data = OperatorCommands.DataOption(cluster.Folder);
+        string storage = OperatorCommands.Storage + data;
+        if (RehearsalHost.Of(cluster.Folder) is { Length: > 0 } hosts)
+        {
+            return $"""
+
+                {hosts.Length} hosts are up{string.Concat(warnings.Select(warning => $"; {warning}"))}. Things to try:
+
+                  {storage} osd tree
+                  {storage} endpoints    # the password for the dashboard, {DashboardAccess.UrlOf(cluster)}
+                  {storage} fault cut host2 --from-all
+                  cluster/hosts exec{data} host2 storage disk ls
+                  nbdinfo 'nbds://{nbd}/{DemoVolume}?tls-certificates={cluster.Folder}'
+                  {storage} endpoints    # the keys for:
+                  aws --ca-bundle {cluster.Folder}/ca-cert.pem --endpoint-url https://{s3} s3 ls
+                  {OperatorCommands.Down}{data}
+                """;
+        }
+
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"""
+
+                The cluster is {(isNew ? "" : "back ")}up{(
+                    warnings.Length == 0 ? " and healthy" : $", with a warning: {string.Join("; ", warnings)}"
+                )} ({took.TotalSeconds:0.0} s). Things to try:
+
+                  {storage} status
+                  {storage} osd tree
+                  {storage} endpoints    # the password for the dashboard, {DashboardAccess.UrlOf(cluster)}
+                  qemu-img convert -n -O raw disk.img nbd://{nbd}/{DemoVolume}
+                  nbdinfo nbd://{nbd}/{DemoVolume}
+                  qemu-system-x86_64 -m 1G -drive {GuestDrive(AddressRules.Parse(nbd), DemoVolume)}
+                  export AWS_ACCESS_KEY_ID={keys.AccessKey} AWS_DEFAULT_REGION={cluster.S3Region}
+                  export AWS_SECRET_ACCESS_KEY=$({storage} endpoints --json |
+                    sed -n 's/.*"s3_secret_key": "\(.*\)".*/\1/p')
+                  aws --endpoint-url http://{s3} s3 mb s3://bucket
+                  aws --endpoint-url http://{s3} s3 cp file s3://bucket/key
+                  {OperatorCommands.Down}{data}
+                """
+        );
+    }
+
+    // A guest waits for a gateway that is away, and pauses if that takes longer, instead of losing its disk.
+    public static string GuestDrive(NodeAddress gateway, string volume) =>
+        "if=virtio,format=raw,werror=stop,rerror=stop,file.driver=nbd,file.server.type=inet"
+        + $",file.server.host={gateway.Host},file.server.port={gateway.Port}"
+        + $",file.export={volume},file.reconnect-delay=300";
+}

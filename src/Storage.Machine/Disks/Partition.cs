@@ -1,0 +1,77 @@
+using System.Globalization;
+
+namespace Storage.Machine.Disks;
+
+/// <summary>What a partition holds of an OSD.</summary>
+internal enum PartRole
+{
+    /// <summary>The store's <c>block</c>.</summary>
+    Data,
+
+    /// <summary>An ext4 file system with the store's <c>db</c>.</summary>
+    Database,
+
+    /// <summary>The store's <c>journal</c>, on a fast device.</summary>
+    Journal,
+}
+
+/// <summary>An entry of a GPT. That of an OSD says all that is needed to find the OSD without mounting anything: its
+/// type is the role, its name is <c>UUID.GENERATION</c>, and its own id begins like the cluster's.</summary>
+/// <param name="Number">From 1.</param>
+/// <param name="Start">Its first byte.</param>
+/// <param name="Bytes">Its length.</param>
+/// <param name="Type">The type's id.</param>
+/// <param name="Id">Its own id.</param>
+/// <param name="Name">At most 36 characters.</param>
+internal sealed record Partition(int Number, long Start, long Bytes, Guid Type, Guid Id, string Name)
+{
+    /// <summary>The generation of a copy that is not complete yet.</summary>
+    public const int Unfinished = 0;
+
+    /// <summary>The highest generation for which a name has room.</summary>
+    public const int LastGeneration = 999;
+
+    private const int ClusterPrefix = 8;
+
+    private static readonly Guid[] s_types =
+    [
+        new("e3b1c5a4-7d52-4c6e-9f08-5354d0da7a01"),
+        new("e3b1c5a4-7d52-4c6e-9f08-5354d0da7a02"),
+        new("e3b1c5a4-7d52-4c6e-9f08-5354d0da7a03"),
+    ];
+
+    /// <summary>Its flags, as sfdisk writes them; OSDs set none.</summary>
+    public string Attributes { get; init; } = "";
+
+    public long End => Start + Bytes;
+
+    /// <summary>Null for a partition of another program.</summary>
+    public PartRole? Role => Array.IndexOf(s_types, Type) is >= 0 and var role ? (PartRole)role : null;
+
+    /// <summary>The OSD's uuid; null for a partition of another program.</summary>
+    public Guid? Store => Role is not null && Guid.TryParseExact(Name.Split('.')[0], "N", out Guid id) ? id : null;
+
+    /// <summary>Counts up when a database moves to another device, so that the newer of two copies is used.</summary>
+    public int Generation =>
+        Name.Split('.') is [_, var text] && int.TryParse(text, NumberStyles.None, null, out int number)
+            ? number
+            : Unfinished;
+
+    /// <summary>A new partition of an OSD, which has no number or place yet.</summary>
+    public static Partition Of(Guid cluster, Guid store, PartRole role, long bytes, int generation = 1) =>
+        new(
+            0,
+            0,
+            bytes,
+            s_types[(int)role],
+            new Guid(cluster.ToString()[..ClusterPrefix] + Guid.NewGuid().ToString()[ClusterPrefix..]),
+            NameOf(store, generation)
+        );
+
+    public bool IsOfCluster(Guid cluster) => Id.ToString()[..ClusterPrefix] == cluster.ToString()[..ClusterPrefix];
+
+    public Partition WithGeneration(int generation) => this with { Name = NameOf(Store!.Value, generation) };
+
+    private static string NameOf(Guid store, int generation) =>
+        string.Create(CultureInfo.InvariantCulture, $"{store:N}.{generation}");
+}

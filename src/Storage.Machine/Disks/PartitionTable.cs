@@ -1,0 +1,145 @@
+using System.Globalization;
+using System.Text;
+using System.Text.Json;
+using Storage.Coding;
+
+namespace Storage.Machine.Disks;
+
+/// <summary>A disk's GPT, read and written by <c>sfdisk</c>. It is always written whole, so that a crash leaves the old
+/// table or the new one.</summary>
+/// <param name="Id">The table's id, which tells one device from another.</param>
+/// <param name="DiskBytes">The size of the disk.</param>
+/// <param name="Partitions">Its entries.</param>
+internal sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Partition> Partitions)
+{
+    /// <summary>Partitions begin and end at multiples of this. As much stays free at each end of the disk.</summary>
+    public const long Grain = 1 << 20;
+
+    private const int MostPartitions = 128;
+
+    /// <summary>Bytes that partitions may take.</summary>
+    public long UsableBytes => End - Grain;
+
+    /// <summary>The end of the last possible partition.</summary>
+    public long End => (DiskBytes / Grain - 1) * Grain;
+
+    /// <summary>The OSDs that have a partition here.</summary>
+    public IEnumerable<Guid> Stores => Partitions.Select(one => one.Store).OfType<Guid>().Distinct();
+
+    public static PartitionTable Empty(long diskBytes) => new(Guid.NewGuid(), diskBytes, []);
+
+    /// <summary>Reads the table of a device or a file.</summary>
+    /// <returns>Null if it has another kind of table.</returns>
+    /// <exception cref="OperatorException">It has none, or sfdisk is missing.</exception>
+    public static PartitionTable? Read(string path, long diskBytes)
+    {
+        string printed = SystemTool.Run("sfdisk", "--json", path);
+        try
+        {
+            // A remark about a disk that has grown may come first.
+            using JsonDocument json = JsonDocument.Parse(printed[Math.Max(0, printed.IndexOf('{'))..]);
+            JsonElement table = json.RootElement.GetProperty("partitiontable");
+            if (table.GetProperty("label").GetString() != "gpt")
+            {
+                return null;
+            }
+
+            int sector = table.GetProperty("sectorsize").GetInt32();
+            return new PartitionTable(
+                table.GetProperty("id").GetGuid(),
+                diskBytes,
+                table.TryGetProperty("partitions", out JsonElement all)
+                    ? [.. all.EnumerateArray().Select(one => ReadPartition(one, sector))]
+                    : []
+            );
+        }
+        catch (Exception e) when (e is JsonException or KeyNotFoundException or FormatException or OverflowException)
+        {
+            throw new OperatorException($"what sfdisk says about {path} cannot be read: {e.Message}", e);
+        }
+    }
+
+    /// <summary>With one more partition, in the first gap that holds it; null if none does.</summary>
+    public PartitionTable? With(Partition added)
+    {
+        long start = Grain;
+        foreach (Partition next in Partitions.OrderBy(one => one.Start))
+        {
+            if (next.Start - start >= added.Bytes)
+            {
+                break;
+            }
+
+            start = Math.Max(start, (next.End + Grain - 1) / Grain * Grain);
+        }
+
+        int number = Enumerable.Range(1, MostPartitions).Except(Partitions.Select(one => one.Number)).FirstOrDefault();
+        return added.Bytes > End - start || number == 0
+            ? null
+            : this with
+            {
+                Partitions = [.. Partitions, added with { Number = number, Start = start }],
+            };
+    }
+
+    public PartitionTable Without(Func<Partition, bool> goes) =>
+        this with
+        {
+            Partitions = [.. Partitions.Where(one => !goes(one))],
+        };
+
+    /// <summary>Writes it in place of the table that is there. The kernel is not told.</summary>
+    /// <param name="path">A device or a file.</param>
+    /// <param name="sectorBytes">Its logical sector size.</param>
+    public void Write(string path, int sectorBytes)
+    {
+        var script = new StringBuilder($"label: gpt\nlabel-id: {Id}\n");
+
+        // Else sfdisk begins at the optimal I/O size, which on a wide RAID lies beyond the first partition's start.
+        script.Append(CultureInfo.InvariantCulture, $"first-lba: {Grain / sectorBytes}\n");
+        foreach (Partition one in Partitions.OrderBy(one => one.Number))
+        {
+            string name = string.Concat(
+                Encoding
+                    .UTF8.GetBytes(one.Name)
+                    .Select(b => b < 0x80 && char.IsAsciiLetterOrDigit((char)b) ? $"{(char)b}" : $"\\x{b:x2}")
+            );
+            script.Append(
+                CultureInfo.InvariantCulture,
+                $"{one.Number} : start={one.Start / sectorBytes}, size={one.Bytes / sectorBytes}, type={one.Type}, "
+            );
+            script.Append(CultureInfo.InvariantCulture, $"uuid={one.Id}, name=\"{name}\"");
+            script.Append(one.Attributes.Length > 0 ? $", attrs=\"{one.Attributes}\"\n" : "\n");
+        }
+
+        SystemTool.RunWithInput(
+            script.ToString(),
+            "sfdisk",
+            ["--quiet", "--lock", "--no-reread", "--no-tell-kernel", "--wipe=never", "--wipe-partitions=never", path]
+        );
+        if (Read(path, DiskBytes)?.Partitions.SequenceEqual(Partitions.OrderBy(one => one.Number)) != true)
+        {
+            throw new OperatorException($"{path} does not hold the partition table that was just written to it.");
+        }
+    }
+
+    // sfdisk names a partition after its device, with its number at the end.
+    private static Partition ReadPartition(JsonElement one, int sector)
+    {
+        string node = one.GetProperty("node").GetString()!;
+        return new Partition(
+            int.Parse(
+                node.AsSpan(node.AsSpan().LastIndexOfAnyExceptInRange('0', '9') + 1),
+                CultureInfo.InvariantCulture
+            ),
+            checked(one.GetProperty("start").GetInt64() * sector),
+            checked(one.GetProperty("size").GetInt64() * sector),
+            one.GetProperty("type").GetGuid(),
+            one.GetProperty("uuid").GetGuid(),
+            one.TryGetProperty("name", out JsonElement name) ? name.GetString()! : ""
+        )
+        {
+            Attributes = one.TryGetProperty("attrs", out JsonElement flags) ? flags.GetString()! : "",
+        };
+    }
+}

@@ -1,0 +1,72 @@
+using Storage.Messaging;
+
+namespace Storage.Machine.Smart;
+
+/// <summary>Keeps the SMART verdicts of an OSD's disks current, away from the OSD's loop.</summary>
+internal sealed class SmartWatch : IAsyncDisposable
+{
+    private readonly CancellationTokenSource _stop = new();
+    private readonly Task _running;
+    private volatile DiskHealth[] _disks = [];
+
+    /// <summary>Begins at once.</summary>
+    /// <param name="disks">The kernel's names of whole disks.</param>
+    /// <param name="source">Where their data comes from.</param>
+    /// <param name="asksItself">Run smartctl, which needs root; else read the saved documents.</param>
+    /// <param name="interval">Between two readings.</param>
+    public SmartWatch(string[] disks, SmartSource source, bool asksItself, TimeSpan interval) =>
+        _running =
+            disks.Length == 0 ? Task.CompletedTask : Task.Run(() => RunAsync(disks, source, asksItself, interval));
+
+    /// <summary>The newest verdicts. Any thread.</summary>
+    public IReadOnlyList<DiskHealth> Disks => _disks;
+
+    /// <summary>Watches the disks of the OSD in a folder.</summary>
+    public static SmartWatch Of(string folder) =>
+        new(
+            PhysicalDisks.OfOsd(folder),
+            SmartSource.Installed,
+            Environment.IsPrivilegedProcess,
+            Environment.IsPrivilegedProcess ? TimeSpan.FromMinutes(10) : TimeSpan.FromSeconds(20)
+        );
+
+    public async ValueTask DisposeAsync()
+    {
+        await _stop.CancelAsync().ConfigureAwait(false);
+        await _running.ConfigureAwait(false);
+        _stop.Dispose();
+    }
+
+    private async Task RunAsync(string[] names, SmartSource source, bool asksItself, TimeSpan interval)
+    {
+        try
+        {
+            while (true)
+            {
+                var found = new DiskHealth[names.Length];
+                for (int i = 0; i < names.Length; i++)
+                {
+                    found[i] = asksItself
+                        ? await source.AskAsync(names[i], saves: false, _stop.Token).ConfigureAwait(false)
+                        : source.ReadSaved(names[i]);
+
+                    // A failing disk that no longer answers has not got better.
+                    if (
+                        found[i].Condition == DiskCondition.Unknown
+                        && _disks.ElementAtOrDefault(i) is { Condition: DiskCondition.Failing } before
+                    )
+                    {
+                        found[i] = before;
+                    }
+                }
+
+                _disks = found;
+                await Task.Delay(interval, _stop.Token).ConfigureAwait(false);
+            }
+        }
+        catch (OperationCanceledException) when (_stop.IsCancellationRequested)
+        {
+            // The OSD stops.
+        }
+    }
+}

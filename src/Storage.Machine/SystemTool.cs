@@ -1,0 +1,75 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using Storage.Coding;
+
+namespace Storage.Machine;
+
+/// <summary>Other programs of the machine, run without a shell.</summary>
+internal static class SystemTool
+{
+    /// <summary>Runs one to its end.</summary>
+    /// <returns>What it printed.</returns>
+    /// <exception cref="OperatorException">It is missing, or has failed.</exception>
+    public static string Run(string program, params string[] arguments) => Run(program, arguments, null, 0);
+
+    /// <inheritdoc cref="Run(string, string[])"/>
+    /// <param name="input">Its standard input.</param>
+    /// <param name="program">Its name.</param>
+    /// <param name="arguments">Its arguments.</param>
+    /// <param name="mostExitCode">The highest exit code that means success.</param>
+    public static string RunWithInput(string input, string program, string[] arguments, int mostExitCode = 0) =>
+        Run(program, arguments, input, mostExitCode);
+
+    /// <summary>Refuses work that would stop halfway for lack of a program.</summary>
+    /// <exception cref="OperatorException">One is missing.</exception>
+    public static void Require(params string[] programs)
+    {
+        if (Array.Find(programs, program => Locate(program) == program) is { } missing)
+        {
+            throw new OperatorException($"{missing} is not installed (Debian packages fdisk, e2fsprogs and mount).");
+        }
+    }
+
+    private static string Run(string program, string[] arguments, string? input, int mostExitCode)
+    {
+        try
+        {
+            using Process process = Process.Start(
+                new ProcessStartInfo(Locate(program), arguments)
+                {
+                    RedirectStandardInput = input is not null,
+                    RedirectStandardOutput = true,
+                    RedirectStandardError = true,
+                    Environment = { ["LANGUAGE"] = "C" },
+                }
+            )!;
+            Task<string> errors = process.StandardError.ReadToEndAsync();
+            if (input is not null)
+            {
+                process.StandardInput.Write(input);
+                process.StandardInput.Close();
+            }
+
+            string output = process.StandardOutput.ReadToEnd();
+            process.WaitForExit();
+            return process.ExitCode <= mostExitCode
+                ? output.Trim()
+                : throw new OperatorException(
+                    $"{program} {string.Join(' ', arguments)} failed: {errors.Result.Trim()}"
+                );
+        }
+        catch (Win32Exception e)
+        {
+            throw new OperatorException($"{program} cannot be run; is it installed? {e.Message}", e);
+        }
+    }
+
+    // The PATH of cron, and of su without a dash, lacks the folders of root's programs.
+    private static string Locate(string program) =>
+        program.Contains('/', StringComparison.Ordinal)
+            ? program
+            : $"{Environment.GetEnvironmentVariable("PATH")}:/usr/sbin:/sbin"
+                .Split(':', StringSplitOptions.RemoveEmptyEntries)
+                .Select(folder => Path.Combine(folder, program))
+                .FirstOrDefault(File.Exists, program);
+}

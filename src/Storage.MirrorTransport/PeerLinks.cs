@@ -1,0 +1,39 @@
+using System.Security.Cryptography;
+using Storage.Client;
+using Storage.Mirror;
+using Storage.Rpc.Admin;
+using Storage.Volumes;
+
+namespace Storage.MirrorTransport;
+
+/// <summary>Keeps the connections to each peer. On one loop.</summary>
+internal sealed class PeerLinks : IDisposable
+{
+    private readonly Dictionary<string, PeerLink> _links = [];
+
+    public MirrorSite SiteOf(ObjectClient client, long pool, Func<AdminClient> admin) =>
+        new(
+            client.Map!.Fsid,
+            pool,
+            client,
+            new AdminVolumeAuthority(admin),
+            client.Loop.TimeProvider,
+            new Random(RandomNumberGenerator.GetInt32(int.MaxValue)),
+            To
+        );
+
+    public void Dispose()
+    {
+        foreach (PeerLink link in _links.Values)
+        {
+            link.Dispose();
+        }
+    }
+
+    /// <summary>Returns the connection to a peer, and opens it at first use.</summary>
+    public IPeerLink To(MirrorPeer peer)
+    {
+        string key = $"{peer.Secret} {peer.Site.Name} {peer.Site.Root.Length} {string.Join(' ', peer.Site.Addresses)}";
+        return _links[key] = _links.GetValueOrDefault(key) ?? new PeerLink(peer.Site, peer.Secret);
+    }
+}

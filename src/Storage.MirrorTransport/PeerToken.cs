@@ -1,0 +1,46 @@
+using System.Buffers.Text;
+using System.Security.Cryptography;
+using System.Text;
+using Storage.Coding;
+using Storage.Mirror;
+using Storage.Wire;
+
+namespace Storage.MirrorTransport;
+
+/// <summary>The word that makes two clusters peers: its maker as the other one is to see it, and a CRC-32C.</summary>
+internal static class PeerToken
+{
+    public const string Prefix = "mirror1.";
+
+    private const int Longest = 16_000;
+
+    public static string NewSecret() => RandomNumberGenerator.GetHexString(64);
+
+    public static string HashOf(string secret) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(secret)));
+
+    public static string Write(MirrorPeer maker)
+    {
+        var writer = new WireWriter();
+        byte[] content = MirrorJson.Encode(maker);
+        writer.WriteUInt32(Crc32C.Compute(content));
+        writer.WriteRaw(content);
+        return Prefix + Base64Url.EncodeToString(writer.WrittenSpan);
+    }
+
+    /// <summary>White space, as from a mail that broke it into lines, does not count.</summary>
+    /// <exception cref="FormatException">It is none.</exception>
+    public static MirrorPeer Parse(string text)
+    {
+        string word = string.Concat(text.Take(Longest).Where(c => !char.IsWhiteSpace(c)));
+        byte[] bytes =
+            word.StartsWith(Prefix, StringComparison.Ordinal) && Base64Url.IsValid(word.AsSpan(Prefix.Length))
+                ? Base64Url.DecodeFromChars(word.AsSpan(Prefix.Length))
+                : [];
+        return
+            bytes.Length > sizeof(uint)
+            && new WireReader(bytes).ReadUInt32() == Crc32C.Compute(bytes.AsSpan(sizeof(uint)))
+            ? MirrorJson.Decode<MirrorPeer>(bytes.AsSpan(sizeof(uint)))
+            : throw new FormatException("this is no token of 'storage mirror peer create', or not all of one");
+    }
+}

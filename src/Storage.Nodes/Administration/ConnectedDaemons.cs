@@ -1,0 +1,53 @@
+using Grpc.Core;
+using Storage.Hosting.Configuration;
+using Storage.Rpc.Admin;
+
+namespace Storage.Nodes.Administration;
+
+/// <summary>Everybody who is connected to one of the monitors.</summary>
+/// <param name="Sessions">Monitors several times.</param>
+/// <param name="Silent">Monitors that do not tell, each with the reason.</param>
+/// <param name="Monitors">All monitors.</param>
+/// <param name="Osds">All OSDs.</param>
+internal sealed record ConnectedDaemons(
+    IReadOnlyList<SessionInfo> Sessions,
+    IReadOnlyList<string> Silent,
+    IReadOnlyList<MonitorInfo> Monitors,
+    IReadOnlyList<OsdInfo> Osds
+)
+{
+    public static async Task<ConnectedDaemons> AskAsync(
+        ClusterFile cluster,
+        bool onlyTls,
+        CancellationToken cancellation
+    )
+    {
+        using AdminClient admin = cluster.ConnectAdmin();
+        MonStatusReply status = await admin.MonStatusAsync(new MonStatusRequest(), cancellationToken: cancellation);
+        OsdDumpReply osds = await admin.OsdDumpAsync(new OsdDumpRequest(), cancellationToken: cancellation);
+        List<SessionInfo> sessions = [];
+        List<string> silent = [];
+        foreach (MonitorInfo monitor in status.Monitors)
+        {
+            using AdminClient one = (cluster with { Monitors = [MonitorEntry.Of(monitor)] }).ConnectAdmin(
+                onlyTls: onlyTls
+            );
+            try
+            {
+                sessions.AddRange(
+                    (await one.SessionsAsync(new SessionsRequest(), cancellationToken: cancellation)).Sessions
+                );
+            }
+            catch (RpcException e) when (e.StatusCode != StatusCode.PermissionDenied)
+            {
+                string why =
+                    e.StatusCode == StatusCode.Unimplemented ? "runs an older release"
+                    : onlyTls ? "does not answer under TLS"
+                    : "does not answer";
+                silent.Add($"mon.{monitor.Name} at {monitor.AdminAddress} {why}");
+            }
+        }
+
+        return new ConnectedDaemons(sessions, silent, status.Monitors, osds.Osds);
+    }
+}

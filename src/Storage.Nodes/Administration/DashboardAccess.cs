@@ -1,0 +1,95 @@
+using System.Security.Cryptography;
+using System.Text;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
+using Storage.Nodes.Processes;
+using Storage.Reactor.Files;
+using Storage.Rpc.Admin;
+
+namespace Storage.Nodes.Administration;
+
+/// <summary>Where the dashboard is, and its passwords. They are drawn, never chosen: the map, which everybody reads,
+/// holds their hashes, so that a login works while OSDs are down.</summary>
+internal static class DashboardAccess
+{
+    public const string FirstUser = "admin";
+
+    private const string FileName = "dashboard-password";
+
+    /// <summary>HOST:PORT of each monitor's web server, as far as it is known here; those that run on this machine
+    /// first.</summary>
+    public static IEnumerable<string> AddressesOf(ClusterFile cluster) =>
+        from monitor in cluster.Monitors
+        let own = cluster
+            .Daemons.Where(daemon => daemon.Name == "mon." + monitor.Name)
+            .Select(daemon => new DaemonProcess(cluster, daemon))
+            .FirstOrDefault()
+        let address = WebPort.Last(own?.Folder)?.ToString()
+            ?? PortLayout
+                .WebAddressOf(AddressRules.Parse(monitor.Address), AddressRules.Parse(monitor.AdminAddress))
+                ?.ToString()
+        where address is not null
+        orderby own?.Pid is null
+        select address;
+
+    public static string? UrlOf(ClusterFile cluster) =>
+        AddressesOf(cluster).FirstOrDefault() is { } address ? $"{SchemeOf(cluster)}://{address}" : null;
+
+    public static string SchemeOf(ClusterFile cluster) => cluster.HasIdentity ? "https" : "http";
+
+    /// <summary>Who somebody is if that is their password.</summary>
+    public static Principal PrincipalOf(string user, string password) =>
+        new(
+            Entity.UserPrefix + user.Trim(),
+            Entity.FingerprintOf(Encoding.UTF8.GetBytes("password " + password.Trim()))
+        );
+
+    /// <summary>Makes a user, or gives one a new password, of 120 bits.</summary>
+    public static async Task<string> SetAsync(
+        AdminClient admin,
+        string user,
+        string role,
+        CancellationToken cancellation
+    )
+    {
+        // A leader of release 1.3, which lists no gateways, makes an administrator of an "operator".
+        if (
+            role is DashboardRoles.Operator or DashboardRoles.Admin
+            && (await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation)).Gateways is null
+        )
+        {
+            role =
+                role == DashboardRoles.Admin
+                    ? DashboardRoles.Operator
+                    : throw new OperatorException(
+                        "the leading monitor runs an older release, whose operators may do everything: upgrade the "
+                            + "monitors first."
+                    );
+        }
+
+        string password = RandomNumberGenerator.GetString("abcdefghijkmnpqrstuvwxyz23456789", 24);
+        await admin.AuthPasswordAsync(
+            new AuthPasswordRequest
+            {
+                Name = user,
+                Role = role,
+                Fingerprint = PrincipalOf(user, password).Key,
+            },
+            cancellationToken: cancellation
+        );
+        return password;
+    }
+
+    /// <summary>The first user's password, which a local cluster keeps in its folder; else null.</summary>
+    public static string? Kept(ClusterFile cluster) =>
+        Path.Combine(cluster.Folder, FileName) is var path && File.Exists(path) ? File.ReadAllText(path).Trim() : null;
+
+    public static void Keep(ClusterFile cluster, string password) =>
+        WholeFile.Replace(
+            Path.Combine(cluster.Folder, FileName),
+            Encoding.ASCII.GetBytes(password + "\n"),
+            ownerOnly: true
+        );
+}

@@ -1,0 +1,62 @@
+using System.Diagnostics;
+using Grpc.Core;
+using Storage.Coding;
+
+namespace Storage.Nodes.Administration;
+
+/// <summary>How commands wait for the cluster.</summary>
+internal static class Polling
+{
+    private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan s_betweenLines = TimeSpan.FromSeconds(3);
+
+    /// <summary>Asks again and again, also while the monitors elect a leader.</summary>
+    /// <param name="hindrance">Tells what is still in the way; null once nothing is.</param>
+    /// <param name="patience">How long it may tell nothing new.</param>
+    /// <param name="report">Told the hindrance every few seconds if it has changed; may be null.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="OperatorException">Patience has ended; the message is the last hindrance.</exception>
+    public static async Task UntilAsync(
+        Func<Task<string?>> hindrance,
+        TimeSpan patience,
+        Action<string>? report,
+        CancellationToken cancellation
+    )
+    {
+        var seen = new HashSet<string>();
+        Stopwatch sinceNews = Stopwatch.StartNew(),
+            sinceLine = Stopwatch.StartNew();
+        string? told = null;
+        for (int round = 1; await AskAsync(hindrance) is { } text; round++)
+        {
+            if (seen.Add(text))
+            {
+                sinceNews.Restart();
+            }
+            else if (sinceNews.Elapsed > patience)
+            {
+                throw new OperatorException(text);
+            }
+
+            if (text != told && sinceLine.Elapsed > s_betweenLines)
+            {
+                report?.Invoke(told = text);
+                sinceLine.Restart();
+            }
+
+            await Task.Delay(s_poll * Math.Min(10, 1 + (round / 10)), cancellation);
+        }
+    }
+
+    private static async Task<string?> AskAsync(Func<Task<string?>> hindrance)
+    {
+        try
+        {
+            return await hindrance();
+        }
+        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
+        {
+            return $"no monitor answers: {e.Status.Detail}";
+        }
+    }
+}

@@ -1,0 +1,122 @@
+using System.Security.Cryptography;
+using Grpc.Core;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Luks;
+using Storage.Rpc.Admin;
+using Storage.Security;
+using Storage.Wire;
+
+namespace Storage.Nodes.Administration;
+
+/// <summary>
+/// The cluster's own state in a file: magic (8 bytes), version u8, salt (16 bytes), tag (16 bytes), then map and
+/// authority under AES-256-GCM. Argon2id (3 passes, 64 MiB, 4 lanes) makes key and nonce of passphrase and salt.
+/// </summary>
+/// <param name="Map">With pools, CRUSH map, settings, identities and their rights.</param>
+/// <param name="Authority">Null of a cluster that has none.</param>
+internal sealed record StateExport(ClusterMap Map, Authority? Authority)
+{
+    public const int Longest = 64 << 20;
+
+    private const byte FormatVersion = 1;
+    private const int SaltAt = 9;
+    private const int TagAt = SaltAt + 16;
+    private const int ContentAt = TagAt + 16;
+
+    private static ReadOnlySpan<byte> Magic => "STORSTAT"u8;
+
+    public static async Task<ClusterMap> ReadMapAsync(AdminClient admin, CancellationToken cancellation)
+    {
+        MapGetReply reply;
+        try
+        {
+            reply = await admin.MapGetAsync(
+                new MapGetRequest { Level = FormatLevel.Newest },
+                cancellationToken: cancellation
+            );
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.InvalidArgument)
+        {
+            // Monitors before 1.2 know one form of it only, and no identities.
+            reply = await admin.MapGetAsync(new MapGetRequest(), cancellationToken: cancellation);
+        }
+
+        return ClusterMap.Decode(reply.Map.Span);
+    }
+
+    public static async Task<StateExport> ReadAsync(AdminClient admin, CancellationToken cancellation)
+    {
+        ClusterMap map = await ReadMapAsync(admin, cancellation);
+        return new StateExport(
+            map,
+            map.Security.Mode == NetworkMode.Plain
+                ? null
+                : Authority.FromPem(
+                    (await admin.AuthorityGetAsync(new AuthorityGetRequest(), cancellationToken: cancellation)).Pem
+                )
+        );
+    }
+
+    /// <exception cref="OperatorException">It is no export, or damaged, or the passphrase is wrong.</exception>
+    public static StateExport Open(ReadOnlySpan<byte> file, ReadOnlySpan<byte> passphrase)
+    {
+        if (file.Length < ContentAt || !file.StartsWith(Magic))
+        {
+            throw new OperatorException("this is no file of 'storage cluster export'.");
+        }
+
+        new WireReader(file[Magic.Length..]).ReadVersion(FormatVersion, "the export");
+        var content = new byte[file.Length - ContentAt];
+        using AesGcm cipher = CipherOf(passphrase, file, out byte[] nonce);
+        try
+        {
+            cipher.Decrypt(nonce, file[ContentAt..], file[TagAt..ContentAt], content, file[..TagAt]);
+        }
+        catch (AuthenticationTagMismatchException e)
+        {
+            throw new OperatorException(
+                $"the passphrase is wrong{UserText.PassphraseHint(passphrase)}, or the file is damaged.",
+                e
+            );
+        }
+
+        var reader = new WireReader(content);
+        return new StateExport(
+            ClusterMap.Decode(reader.ReadBytes()),
+            reader.ReadString() is { Length: > 0 } pem ? Authority.FromPem(pem) : null
+        );
+    }
+
+    public byte[] Seal(ReadOnlySpan<byte> passphrase)
+    {
+        var content = new WireWriter();
+        content.WriteBytes(Map.Encode());
+        content.WriteString(Authority?.ToPem() ?? "");
+        byte[] file =
+        [
+            .. Magic,
+            FormatVersion,
+            .. RandomNumberGenerator.GetBytes(TagAt - SaltAt),
+            .. new byte[ContentAt - TagAt + content.Length],
+        ];
+        using AesGcm cipher = CipherOf(passphrase, file, out byte[] nonce);
+        cipher.Encrypt(
+            nonce,
+            content.WrittenSpan,
+            file.AsSpan(ContentAt),
+            file.AsSpan(TagAt..ContentAt),
+            file.AsSpan(..TagAt)
+        );
+        return file;
+    }
+
+    // A passphrase from a file is the one that is typed on the day when that file is gone too.
+    private static AesGcm CipherOf(ReadOnlySpan<byte> passphrase, ReadOnlySpan<byte> file, out byte[] nonce)
+    {
+        var secret = new byte[32 + 12];
+        new Argon2(Argon2Kind.Hybrid, 3, 64 << 10, 4).Derive(passphrase.TrimEnd("\r\n"u8), file[SaltAt..TagAt], secret);
+        nonce = secret[32..];
+        return new AesGcm(secret.AsSpan(0, 32), ContentAt - TagAt);
+    }
+}

@@ -1,0 +1,154 @@
+using System.Security.Cryptography;
+using Google.Protobuf;
+using Grpc.Core;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting.Configuration;
+using Storage.Monitor.Admin;
+using Storage.Rpc.Admin;
+using Storage.Security;
+
+namespace Storage.Nodes;
+
+/// <summary>How a folder gets an identity: its key is made there and stays there.</summary>
+internal static class Enrolment
+{
+    public const uint UsualUses = 16;
+    public static readonly TimeSpan UsualValidity = TimeSpan.FromHours(24);
+
+    /// <summary>Has a new key certified, and makes it the folder's.</summary>
+    /// <param name="identity">The folder.</param>
+    /// <param name="root">The authority's certificate.</param>
+    /// <param name="ask">Asks the monitors to certify a public key.</param>
+    public static async Task<CertificateReply> CertifyAsync(
+        IdentityFolder identity,
+        byte[] root,
+        Func<ByteString, AsyncUnaryCall<CertificateReply>> ask
+    )
+    {
+        using ECDsa key = identity.NextKey();
+        CertificateReply reply = await ask(ByteString.CopyFrom(key.ExportSubjectPublicKeyInfo()));
+        identity.Install(
+            key,
+            reply.Certificate.ToByteArray(),
+            root,
+            NetworkModes.Find(reply.NetworkMode) == NetworkMode.Mixed
+        );
+        return reply;
+    }
+
+    /// <summary>Gives a machine a node's identity for a token.</summary>
+    public static async Task JoinAsync(
+        IdentityFolder identity,
+        JoinToken token,
+        NodeJoinRequest request,
+        CancellationToken cancellation
+    )
+    {
+        var options = new AdminClientOptions
+        {
+            Tls = new Trust(token.Root).ToMonitors(null),
+            Timeout = TimeSpan.FromSeconds(15),
+        };
+        using var admin = new AdminClient(token.Monitors.Select(address => "https://" + address), options);
+        request.Secret = ByteString.CopyFrom(token.Secret);
+        request.TimeUnixMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        try
+        {
+            await CertifyAsync(identity, token.Root, key =>
+                admin.NodeJoinAsync(new NodeJoinRequest(request) { PublicKey = key }, cancellationToken: cancellation)
+            );
+        }
+        catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
+        {
+            string?[] problems = await Task.WhenAll(
+                token.Monitors.Select(address =>
+                    PortProbe.TryAsync(AddressRules.Parse(address), echoes: false, cancellation)
+                )
+            );
+            throw new OperatorException(
+                problems.Contains(null)
+                    ? $"a monitor takes connections, but {e.Status.Detail}. If that is a timeout, large packets "
+                        + "may get lost on the way (MTU)."
+                    : $"no monitor can be reached: {string.Join("; ", problems)}.",
+                e
+            );
+        }
+    }
+
+    /// <summary>Makes a token.</summary>
+    public static async Task<JoinToken> CreateTokenAsync(
+        ClusterFile cluster,
+        TimeSpan validity,
+        uint uses,
+        uint monitors,
+        CancellationToken cancellation
+    )
+    {
+        byte[] root = RootOf(cluster),
+            secret = RandomNumberGenerator.GetBytes(16);
+        using AdminClient admin = cluster.ConnectAdmin();
+        var request = new TokenCreateRequest
+        {
+            Fingerprint = Entity.FingerprintOf(secret),
+            ValidSeconds = (uint)validity.TotalSeconds,
+            Uses = uses,
+            Monitors = monitors,
+        };
+        await admin.TokenCreateAsync(request, cancellationToken: cancellation);
+        MonStatusReply status = await admin.MonStatusAsync(new MonStatusRequest(), cancellationToken: cancellation);
+        return new JoinToken(secret, root, [.. status.Monitors.Select(monitor => monitor.AdminAddress)]);
+    }
+
+    /// <summary>The certificate of a cluster's authority.</summary>
+    public static byte[] RootOf(ClusterFile cluster) =>
+        new IdentityFolder(cluster.Folder).Current?.Trust.Root
+        ?? throw new OperatorException(
+            $"{cluster.Folder} holds no identity; 'storage cluster secure' gives a cluster its first."
+        );
+
+    /// <summary>The authority of a folder, made now if it has none; and a copy of it to be kept offline.</summary>
+    /// <returns>The authority, and where the copy is.</returns>
+    public static (Authority Authority, string RecoveryFile) BeginAuthority(
+        IdentityFolder identity,
+        Guid fsid,
+        string? recoveryFile
+    )
+    {
+        Authority authority = identity.ReadAuthority() ?? Authority.Create(fsid);
+        string path = Path.GetFullPath(
+            recoveryFile ?? $"storage-recovery-{Authority.ClusterOf(authority.Certificate).ToString()[..8]}.pem"
+        );
+        if (File.Exists(path) && File.ReadAllText(path) != authority.ToPem())
+        {
+            throw new OperatorException(
+                $"{path} exists, and may be another cluster's; name a new file with --recovery-file."
+            );
+        }
+
+        identity.Keep(authority);
+        Reactor.Files.WholeFile.Replace(path, System.Text.Encoding.ASCII.GetBytes(authority.ToPem()), ownerOnly: true);
+        return (authority, path);
+    }
+
+    /// <summary>Gives a folder a monitor's identity without asking anybody.</summary>
+    /// <returns>What the map of that epoch has to say of it.</returns>
+    public static Entity CertifyAlone(
+        IdentityFolder identity,
+        Authority authority,
+        string name,
+        IReadOnlyList<string> addresses,
+        Epoch since
+    )
+    {
+        using ECDsa key = identity.Current?.OpenKey() ?? identity.NextKey();
+        byte[] publicKey = key.ExportSubjectPublicKeyInfo();
+        var entity = new Entity(name, Capabilities.Everything, [Entity.FingerprintOf(publicKey)])
+        {
+            Addresses = addresses,
+        };
+        entity = entity with { Expires = (DateTimeOffset.UtcNow + entity.Lifetime).ToUnixTimeMilliseconds() };
+        identity.Install(key, authority.Issue(entity, publicKey, since), authority.Certificate, isMixed: false);
+        return entity;
+    }
+}

@@ -1,0 +1,230 @@
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting.Configuration;
+using Storage.Messaging;
+using Storage.Monitor.Admin;
+using Storage.Monitor.Core;
+using Storage.Security;
+
+namespace Storage.Nodes;
+
+/// <summary>
+/// A new monitor for a cluster that has lost all of its own. It goes on from the newest map that any OSD has: from an
+/// older one, as an export's is, OSDs would drop the pools and snapshots that came later.
+/// </summary>
+/// <param name="request">The machine that is to run it.</param>
+/// <param name="confirmed">Do without OSDs that do not answer.</param>
+/// <param name="report">Told each step.</param>
+internal sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<string> report)
+{
+    private readonly NodeDaemons _daemons = new(request.Folder, report);
+    private readonly Dictionary<NodeAddress, Epoch?> _asked = [];
+
+    /// <param name="authority">Null to take the machine's own, if the cluster has one.</param>
+    /// <param name="exported">A map from before; may be null.</param>
+    /// <param name="osds">Addresses of OSDs, beside those of that map and of this machine.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The new map.</returns>
+    public async Task<ClusterMap> RunAsync(
+        Authority? authority,
+        ClusterMap? exported,
+        IEnumerable<NodeAddress> osds,
+        CancellationToken cancellation
+    )
+    {
+        var identity = new IdentityFolder(request.Folder);
+        ClusterFile? known = ClusterFile.TryRead(request.Folder);
+        authority ??= identity.ReadAuthority();
+        Guid fsid = ClusterOf(authority, exported, known);
+        NodeFile? node =
+            known is null || NodeFile.TryRead(request.Folder) is not null
+                ? request.Plan(() =>
+                    throw new OperatorException("say with --address under which address other nodes reach this one.")
+                )
+                : null;
+        using IDisposable alone = await _daemons.HoldAsync(cancellation);
+        IEnumerable<NodeAddress> own = known
+            ?.Daemons.Where(daemon => daemon.Role == "osd")
+            .Select(daemon => AddressRules.Parse(daemon.Address))
+            ?? [];
+        using var maps = new OsdMaps(fsid, authority is null ? null : BorrowIdentity(authority));
+        ClusterMap map = await FindNewestAsync(maps, exported, [.. osds, .. own]);
+        await RefuseLivingMonitorsAsync(map, cancellation);
+        MonitorInfo monitor = node?.Monitor ?? FindOwnMonitor(map);
+
+        ClusterSecurity security = authority is null
+            ? map.Security
+            : Certify(identity, authority, map, node?.Addresses ?? [monitor.Address.Host], monitor.Name);
+        var founding = Founding.After(map, monitor, security, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        await ReplaceMonitorsAsync(
+            known
+                ?? new ClusterFile
+                {
+                    Folder = request.Folder,
+                    Fsid = fsid,
+                    Monitors = [],
+                },
+            node,
+            founding,
+            cancellation
+        );
+        var update = new MapUpdate(map.Encode(), [founding.Change]);
+        await Task.WhenAll(_asked.Where(osd => osd.Value is not null).Select(osd => maps.AskAsync(osd.Key, update)));
+        if (authority is not null || AddressRules.IsLoopback(monitor.Address))
+        {
+            await _daemons.StartAsync(cancellation);
+        }
+        else
+        {
+            report($"start it: storage mon run --insecure-network --data {request.Folder}/mon.{monitor.Name}");
+        }
+
+        return founding.Result;
+    }
+
+    private static Guid ClusterOf(Authority? authority, ClusterMap? exported, ClusterFile? known)
+    {
+        if (authority is null && known is not { HasIdentity: false })
+        {
+            throw new OperatorException(
+                "this machine does not hold the authority's key: give --recovery-file. For a cluster without "
+                    + "one, name the folder of its cluster.json with --data."
+            );
+        }
+
+        Guid fsid = exported?.Fsid ?? (authority is null ? known!.Fsid : Authority.ClusterOf(authority.Certificate));
+        return known is null || known.Fsid == fsid
+            ? fsid
+            : throw new OperatorException($"the file is of cluster {fsid}, and this machine of {known.Fsid}.");
+    }
+
+    // Newer than every map, so that no OSD looks for it in its own. It is in memory only.
+    private static IdentityFolder BorrowIdentity(Authority authority)
+    {
+        DirectoryInfo folder = Directory.CreateTempSubdirectory("storage-");
+        try
+        {
+            var identity = new IdentityFolder(folder.FullName);
+            Enrolment.CertifyAlone(identity, authority, Entity.NodePrefix + "rebuild", [], new Epoch(uint.MaxValue));
+            return identity;
+        }
+        finally
+        {
+            folder.Delete(recursive: true);
+        }
+    }
+
+    private static ClusterSecurity Certify(
+        IdentityFolder identity,
+        Authority authority,
+        ClusterMap map,
+        IReadOnlyList<string> addresses,
+        string host
+    )
+    {
+        identity.Keep(authority);
+        string name = identity.Current?.Own.Principal is { Role: > EntityRole.Client } own
+            ? own.Name
+            : Entity.NodePrefix + host;
+        return map.Security.With(Enrolment.CertifyAlone(identity, authority, name, addresses, map.Epoch.Next));
+    }
+
+    // Two quorums would write two histories.
+    private static async Task RefuseLivingMonitorsAsync(ClusterMap map, CancellationToken cancellation)
+    {
+        string?[] problems = await Task.WhenAll(
+            map.Monitors.Select(monitor => PortProbe.TryAsync(monitor.Address, echoes: false, cancellation))
+        );
+        if (Array.IndexOf(problems, null) is >= 0 and var alive)
+        {
+            throw new OperatorException(
+                $"mon.{map.Monitors[alive].Name} still runs, at {map.Monitors[alive].Address}. If a majority "
+                    + "can come back, start those instead; else stop it for good first."
+            );
+        }
+    }
+
+    private static MonitorInfo FindOwnMonitor(ClusterMap map) =>
+        map.Monitors.FirstOrDefault(monitor => NodeNetwork.IsFree(monitor.Address))
+        ?? throw new OperatorException("run this on a machine that has the address of one of the lost monitors.");
+
+    private async Task<ClusterMap> FindNewestAsync(OsdMaps maps, ClusterMap? newest, NodeAddress[] seeds)
+    {
+        while (
+            seeds
+                .Concat(newest?.Osds.Select(osd => osd.Address) ?? [])
+                .Where(address => !address.IsNone)
+                .Except(_asked.Keys)
+                .Take(32)
+                .ToArray()
+                is { Length: > 0 } next
+        )
+        {
+            foreach (
+                (NodeAddress address, ClusterMap? map) in next.Zip(
+                    await Task.WhenAll(next.Select(address => maps.AskAsync(address)))
+                )
+            )
+            {
+                _asked[address] = map?.Epoch;
+                newest = map is not null && (newest is null || map.Epoch >= newest.Epoch) ? map : newest;
+            }
+        }
+
+        if (newest is null)
+        {
+            throw new OperatorException(
+                "no OSD answers. Start them all (storage daemon start osd.N); on a machine without one, name "
+                    + "one with --osd HOST:PORT."
+            );
+        }
+
+        string[] silent =
+        [
+            .. newest
+                .Osds.Where(osd => (osd.IsUp || osd.IsIn) && _asked.GetValueOrDefault(osd.Address) is null)
+                .Select(osd => $"{osd.Id} at {osd.Address}"),
+        ];
+        if (!confirmed && (silent.Length > 0 || _asked.Values.All(epoch => epoch is null)))
+        {
+            throw new OperatorException(
+                $"no answer from {(silent.Length > 0 ? string.Join(", ", silent) : "any OSD")}, which may know "
+                    + $"a newer map than {newest.Epoch}. Start them, or name their addresses with --osd; if they are "
+                    + "gone for good, confirm (--yes-i-really-mean-it) and never start them again."
+            );
+        }
+
+        report(
+            $"{_asked.Values.Count(epoch => epoch is not null)} OSDs have answered; the newest map has epoch "
+                + $"{newest.Epoch}"
+        );
+        return newest;
+    }
+
+    private async Task ReplaceMonitorsAsync(
+        ClusterFile cluster,
+        NodeFile? node,
+        Founding founding,
+        CancellationToken cancellation
+    )
+    {
+        (node is null ? null : node with { HasJoined = true })?.Write(request.Folder);
+        cluster.Change(file => file);
+        await _daemons.StopAsync(cancellation, "s3", "nbd"); // they may know epochs that are lost
+        foreach (
+            string name in _daemons
+                .All.Where(process => process.Daemon.Role == "mon")
+                .Select(process => process.Name)
+                .Append("mon." + founding.Result.Monitors[0].Name)
+        )
+        {
+            await _daemons.RetireAsync(name, cancellation);
+        }
+
+        FirstNode.Found(_daemons, founding);
+        if (node is not null)
+        {
+            _daemons.Settle(node);
+        }
+    }
+}

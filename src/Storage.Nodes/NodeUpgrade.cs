@@ -1,0 +1,118 @@
+using Storage.Coding;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Processes;
+using Storage.Rpc.Admin;
+
+namespace Storage.Nodes;
+
+/// <summary><c>upgrade next</c>: restarts this machine's daemons that run another build than this program, one at a
+/// time, each when the cluster can do without it.</summary>
+internal sealed class NodeUpgrade(
+    ClusterFile cluster,
+    AdminClient admin,
+    TimeSpan patience,
+    Action<string> report,
+    CancellationToken cancellation
+)
+{
+    private readonly NodeDaemons _daemons = new(cluster.Folder, report);
+
+    // Kept until the node is done, so that a second try does not take the damage for the usual state.
+    private string BaselineFile => Path.Combine(cluster.Folder, "health-before-upgrade");
+
+    /// <returns>Names of the daemons that were restarted.</returns>
+    public async Task<string[]> RunAsync()
+    {
+        if (cluster.SingleProcess)
+        {
+            throw new OperatorException(
+                $"all daemons of this cluster are one process: '{OperatorCommands.Down}', then '{OperatorCommands.Up}'."
+            );
+        }
+
+        using IDisposable alone = await _daemons.HoldAsync(cancellation);
+        DaemonProcess[] due =
+        [
+            .. _daemons.All.Where(process => process.Pid is { } pid && !ProgramBuild.IsRunBy(process.Folder, pid)),
+        ];
+        if (due.Length == 0 && !File.Exists(BaselineFile))
+        {
+            return [];
+        }
+
+        string[]? usual = File.Exists(BaselineFile) ? await File.ReadAllLinesAsync(BaselineFile, cancellation) : null;
+        await AwaitAsync(usual, null);
+        usual ??= [.. (await ChecksAsync()).Select(check => check.Code)];
+        await File.WriteAllLinesAsync(BaselineFile, usual, cancellation);
+        foreach (DaemonProcess process in due)
+        {
+            await AwaitAsync(usual, process);
+            await process.RestartAsync(cancellation);
+            report($"{process.Name} was restarted");
+        }
+
+        await AwaitAsync(usual, null);
+        File.Delete(BaselineFile);
+        return [.. due.Select(process => process.Name)];
+    }
+
+    private async Task AwaitAsync(string[]? usual, DaemonProcess? next)
+    {
+        try
+        {
+            await Polling.UntilAsync(
+                () => FindHindranceAsync(usual, next),
+                patience,
+                text => report($"waiting: {text}"),
+                cancellation
+            );
+        }
+        catch (OperatorException e)
+        {
+            throw new OperatorException(
+                $"the upgrade does not go on: {e.Message}. Mend that ('storage health --detail'; 'storage "
+                    + "health mute' for what is known), then run 'storage upgrade next' again.",
+                e
+            );
+        }
+    }
+
+    private async Task<string?> FindHindranceAsync(string[]? usual, DaemonProcess? next)
+    {
+        if (await RecoveryProgress.FindUncleanAsync(admin, cancellation) is { } unclean)
+        {
+            return unclean;
+        }
+
+        // Releases before 1.2 did not tell of an insecure network.
+        if (
+            (await ChecksAsync()).FirstOrDefault(check =>
+                check.Severity == HealthStatus.Err
+                || check.Code is "MON_DOWN" or "OSD_DOWN"
+                || (usual?.Contains(check.Code) == false && check.Code is not ("NETWORK_INSECURE" or "MIRROR_LATE"))
+            ) is
+            { } worse
+        )
+        {
+            return "health has "
+                + $"{worse.Code}{(usual?.Contains(worse.Code) == false ? ", which it had not before" : "")}";
+        }
+
+        return
+            next?.Daemon.Role == "osd"
+            && await admin.OsdOkToStopAsync(
+                new OsdIdsRequest { Osds = { DaemonFile.Read(next.Folder, "osd").Id } },
+                cancellationToken: cancellation
+            )
+                is { Safe: false } verdict
+            ? verdict.Summary
+            : null;
+    }
+
+    private async Task<IEnumerable<HealthCheck>> ChecksAsync() =>
+        (await admin.HealthAsync(new HealthRequest(), cancellationToken: cancellation)).Checks.Where(check =>
+            !check.Muted || check.Code == "MON_DOWN"
+        );
+}

@@ -1,0 +1,74 @@
+using Storage.Cluster;
+using Storage.Hosting;
+using Storage.Messaging;
+using Storage.Messaging.Tcp;
+using Storage.Reactor;
+using Storage.Security;
+using Storage.Wire;
+
+namespace Storage.Nodes;
+
+/// <summary>Talks to running OSDs about their maps as a monitor would, where there is none.</summary>
+internal sealed class OsdMaps : IDisposable
+{
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
+
+    private readonly LoopThread _thread = new("rebuild", failure =>
+        Environment.FailFast("the event loop ended", failure)
+    );
+    private readonly TcpTransport _transport;
+
+    // Nobody has renewed the OSDs' certificates since the monitors went.
+    public OsdMaps(Guid fsid, IdentityFolder? identity) =>
+        _transport = new TcpTransport(
+            _thread.Loop,
+            new PeerIdentity(EntityKind.Monitor, 0, ClientSession.RandomId()),
+            fsid,
+            new TcpTransportOptions { Identity = identity, Clock = null }
+        );
+
+    /// <summary>Asks an OSD for its newest map.</summary>
+    /// <param name="osd">Where it listens.</param>
+    /// <param name="first">What to give it before; null for nothing.</param>
+    /// <returns>Null if it does not answer.</returns>
+    public Task<ClusterMap?> AskAsync(NodeAddress osd, MapUpdate? first = null) =>
+        _thread.InvokeAsync(() =>
+        {
+            var question = new Question();
+            IConnection connection = _transport.Connect(osd, question);
+            var body = new WireWriter();
+            if (first is not null)
+            {
+                first.Encode(body);
+                connection.Send(MessageType.MapUpdate, body.WrittenSpan);
+                body.Clear();
+            }
+
+            new MapSubscribe(Epoch.None).Encode(body);
+            connection.Send(MessageType.MapSubscribe, body.WrittenSpan);
+            _thread.Loop.Schedule(s_patience, _ => connection.Close(), null);
+            return question.Answer.Task;
+        });
+
+    public void Dispose() => _thread.Dispose();
+
+    private sealed class Question : IConnectionHandler
+    {
+        public TaskCompletionSource<ClusterMap?> Answer { get; } = new();
+
+        public void OnOpened(IConnection connection) { }
+
+        public void OnMessage(IConnection connection, in Message message)
+        {
+            if (message.Type == MessageType.MapUpdate)
+            {
+                Answer.TrySetResult(ClusterMap.Decode(MapUpdate.Decode(message.Body).Full.Span));
+                connection.Close();
+            }
+        }
+
+        public void OnDrained(IConnection connection) { }
+
+        public void OnClosed(IConnection connection, CloseReason reason) => Answer.TrySetResult(null);
+    }
+}

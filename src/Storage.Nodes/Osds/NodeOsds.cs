@@ -1,0 +1,256 @@
+using System.Text.Json.Nodes;
+using Grpc.Core;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting.Configuration;
+using Storage.Machine.Disks;
+using Storage.Monitor.Core;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Processes;
+using Storage.Rpc.Admin;
+using OsdInfo = Storage.Rpc.Admin.OsdInfo;
+
+namespace Storage.Nodes.Osds;
+
+/// <summary>A node, and what the monitors know of its OSDs: what all commands about its disks work with.</summary>
+internal sealed class NodeOsds(
+    ClusterFile cluster,
+    AdminClient admin,
+    Action<string> report,
+    CancellationToken cancellation
+)
+{
+    /// <summary>How long a wait for data to move may see no progress.</summary>
+    public static readonly TimeSpan Standstill = TimeSpan.FromMinutes(30);
+
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(30);
+
+    public ClusterFile Cluster => cluster;
+
+    public AdminClient Admin => admin;
+
+    public Action<string> Report => report;
+
+    public CancellationToken Cancellation => cancellation;
+
+    public NodeDaemons Daemons { get; } = new(cluster.Folder, report);
+
+    public NodeFile Node { get; } =
+        NodeFile.TryRead(cluster.Folder)
+        ?? throw new OperatorException(
+            $"{cluster.Folder} is no node's folder: run this where 'storage join' ran. Elsewhere OSDs are made "
+                + "by 'storage osd mkfs'."
+        );
+
+    /// <summary>CRUSH buckets of the node's OSDs, by type.</summary>
+    public Dictionary<string, string> Location => LocationOf(Node);
+
+    /// <inheritdoc cref="Location"/>
+    public static Dictionary<string, string> LocationOf(NodeFile node) =>
+        new(node.Location) { ["host"] = node.Name, ["root"] = node.Location.GetValueOrDefault("root", CrushPlan.Root) };
+
+    public string FolderOf(int osd) => Path.Combine(cluster.Folder, $"osd.{osd}");
+
+    public DaemonProcess? ProcessOf(int osd) => Daemons.Find($"osd.{osd}");
+
+    /// <summary>Whether the map has an OSD under this node's host.</summary>
+    public bool IsPlacedHere(OsdInfo osd) => osd.Location.GetValueOrDefault("host") == Node.Name;
+
+    /// <summary>The cluster's OSDs; also after an interrupt, since they decide what is taken back.</summary>
+    public async Task<OsdInfo[]> ListAsync() =>
+        [.. (await admin.OsdDumpAsync(new OsdDumpRequest(), cancellationToken: CancellationToken.None)).Osds];
+
+    public async Task<DiskAdmission> AdmissionAsync() => new(cluster.Fsid, cluster.Folder, await ListAsync());
+
+    /// <summary>An OSD that the map places here, or whose folder or disk is here.</summary>
+    public async Task<OsdInfo> FindOwnAsync(int id)
+    {
+        OsdInfo osd = (await ListAsync()).FirstOrDefault(one => one.Id == id)
+            ?? throw new OperatorException($"osd.{id} does not exist.");
+        return
+            IsPlacedHere(osd)
+            || OsdDisk.IdOf(FolderOf(id))?.ToString() == osd.Uuid
+            || (!osd.Up && DiskSurvey.Take().Stores.Contains(Guid.Parse(osd.Uuid)))
+            ? osd
+            : throw new OperatorException(
+                $"osd.{id} is on {osd.Location.GetValueOrDefault("host", "another machine")}: run this there."
+            );
+    }
+
+    /// <summary>Whether no release that would leave a database partition unmounted can come back.</summary>
+    public async Task<bool> MayPartitionAsync()
+    {
+        MapGetReply map = await admin.MapGetAsync(
+            new MapGetRequest { Json = true },
+            cancellationToken: CancellationToken.None
+        );
+        return (int?)JsonNode.Parse(map.Json)!["format_level"] >= FormatLevel.WholeDisks;
+    }
+
+    /// <summary>Refuses what release 1.3 could not start again, while it may come back.</summary>
+    public async Task RequirePartitionsAsync(string what)
+    {
+        if (!await MayPartitionAsync())
+        {
+            throw new OperatorException(
+                $"{what} makes disks that the old release cannot use: run 'storage upgrade finish' first."
+            );
+        }
+    }
+
+    /// <summary>The configuration of an OSD on this node. It keeps its port if it has one.</summary>
+    public DaemonFile DaemonFileOf(int osd) =>
+        new()
+        {
+            Role = "osd",
+            Fsid = cluster.Fsid,
+            Id = osd,
+            Listen = ProcessOf(osd)?.Daemon.Address ?? FreeAddress().ToString(),
+            Monitors = [.. cluster.Monitors.Select(monitor => monitor.Address)],
+        };
+
+    /// <summary>Refuses to stop an OSD that PGs cannot do without.</summary>
+    public async Task RequireOkToStopAsync(OsdInfo osd)
+    {
+        if (
+            osd.Up
+            && await admin.OsdOkToStopAsync(new OsdIdsRequest { Osds = { osd.Id } }, cancellationToken: cancellation)
+                is { Safe: false } verdict
+        )
+        {
+            throw new OperatorException($"{verdict.Summary} ({verdict.Reasons[0]}).");
+        }
+    }
+
+    /// <summary>Waits until the map shows an OSD up that was just started.</summary>
+    public Task AwaitUpAsync(int id) =>
+        Polling.UntilAsync(
+            async () =>
+                (await ListAsync()).Any(osd => osd.Id == id && osd.Up) ? null
+                : ProcessOf(id) is { Pid: null } ended
+                    ? throw new OperatorException($"osd.{id} has ended: {ended.LastWords()}")
+                : $"osd.{id} is not up yet",
+            TimeSpan.FromMinutes(5),
+            report,
+            cancellation
+        );
+
+    /// <summary>Waits until all data has all its copies.</summary>
+    public Task AwaitCleanAsync() =>
+        Polling.UntilAsync(
+            () => RecoveryProgress.FindUncleanAsync(admin, cancellation),
+            Standstill,
+            report,
+            cancellation
+        );
+
+    /// <summary>Marks an OSD out, and waits until no PG needs it.</summary>
+    public async Task DrainAsync(int id)
+    {
+        var ids = new OsdIdsRequest { Osds = { id } };
+        await admin.OsdOutAsync(ids, cancellationToken: cancellation);
+        await Polling.UntilAsync(
+            async () =>
+                await RecoveryProgress.FindUncleanAsync(admin, cancellation) is { } left ? $"draining osd.{id}: {left}"
+                : await admin.OsdSafeToDestroyAsync(ids, cancellationToken: cancellation) is { Safe: false } verdict
+                    ? verdict.Summary
+                : null,
+            Standstill,
+            report,
+            cancellation
+        );
+    }
+
+    /// <summary>Repeats a change while the monitors refuse it for now: they learn only from the next reports that PGs
+    /// do without an OSD that has just stopped.</summary>
+    public Task WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change) =>
+        Polling.UntilAsync(
+            async () =>
+            {
+                try
+                {
+                    await change();
+                    return null;
+                }
+                catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
+                {
+                    return e.Status.Detail;
+                }
+            },
+            s_patience,
+            null,
+            cancellation
+        );
+
+    /// <summary>Puts OSDs under this node's host in the CRUSH map.</summary>
+    /// <param name="osds">Those of them that are there already stay.</param>
+    /// <param name="confirmed">Also if pools cannot place all their copies then.</param>
+    /// <param name="checkOnly">Only refuse what would be refused.</param>
+    public async Task PlaceHereAsync(IEnumerable<OsdInfo> osds, bool confirmed, bool checkOnly = false)
+    {
+        var request = new OsdMoveRequest
+        {
+            Osds = { osds.Where(osd => !IsPlacedHere(osd)).Select(osd => osd.Id) },
+            Location = { Location },
+            Confirmed = confirmed,
+            CheckOnly = checkOnly,
+        };
+        if (request.Osds.Count == 0)
+        {
+            return;
+        }
+
+        if (!await MayPartitionAsync())
+        {
+            throw new OperatorException("an OSD can move to another host only after 'storage upgrade finish'.");
+        }
+
+        OsdMoveReply moved = await admin.OsdMoveAsync(request, cancellationToken: CancellationToken.None);
+        if (!checkOnly)
+        {
+            report(
+                $"{string.Join(", ", request.Osds.Select(osd => $"osd.{osd}"))} moved to host {Node.Name} with "
+                    + $"{moved.PgsHeld} pgs; {moved.PgsCopied} are copied elsewhere to keep their copies apart"
+            );
+        }
+    }
+
+    /// <summary>Tells the monitors which device an OSD shares with others, as its partitions show.</summary>
+    public async Task TellSharedDeviceAsync(OsdInfo osd, OsdParts parts)
+    {
+        SharedDeviceInfo? shared = null;
+        if (parts is { Data: { } data, Database: { On.Table: { } table } database })
+        {
+            bool isFast = data.On != database.On;
+            if (isFast || 2 * (data.Partition!.Bytes + database.Partition!.Bytes) <= table.UsableBytes)
+            {
+                shared = new SharedDeviceInfo
+                {
+                    Id = table.Id.ToString(),
+                    Fast = isFast,
+                    Name = database.Disk.Label,
+                };
+            }
+        }
+
+        if (shared?.Id != osd.SharedDevice?.Id)
+        {
+            await admin.OsdSetDeviceAsync(
+                new OsdSetDeviceRequest { Osd = osd.Id, Device = shared },
+                cancellationToken: CancellationToken.None
+            );
+        }
+    }
+
+    private NodeAddress FreeAddress()
+    {
+        HashSet<string> taken = [.. Daemons.All.Select(process => process.Daemon.Address)];
+        NodeAddress free = Enumerable
+            .Range(PortLayout.OsdOffset, 100 - PortLayout.OsdOffset)
+            .Select(Node.At)
+            .FirstOrDefault(address =>
+                !taken.Contains(address.ToString()) && NodeNetwork.IsFree(address with { Host = Node.Bind })
+            );
+        return free.IsNone ? throw new OperatorException($"{Node.Bind} has no free port for one more OSD.") : free;
+    }
+}

@@ -1,0 +1,72 @@
+using System.Globalization;
+using Storage.Coding;
+using Storage.Hosting.Configuration;
+using Storage.Machine;
+
+namespace Storage.Nodes.Processes;
+
+/// <summary>A node's daemon as the package's units run it.</summary>
+/// <param name="Name">As in <c>storage-osd@3</c>.</param>
+/// <param name="Folder">The daemon's.</param>
+internal sealed record SystemdUnit(string Name, string Folder)
+{
+    private static readonly bool s_isInstalled =
+        Directory.Exists("/run/systemd/system")
+        && ((string[])["/etc", "/usr/lib", "/lib"]).Any(root => File.Exists(root + "/systemd/system/storage.target"));
+
+    public int? Pid =>
+        int.Parse(Control("show", "--property=MainPID", "--value"), CultureInfo.InvariantCulture) is > 0 and var pid
+            ? pid
+            : null;
+
+    /// <summary>The unit of a daemon; null where systemd does not run, or the units know nothing of this
+    /// folder.</summary>
+    public static SystemdUnit? Of(ClusterFile cluster, DaemonEntry daemon) =>
+        cluster.Folder == NodeFile.DefaultFolder && s_isInstalled
+            ? new SystemdUnit(
+                daemon.Role is "mon" or "osd"
+                    ? $"storage-{daemon.Role}@{daemon.Name[4..]}.service"
+                    : $"storage-{daemon.Role}.service",
+                Path.Combine(cluster.Folder, daemon.Name)
+            )
+            : null;
+
+    /// <summary>Starts it, now and at each boot.</summary>
+    /// <param name="waits">Whether to wait until it is ready.</param>
+    /// <exception cref="OperatorException">It does not start; the message has its last words.</exception>
+    public void Start(bool waits = true)
+    {
+        SystemTool.Run("chown", "-R", "-h", "--reference=" + NodeFile.DefaultFolder, Folder);
+        Control("enable", "storage.target");
+
+        // Units of disks stay failed: that marks the OSDs to start when a disk arrives.
+        SystemTool.Run("systemctl", "reset-failed", "storage-mon@*", "storage-osd@*", "storage-nbd*", "storage-s3*");
+
+        // Only a target that is active stops and restarts its daemons. Its other daemons are left as they are.
+        SystemTool.Run("systemctl", "start", "--no-block", "--job-mode=ignore-requirements", "storage.target");
+        try
+        {
+            Control(waits ? ["start"] : ["start", "--no-block"]);
+        }
+        catch (OperatorException e)
+        {
+            throw new OperatorException($"{Name} does not start: {LastWords()}", e);
+        }
+    }
+
+    public void Stop() => Control("stop");
+
+    /// <summary>It is not started again.</summary>
+    public void Disable() => Control("disable");
+
+    public string LastWords() =>
+        SystemTool.Run(
+            "journalctl",
+            "--output=cat",
+            "--lines=6",
+            "--unit=" + Name,
+            "--unit=" + Name.Replace("-osd@", "-disk@", StringComparison.Ordinal)
+        );
+
+    private string Control(params string[] arguments) => SystemTool.Run("systemctl", [.. arguments, Name]);
+}
