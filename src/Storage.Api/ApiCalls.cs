@@ -1,42 +1,135 @@
+using System.Diagnostics;
+using Google.Protobuf;
 using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using Storage.Cluster;
 using Storage.Services;
 
 namespace Storage.Api;
 
 /// <summary>Takes the API's calls to the services, on their loop and in the caller's name.</summary>
-internal sealed class ApiCalls(ClusterServices services, Func<Func<Task>, Task> onLoop)
+internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
 {
+    /// <summary>The header in which an answer tells of something that did not stop the call.</summary>
+    public const string WarningHeader = "storage-warning";
+
+    private const int MostWarnings = 4;
+
+    private readonly CallLimit _limit = new();
+
     /// <summary>Runs a call that has one result.</summary>
     public async Task<TReply> RunAsync<TRequest, TReply>(
         TRequest request,
         ServerCallContext call,
         Func<ClusterServices, Func<TRequest, Caller, CancellationToken, Task<TReply>>> method
     )
+        where TRequest : IMessage
     {
-        Caller caller = CallerOf(call);
         TReply reply = default!;
-        await onLoop(async () => reply = await method(services)(request, caller, call.CancellationToken));
+        List<string> warnings = await ServeAsync(
+            request,
+            call,
+            async (caller, cancellation) => reply = await method(options.Services)(request, caller, cancellation)
+        );
+        foreach (string warning in warnings)
+        {
+            call.GetHttpContext().Response.Headers.Append(WarningHeader, Uri.EscapeDataString(warning));
+        }
+
         return reply;
     }
 
     /// <summary>Runs a call whose results come one by one. The next is made when the caller has taken the last.
     /// </summary>
-    public async Task StreamAsync<TRequest, TReply>(
+    public Task StreamAsync<TRequest, TReply>(
         TRequest request,
         IServerStreamWriter<TReply> replies,
         ServerCallContext call,
         Func<ClusterServices, Func<TRequest, Caller, CancellationToken, IAsyncEnumerable<TReply>>> method
     )
-    {
-        Caller caller = CallerOf(call);
-        await onLoop(async () =>
-        {
-            await foreach (TReply reply in method(services)(request, caller, call.CancellationToken))
+        where TRequest : IMessage =>
+        ServeAsync(
+            request,
+            call,
+            async (caller, cancellation) =>
             {
-                await Task.Run(() => replies.WriteAsync(reply));
+                await foreach (TReply reply in method(options.Services)(request, caller, cancellation))
+                {
+                    // Encrypting and sending is no work for the loop that serves guests.
+                    await Task.Run(() => replies.WriteAsync(reply), CancellationToken.None);
+                }
             }
-        });
+        );
+
+    private async Task<List<string>> ServeAsync(
+        IMessage request,
+        ServerCallContext call,
+        Func<Caller, CancellationToken, Task> work
+    )
+    {
+        Principal who = call.GetHttpContext().Features.GetRequiredFeature<Principal>();
+        var warnings = new List<string>();
+        long began = Stopwatch.GetTimestamp();
+        try
+        {
+            using (_limit.Enter(who.Name))
+            {
+                await RunOnLoopAsync(
+                    cancellation => work(new Caller(who) { Warn = Keep }, cancellation),
+                    call.CancellationToken
+                );
+            }
+        }
+        catch (Exception failure)
+        {
+            ErrorCode code = call.CancellationToken.IsCancellationRequested
+                ? ErrorCode.Cancelled
+                : ServiceException.CodeOf(failure);
+            recorder.Record(who, call.Method, request, Stopwatch.GetElapsedTime(began), code, failure);
+            throw ApiErrors.ToRpc(
+                code,
+                code == ErrorCode.Internal ? "the gateway has a fault, which its log describes" : Describe(failure)
+            );
+        }
+
+        recorder.Record(who, call.Method, request, Stopwatch.GetElapsedTime(began));
+        lock (warnings)
+        {
+            return [.. warnings];
+        }
+
+        void Keep(string warning)
+        {
+            lock (warnings)
+            {
+                if (warnings.Count < MostWarnings)
+                {
+                    warnings.Add(ApiErrors.Shorten(warning, 300));
+                }
+            }
+        }
     }
 
-    private static Caller CallerOf(ServerCallContext call) => call.GetHttpContext().Features.Get<Caller>()!;
+    // A token runs its callbacks on the thread that cancels it. The services are single-threaded, so they get a token
+    // of their own, which is cancelled on their loop.
+    private async Task RunOnLoopAsync(Func<CancellationToken, Task> work, CancellationToken callerLeft)
+    {
+        using var cancellation = new CancellationTokenSource();
+        Task running = options.OnLoop(() => work(cancellation.Token));
+        await running.WaitAsync(callerLeft).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!running.IsCompleted)
+        {
+            await options.OnLoop(() =>
+            {
+                cancellation.Cancel();
+                return Task.CompletedTask;
+            });
+        }
+
+        await running;
+    }
+
+    private static string Describe(Exception failure) =>
+        failure is RpcException refusal ? $"the monitors say: {refusal.Status.Detail}" : failure.Message;
 }

@@ -1,0 +1,85 @@
+using Google.Protobuf;
+using Google.Protobuf.Reflection;
+using Microsoft.Extensions.Logging;
+using Storage.Api.Description;
+using Storage.Cluster;
+using Storage.Reactor.Metrics;
+using Storage.Services;
+
+namespace Storage.Api;
+
+/// <summary>Counts the API's calls, and logs who has changed what. Any thread may use it.</summary>
+/// <param name="log">The gateway's log.</param>
+public sealed class CallRecorder(ILogger log)
+{
+    // Requests hold passphrases and secret keys too, so only these fields reach the log.
+    private static readonly string[] s_subjects = ["volume", "snapshot", "source", "group", "bucket", "name", "id"];
+
+    private readonly SortedDictionary<(string Method, ErrorCode? Code), (long Calls, TimeSpan Time)> _counts = [];
+
+    /// <summary>Adds the counters to a page of metrics.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        MetricFamily calls = page.Counter("storage_api_calls_total", "Calls of the API, by their outcome");
+        MetricFamily time = page.Counter("storage_api_call_seconds_total", "Time that calls of the API took");
+        lock (_counts)
+        {
+            foreach (((string method, ErrorCode? code), (long count, TimeSpan took)) in _counts)
+            {
+                (string, string)[] labels = [("method", method), ("code", NameOf(code))];
+                calls.Add(count, labels);
+                time.Add(took.TotalSeconds, labels);
+            }
+        }
+    }
+
+    internal void Record(
+        Principal who,
+        string path,
+        IMessage request,
+        TimeSpan took,
+        ErrorCode? code = null,
+        Exception? failure = null
+    )
+    {
+        ApiMethod method = ApiContract.OfGrpcPath(path);
+        lock (_counts)
+        {
+            (long calls, TimeSpan time) = _counts.GetValueOrDefault((method.Name, code));
+            _counts[(method.Name, code)] = (calls + 1, time + took);
+        }
+
+        if (code == ErrorCode.Internal)
+        {
+            log.LogError(failure, "API: {Method} of {Caller} has failed", method.Name, who.Name);
+        }
+        else if (!method.IsRead && code is null or ErrorCode.Cancelled)
+        {
+            // A call that was given up may have changed something too. Refusals are only counted: they cost a caller
+            // nothing, and would fill the log.
+            log.LogInformation(
+                "API: {Caller} {Method} {Subject}: {Outcome}",
+                who.Name,
+                method.Name,
+                SubjectOf(request),
+                NameOf(code)
+            );
+        }
+    }
+
+    private static string NameOf(ErrorCode? code) => code is { } known ? ApiErrors.NameOf(known) : "OK";
+
+    private static string SubjectOf(IMessage request)
+    {
+        string subject = s_subjects
+            .Select(request.Descriptor.FindFieldByName)
+            .Where(field => field is { FieldType: FieldType.String, IsRepeated: false })
+            .Select(field => (string)field.Accessor.GetValue(request))
+            .FirstOrDefault(value => value.Length > 0, "");
+
+        // Quoted as in JSON, so that no name can begin a line of its own.
+        return JsonFormatter.Default.Format(
+            new Google.Protobuf.WellKnownTypes.StringValue { Value = ApiErrors.Shorten(subject, 400) }
+        );
+    }
+}
