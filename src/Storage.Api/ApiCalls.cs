@@ -27,10 +27,8 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
         where TRequest : IMessage
     {
         TReply reply = default!;
-        List<string> warnings = await ServeAsync(
-            request,
-            call,
-            async (caller, cancellation) => reply = await method(options.Services)(request, caller, cancellation)
+        List<string> warnings = await ServeAsync(request, call, async (caller, cancellation) =>
+            reply = await method(options.Services)(request, caller, cancellation)
         );
         foreach (string warning in warnings)
         {
@@ -48,19 +46,14 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
         ServerCallContext call,
         Func<ClusterServices, Func<TRequest, Caller, CancellationToken, IAsyncEnumerable<TReply>>> method
     )
-        where TRequest : IMessage =>
-        ServeAsync(
-            request,
-            call,
-            async (caller, cancellation) =>
+        where TRequest : IMessage => ServeAsync(request, call, async (caller, cancellation) =>
+        {
+            await foreach (TReply reply in method(options.Services)(request, caller, cancellation))
             {
-                await foreach (TReply reply in method(options.Services)(request, caller, cancellation))
-                {
-                    // Encrypting and sending is no work for the loop that serves guests.
-                    await Task.Run(() => replies.WriteAsync(reply), CancellationToken.None);
-                }
+                // Encrypting and sending is no work for the loop that serves guests.
+                await Task.Run(() => replies.WriteAsync(reply), CancellationToken.None);
             }
-        );
+        });
 
     private async Task<List<string>> ServeAsync(
         IMessage request,

@@ -30,6 +30,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
 
     private FaultSocket? _faults;
     private DaemonWeb? _web;
+    private GatewayApi? _api;
     private ClientSession? _session;
     private NbdServer? _server;
     private ClusterVolumeProvider? _volumes;
@@ -91,6 +92,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
                             : new VolumeKeys(settings.KeyFolder, settings.KeyCommand),
                 };
                 _server = Serve(endPoint);
+                _api = new GatewayApi(context, _session, "nbd", address, store, _volumes.Keys);
 
                 _ = ResumeAsync(_volumes);
                 _ = MeterAsync(_session.Thread.Loop.TimeProvider);
@@ -125,6 +127,11 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
         if (_registration is not null)
         {
             await _registration.DisposeAsync().ConfigureAwait(false);
+        }
+
+        if (_api is not null)
+        {
+            await _api.DisposeAsync().ConfigureAwait(false);
         }
 
         if (_web is not null)
@@ -257,6 +264,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
     private void WriteMetrics(MetricPage page)
     {
         _session!.WriteMetrics(page);
+        _api!.WriteMetrics(page);
         _volumes!.Meters.Write(page);
         page.Gauge("storage_nbd_connections", "Clients").Add(_server!.Connections);
         page.Counter("storage_nbd_failures_total", "Exceptions that ended a volume's connections")

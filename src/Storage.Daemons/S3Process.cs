@@ -24,6 +24,7 @@ internal sealed class S3Process(
     private ClientSession? _session;
     private FaultSocket? _faults;
     private DaemonWeb? _web;
+    private GatewayApi? _api;
     private WebApplication? _server;
     private GatewayRegistration? _registration;
     private Task _upkeep = Task.CompletedTask;
@@ -55,12 +56,17 @@ internal sealed class S3Process(
         _server = S3Server.Build(gateway, options, logging.Apply);
         await _server.StartAsync(CancellationToken.None).ConfigureAwait(false);
         _upkeep = Task.WhenAll(RunAsync(gateway.CollectGarbageAsync), RunAsync(gateway.ReleaseMemoryAsync));
+        _api = new GatewayApi(context, _session, "s3", options.Listen);
         _web = new DaemonWeb(context, () => _session.Inner.Map)
         {
             Metrics = (page, _) =>
             {
                 gateway.WriteMetrics(page, asCeph: false);
-                return _session.Thread.InvokeAsync(() => _session.WriteMetrics(page));
+                return _session.Thread.InvokeAsync(() =>
+                {
+                    _session.WriteMetrics(page);
+                    _api.WriteMetrics(page);
+                });
             },
             CephMetrics = (page, _) =>
             {
@@ -82,6 +88,11 @@ internal sealed class S3Process(
         if (_registration is not null)
         {
             await _registration.DisposeAsync().ConfigureAwait(false);
+        }
+
+        if (_api is not null)
+        {
+            await _api.DisposeAsync().ConfigureAwait(false);
         }
 
         if (_web is not null)

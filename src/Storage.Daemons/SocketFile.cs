@@ -14,6 +14,26 @@ internal static class SocketFile
     public const UnixFileMode Mode =
         UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.GroupRead | UnixFileMode.GroupWrite;
 
+    /// <summary>Listens at a path, in place of what a killed process has left there.</summary>
+    /// <exception cref="OperatorException">The path cannot be had.</exception>
+    public static Socket Listen(string path)
+    {
+        Clear(path);
+        var socket = new Socket(AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
+        try
+        {
+            socket.Bind(new UnixDomainSocketEndPoint(path));
+            File.SetUnixFileMode(path, Mode);
+            socket.Listen();
+            return socket;
+        }
+        catch (Exception e) when (e is SocketException or IOException or UnauthorizedAccessException)
+        {
+            socket.Dispose();
+            throw new OperatorException($"cannot listen at {path}: {e.Message}", e);
+        }
+    }
+
     /// <summary>Makes room for a new one: removes what a process that was killed has left.</summary>
     /// <param name="path">The path.</param>
     /// <exception cref="OperatorException">Somebody listens there, or it is no socket, or the path is too

@@ -1,13 +1,18 @@
 using System.Security.Cryptography;
+using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Gateway;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Faults;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
+using Storage.Rpc.Admin;
 using Storage.Security;
+using Storage.Services;
+using Storage.Volumes;
 
 namespace Storage.Hosting;
 
@@ -117,6 +122,34 @@ internal sealed class ClientSession : IAsyncDisposable
         ));
         return new ClientSession(thread, inner, ownsThread: true);
     }
+
+    /// <summary>Makes the services of this client; they are used on its loop.</summary>
+    /// <param name="name">How others see the process.</param>
+    /// <param name="admin">Gives the monitors' admin API, on any thread.</param>
+    /// <param name="waiting">Told whom an operation waits for; may be null.</param>
+    /// <param name="store">The volumes, where the process has a store of them already.</param>
+    /// <param name="keys">Passphrases of volumes; null for none.</param>
+    public ClusterServices NewServices(
+        string name,
+        Func<AdminClient> admin,
+        Action<string>? waiting = null,
+        VolumeStore? store = null,
+        IVolumeKeys? keys = null
+    ) =>
+        new(
+            new ServiceContext
+            {
+                Store = store
+                    ?? new VolumeStore(Inner, Thread.Loop.TimeProvider, NewRandom(), new AdminVolumeAuthority(admin))
+                    {
+                        Waiting = waiting,
+                    },
+                SharedClient = Client,
+                Admin = admin,
+                Name = name,
+                Keys = keys,
+            }
+        );
 
     /// <summary>Adds how a gateway fares with the OSDs; on the loop.</summary>
     public void WriteMetrics(MetricPage page)

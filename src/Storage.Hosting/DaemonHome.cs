@@ -40,6 +40,12 @@ internal sealed class DaemonHome
     /// <summary>HOST:PORT of its web server, or <c>off</c>; null for the usual place.</summary>
     public string? WebListen { get; init; }
 
+    /// <summary>HOST:PORT of a gateway's API, or <c>off</c>; null for the usual place.</summary>
+    public string? ApiListen { get; init; }
+
+    /// <summary>The path of the API's Unix socket, or <c>off</c>; null for the usual place.</summary>
+    public string? ApiSocket { get; init; }
+
     public bool MayLeaveLoopback => _isInsecure || Identity.Current is not null;
 
     /// <summary>The monitors as the machine knows them.</summary>

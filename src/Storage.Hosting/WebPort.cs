@@ -10,24 +10,27 @@ namespace Storage.Hosting;
 
 /// <summary>
 /// Where a daemon serves HTTP. A monitor has the port five above its admin API's, a node's other daemons the one a
-/// hundred above their own. Others take a free one, and keep it over restarts, because ports near theirs may be meant
-/// for something else.
+/// hundred above their own, and its gateways' API the one two hundred above. Others take a free one, and keep it over
+/// restarts, because ports near theirs may be meant for something else.
 /// </summary>
 /// <param name="Socket">Bound.</param>
 /// <param name="Address">What others are told.</param>
 internal sealed record WebPort(Socket Socket, IPEndPoint Address)
 {
-    private const string FileName = "web";
-    private const int AboveOwn = 100;
+    /// <summary>What an operator writes in place of an address, for none.</summary>
+    public const string Off = "off";
+
+    private static readonly Use s_web = new("web", 100, "metrics are", "--web-listen");
+    private static readonly Use s_api = new("api", 200, "the API is", "--api-listen");
 
     /// <summary>The address that the daemon of a folder had last.</summary>
-    public static IPEndPoint? Last(string? folder) =>
-        folder is not null
-        && Path.Combine(folder, FileName) is var path
-        && File.Exists(path)
-        && IPEndPoint.TryParse(File.ReadAllText(path).Trim(), out IPEndPoint? address)
-            ? address
-            : null;
+    public static IPEndPoint? Last(string? folder) => Last(s_web, folder);
+
+    /// <summary>The address that the API of a folder's gateway had last.</summary>
+    public static IPEndPoint? LastOfApi(string? folder) => Last(s_api, folder);
+
+    /// <summary>The usual address of the API of a node's gateway.</summary>
+    public static NodeAddress ApiOf(NodeAddress gateway) => gateway with { Port = gateway.Port + s_api.AboveOwn };
 
     /// <summary>Takes a daemon's port; null if it is to have none.</summary>
     /// <param name="context">The daemon.</param>
@@ -35,24 +38,45 @@ internal sealed record WebPort(Socket Socket, IPEndPoint Address)
     /// <param name="bind">Where it listens, if not there.</param>
     /// <param name="usual">A monitor's.</param>
     /// <exception cref="OperatorException">The one that was asked for cannot be had.</exception>
-    public static WebPort? Open(DaemonContext context, NodeAddress own, string? bind, NodeAddress? usual = null)
+    public static WebPort? Open(DaemonContext context, NodeAddress own, string? bind, NodeAddress? usual = null) =>
+        Open(s_web, context.Home.WebListen, context, own, bind, usual);
+
+    /// <summary>Takes the port of a gateway's API; null if it is to have none.</summary>
+    /// <exception cref="OperatorException">The one that was asked for cannot be had.</exception>
+    public static WebPort? OpenApi(DaemonContext context, NodeAddress own) =>
+        Open(s_api, context.Home.ApiListen, context, own, null, null);
+
+    private static IPEndPoint? Last(Use use, string? folder) =>
+        folder is not null
+        && Path.Combine(folder, use.FileName) is var path
+        && File.Exists(path)
+        && IPEndPoint.TryParse(File.ReadAllText(path).Trim(), out IPEndPoint? address)
+            ? address
+            : null;
+
+    private static WebPort? Open(
+        Use use,
+        string? option,
+        DaemonContext context,
+        NodeAddress own,
+        string? bind,
+        NodeAddress? usual
+    )
     {
         DaemonHome home = context.Home;
 
         // A client's certificate is good for no server.
-        if (home.WebListen == "off" || home.Identity.Current?.Own.Principal.Role == EntityRole.Client)
+        if (option == Off || home.Identity.Current?.Own.Principal.Role == EntityRole.Client)
         {
             return null;
         }
 
         NodeAddress? asked =
-            home.WebListen is { } text && !context.IsPart
-                ? AddressRules.ParseListen(text, home.MayLeaveLoopback)
-                : null;
+            option is { } text && !context.IsPart ? AddressRules.ParseListen(text, home.MayLeaveLoopback) : null;
         var host = IPAddress.Parse(asked?.Host ?? bind ?? own.Host);
         int port = asked?.Port
             ?? usual?.Port
-            ?? (home.Node is null ? Last(context.Folder)?.Port ?? 0 : own.Port + AboveOwn);
+            ?? (home.Node is null ? Last(use, context.Folder)?.Port ?? 0 : own.Port + use.AboveOwn);
         var socket = new Socket(host.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
         {
@@ -67,7 +91,7 @@ internal sealed record WebPort(Socket Socket, IPEndPoint Address)
             }
 
             socket.Bind(new IPEndPoint(host, 0));
-            context.Warn($"port {port} is taken; metrics are on {socket.LocalEndPoint} (--web-listen names a port)");
+            context.Warn($"port {port} is taken; {use.Subject} on {socket.LocalEndPoint} ({use.Option} names a port)");
         }
 
         socket.Listen();
@@ -75,22 +99,29 @@ internal sealed record WebPort(Socket Socket, IPEndPoint Address)
             IPAddress.Parse(asked is { Host: not ("0.0.0.0" or "::") } one ? one.Host : home.Node?.Address ?? own.Host),
             ((IPEndPoint)socket.LocalEndPoint!).Port
         );
-        Note(context, address);
+        Note(use, context, address);
         return new WebPort(socket, address);
     }
 
-    private static void Note(DaemonContext context, IPEndPoint address)
+    private static void Note(Use use, DaemonContext context, IPEndPoint address)
     {
         try
         {
-            if (context.Folder is { } folder && !address.Equals(Last(folder)))
+            if (context.Folder is { } folder && !address.Equals(Last(use, folder)))
             {
-                WholeFile.Replace(Path.Combine(folder, FileName), Encoding.ASCII.GetBytes($"{address}\n"));
+                WholeFile.Replace(Path.Combine(folder, use.FileName), Encoding.ASCII.GetBytes($"{address}\n"));
             }
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            context.Warn($"'storage daemons' will not know that metrics are on {address}: {e.Message}");
+            context.Warn($"commands will not know that {use.Subject} on {address}: {e.Message}");
         }
     }
+
+    /// <summary>What a port is for.</summary>
+    /// <param name="FileName">The file in the daemon's folder that keeps its address.</param>
+    /// <param name="AboveOwn">How far above the daemon's own port it is on a node.</param>
+    /// <param name="Subject">What is served, for warnings.</param>
+    /// <param name="Option">The option that names another address.</param>
+    private sealed record Use(string FileName, int AboveOwn, string Subject, string Option);
 }

@@ -9,21 +9,21 @@ namespace Storage.Api.Description;
 internal static class ApiContract
 {
     public static IReadOnlyList<Type> Faces { get; } =
-        [.. typeof(ApiContract).Assembly.GetTypes().Where(type => BinderOf(type) is not null)];
+    [.. typeof(ApiContract).Assembly.GetTypes().Where(type => BinderOf(type) is not null)];
 
     public static IReadOnlyList<ServiceDescriptor> Services { get; } =
-        [
-            .. Faces
-                .Select(face => (ServiceDescriptor)BinderOf(face)!.GetProperty("Descriptor")!.GetValue(null)!)
-                .OrderBy(service => service.Name, StringComparer.Ordinal),
-        ];
+    [
+        .. Faces
+            .Select(face => (ServiceDescriptor)BinderOf(face)!.GetProperty("Descriptor")!.GetValue(null)!)
+            .OrderBy(service => service.Name, StringComparer.Ordinal),
+    ];
 
     public static IReadOnlyList<ApiMethod> Methods { get; } =
-        [.. Services.SelectMany(service => service.Methods).Select(method => new ApiMethod(method))];
+    [.. Services.SelectMany(service => service.Methods).Select(method => new ApiMethod(method))];
 
     /// <summary>The services' files and all that they import, each behind its imports.</summary>
     public static IReadOnlyList<FileDescriptor> Files { get; } =
-        [.. Services.SelectMany(service => WithImports(service.File)).Distinct()];
+    [.. Services.SelectMany(service => WithImports(service.File)).Distinct()];
 
     private static Dictionary<string, ApiMethod> ByRoute { get; } = Methods.ToDictionary(method => method.Route);
 
@@ -35,7 +35,8 @@ internal static class ApiContract
     /// <summary>The method that a call has reached, by the name that gRPC's server gives it.</summary>
     public static ApiMethod OfGrpcPath(string path) => ByGrpcPath[path];
 
-    private static Type? BinderOf(Type type) => type.BaseType?.GetCustomAttribute<BindServiceMethodAttribute>()?.BindType;
+    private static Type? BinderOf(Type type) =>
+        type.BaseType?.GetCustomAttribute<BindServiceMethodAttribute>()?.BindType;
 
     private static IEnumerable<FileDescriptor> WithImports(FileDescriptor file) =>
         file.Dependencies.SelectMany(WithImports).Append(file);

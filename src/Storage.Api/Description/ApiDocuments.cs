@@ -12,18 +12,13 @@ internal static class ApiDocuments
 {
     public const string OpenApiPath = "/openapi/v1.json";
 
-    private static readonly Dictionary<string, (string Type, Lazy<byte[]> Content)> s_documents = new(
-        [
-            new(OpenApiPath, ("application/json", new(OpenApiDocument.Write))),
-            new("/protos/api.protoset", ("application/x-protobuf", new(WriteDescriptors))),
-            .. ProtoSources.All.Select(source =>
-                KeyValuePair.Create(
-                    $"/protos/{source.Key}",
-                    ("text/plain; charset=utf-8", new Lazy<byte[]>(source.Value))
-                )
-            ),
-        ]
-    );
+    private static readonly Dictionary<string, (string Type, Lazy<byte[]> Content)> s_documents = new([
+        new(OpenApiPath, ("application/json", new(OpenApiDocument.Write))),
+        new("/protos/api.protoset", ("application/x-protobuf", new(WriteDescriptors))),
+        .. ProtoSources.All.Select(source =>
+            KeyValuePair.Create($"/protos/{source.Key}", ("text/plain; charset=utf-8", new Lazy<byte[]>(source.Value)))
+        ),
+    ]);
 
     public static bool IsPublic(HttpRequest request) =>
         HttpMethods.IsGet(request.Method) && s_documents.ContainsKey(request.Path.Value ?? "");

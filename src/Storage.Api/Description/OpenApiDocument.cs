@@ -12,8 +12,7 @@ internal sealed class OpenApiDocument
     private readonly SortedDictionary<string, JsonNode?> _schemas = new(StringComparer.Ordinal);
 
     /// <summary>The document as UTF-8.</summary>
-    public static byte[] Write() =>
-        JsonSerializer.SerializeToUtf8Bytes(new OpenApiDocument().Describe(), Style);
+    public static byte[] Write() => JsonSerializer.SerializeToUtf8Bytes(new OpenApiDocument().Describe(), Style);
 
     private static JsonSerializerOptions Style { get; } =
         new() { WriteIndented = true, Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
@@ -49,7 +48,11 @@ internal sealed class OpenApiDocument
     private JsonObject Describe(ApiMethod method)
     {
         MethodDescriptor declared = method.Descriptor;
-        var operation = new JsonObject { ["operationId"] = method.Name, ["tags"] = new JsonArray(declared.Service.Name) };
+        var operation = new JsonObject
+        {
+            ["operationId"] = method.Name,
+            ["tags"] = new JsonArray(declared.Service.Name),
+        };
         if (method.IsRead)
         {
             operation["parameters"] = ArrayOf(
@@ -182,7 +185,8 @@ internal sealed class OpenApiDocument
     private static JsonObject OneOf(IEnumerable<string> names) =>
         new() { ["type"] = "string", ["enum"] = ArrayOf(names.Select(name => (JsonNode)name)) };
 
-    private static JsonObject ObjectOf(JsonObject properties) => new() { ["type"] = "object", ["properties"] = properties };
+    private static JsonObject ObjectOf(JsonObject properties) =>
+        new() { ["type"] = "object", ["properties"] = properties };
 
     private static JsonObject ReferenceTo(string name) => new() { ["$ref"] = $"#/components/schemas/{name}" };
 

@@ -67,6 +67,8 @@ internal static partial class ProtoSources
         return comments;
     }
 
-    [GeneratedRegex(@"^((service|message|enum|rpc) (?<name>\w+)|(?!option ).*?(?<name>\w+) = \d+.*?;)(\s*//(?<behind>.*))?")]
+    [GeneratedRegex(
+        @"^((service|message|enum|rpc) (?<name>\w+)|(?!option ).*?(?<name>\w+) = \d+.*?;)(\s*//(?<behind>.*))?"
+    )]
     private static partial Regex Declaration();
 }

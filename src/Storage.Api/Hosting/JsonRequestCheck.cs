@@ -78,7 +78,7 @@ internal static class JsonRequestCheck
         foreach ((string name, StringValues values) in query)
         {
             FieldDescriptor field = type.Fields.InDeclarationOrder()
-                    .FirstOrDefault(known => known.Name == name || known.JsonName == name)
+                .FirstOrDefault(known => known.Name == name || known.JsonName == name)
                 ?? throw Invalid($"there is no parameter '{name}'; {FieldsOf(type)}");
             if (values.Count > 1 && !field.IsRepeated)
             {

@@ -22,8 +22,7 @@ internal sealed class PlainHttp2 : IConnectionListenerFactory, IConnectionListen
     public PlainHttp2(IServiceCollection services) => services.AddSingleton<IConnectionListenerFactory>(this);
 
     /// <summary>Adds the endpoint; before the real ones, so that its handler exists when they accept.</summary>
-    public void Prepare(KestrelServerOptions kestrel) =>
-        kestrel.Listen(new Nowhere(), listen =>
+    public void Prepare(KestrelServerOptions kestrel) => kestrel.Listen(new Nowhere(), listen =>
         {
             listen.Protocols = HttpProtocols.Http2;
             listen.Use(handler => _http2 = handler);

@@ -1,7 +1,5 @@
-using Storage.Block;
 using Storage.Cli.Data;
 using Storage.Services;
-using Storage.Volumes;
 
 namespace Storage.Cli.Commands;
 
@@ -27,22 +25,10 @@ internal static class ServiceCalls
         await using ClientSession session = await DataSession.OpenAsync(run, cancellation);
         using Progress? progress = label is null ? null : new Progress(label);
         Caller caller = Caller.Self with { Warn = Warn, Progress = done => progress?.Report(done) };
-        var services = new ClusterServices(
-            new ServiceContext
-            {
-                Store = new VolumeStore(
-                    session.Inner,
-                    session.Thread.Loop.TimeProvider,
-                    ClientSession.NewRandom(),
-                    new AdminVolumeAuthority(() => run.Admin)
-                )
-                {
-                    Waiting = Warn,
-                },
-                SharedClient = session.Client,
-                Admin = () => run.Admin,
-                Name = $"a command at {Environment.MachineName}, process {Environment.ProcessId}",
-            }
+        ClusterServices services = session.NewServices(
+            $"a command at {Environment.MachineName}, process {Environment.ProcessId}",
+            () => run.Admin,
+            Warn
         );
         return await session.Thread.InvokeAsync(() => call(services, caller));
     }

@@ -26,6 +26,24 @@ internal static class DaemonOptions
             HelpName = "HOST:PORT",
         };
 
+    public static Option<string?> ApiOption { get; } =
+        new("--api-listen")
+        {
+            Description =
+                "Where the API is served; off for nowhere. Default: on a node 200 above the gateway's port, else a "
+                + "free one, which 'storage endpoints' names.",
+            HelpName = "HOST:PORT",
+        };
+
+    public static Option<string?> ApiSocketOption { get; } =
+        new("--api-socket")
+        {
+            Description =
+                "The API's Unix socket; off for none. Its owner and group may do what the gateway may. Default: "
+                + "api.sock in the data folder.",
+            HelpName = "PATH",
+        };
+
     public static Option<string?> StopTimeoutOption { get; } =
         new("--stop-timeout")
         {
@@ -90,6 +108,8 @@ internal static class DaemonOptions
             new DaemonHome(run.Data is { Length: > 0 } ? Folder(run) : run.Cluster.Folder, fsid, InsecureNetwork(run))
             {
                 WebListen = run.Get(WebOption),
+                ApiListen = run.Get(ApiOption),
+                ApiSocket = run.Get(ApiSocketOption),
             }
         );
 
@@ -114,6 +134,14 @@ internal static class DaemonOptions
         verb.Add(InsecureNetworkOption);
         verb.Add(WebOption);
         return verb;
+    }
+
+    /// <summary>Adds the options to a gateway's run verb.</summary>
+    public static Verb AddToGateway(Verb verb)
+    {
+        verb.Add(ApiOption);
+        verb.Add(ApiSocketOption);
+        return AddTo(verb);
     }
 
     private static Option<string> NewLogFormat()

@@ -60,7 +60,7 @@ internal static class NbdVerbs
             keyCommand,
         };
         return DaemonOptions
-            .AddTo(verb)
+            .AddToGateway(verb)
             .Does(
                 (run, _) =>
                 {

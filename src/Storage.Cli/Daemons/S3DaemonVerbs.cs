@@ -78,7 +78,7 @@ internal static class S3DaemonVerbs
             certificateKey,
         };
         return DaemonOptions
-            .AddTo(verb)
+            .AddToGateway(verb)
             .Does(
                 (run, _) =>
                 {

@@ -56,6 +56,8 @@ internal static class LocalCommands
                     ("s3_access_key", keys?.AccessKey),
                     ("s3_secret_key", keys?.SecretKey),
                     ("s3_region", cluster.S3Region),
+                    ("api", GatewayEndpoints.ApiUrlOf(cluster)),
+                    ("api_socket", GatewayEndpoints.ApiSocketOf(cluster)),
                     ("admin", cluster.Monitors.Count > 0 ? $"{admin}://{cluster.Monitors[0].AdminAddress}" : null),
                     ("dashboard", DashboardAccess.UrlOf(cluster)),
                     ("dashboard_user", DashboardAccess.FirstUser),

@@ -17,19 +17,22 @@ internal sealed class MapAdmin(IObjectClient client, IdentityFolder? identity) :
     {
         get
         {
-            string[] now = [.. client.Map!.Monitors.Select(monitor => monitor.AdminAddress.ToString())];
-            if (
-                _clients.Count == 0
-                || !now.SequenceEqual(_addresses)
-                || _madeWith != (identity?.Current, identity?.AllowsPlain)
-            )
+            lock (_clients)
             {
-                _addresses = now;
-                _madeWith = (identity?.Current, identity?.AllowsPlain);
-                _clients.Add(Connect(now, identity));
-            }
+                string[] now = [.. client.Map!.Monitors.Select(monitor => monitor.AdminAddress.ToString())];
+                if (
+                    _clients.Count == 0
+                    || !now.SequenceEqual(_addresses)
+                    || _madeWith != (identity?.Current, identity?.AllowsPlain)
+                )
+                {
+                    _addresses = now;
+                    _madeWith = (identity?.Current, identity?.AllowsPlain);
+                    _clients.Add(Connect(now, identity));
+                }
 
-            return _clients[^1];
+                return _clients[^1];
+            }
         }
     }
 

@@ -5,7 +5,6 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using Storage.Cluster;
 using Storage.Hosting;
 using Storage.Monitor.Admin;
@@ -15,7 +14,7 @@ using Storage.Security;
 namespace Storage.Daemons.Web;
 
 /// <summary>A daemon's web server: <c>/metrics</c> and <c>/metrics/ceph</c>, in a secure cluster for identities with
-/// <c>cluster r</c>. It is built when its first caller comes, so that it costs nothing where nobody looks.</summary>
+/// <c>cluster r</c>.</summary>
 /// <param name="context">The daemon.</param>
 /// <param name="map">Its newest map; asked on any thread.</param>
 internal sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IAsyncDisposable
@@ -23,8 +22,7 @@ internal sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : 
     private const int MostConnections = 256;
 
     private readonly long _started = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
-    private Task<WebApplication?> _server = Task.FromResult<WebApplication?>(null);
-    private volatile bool _isEnding;
+    private OnDemandServer? _server;
 
     public required Func<MetricPage, HttpContext, Task> Metrics { get; init; }
 
@@ -51,61 +49,26 @@ internal sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : 
         return call.Response.WriteAsync(line + "\n");
     }
 
+    /// <summary>TLS with the daemon's identity, and with the operator's certificate for callers who ask by name.
+    /// </summary>
+    public static AdminTls TlsOf(DaemonHome home) =>
+        new(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null);
+
     public DaemonWeb Start()
     {
         if (context.Web is { } port)
         {
-            _server = Task.Factory.StartNew(
-                () => AwaitCaller(port),
-                default,
-                TaskCreationOptions.LongRunning,
-                TaskScheduler.Default
-            );
+            _server = new OnDemandServer([port.Socket], () => Build(port), context.Warn);
         }
 
         return this;
     }
 
-    public async ValueTask DisposeAsync()
-    {
-        _isEnding = true;
-        if (!_server.IsCompleted)
-        {
-            context.Web?.Socket.Dispose();
-        }
-
-        if (await _server is { } server)
-        {
-            await server.DisposeAsync();
-        }
-    }
-
-    private WebApplication? AwaitCaller(WebPort port)
-    {
-        try
-        {
-            port.Socket.Poll(Timeout.InfiniteTimeSpan, System.Net.Sockets.SelectMode.SelectRead);
-            WebApplication? server = _isEnding ? null : Build(port);
-            server?.Start();
-            return server;
-        }
-        catch (Exception e)
-        {
-            // The daemon's own work goes on.
-            port.Socket.Dispose();
-            if (!_isEnding)
-            {
-                context.Warn($"nothing is served on {port.Address}: {e}");
-            }
-
-            return null;
-        }
-    }
+    public ValueTask DisposeAsync() => _server?.DisposeAsync() ?? default;
 
     private WebApplication Build(WebPort port)
     {
-        DaemonHome home = context.Home;
-        var tls = new AdminTls(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null);
+        AdminTls tls = TlsOf(context.Home);
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.Services.AddSingleton(context.Logging);
         builder.WebHost.UseKestrelCore().UseSockets(sockets => sockets.CreateBoundListenSocket = _ => port.Socket);

@@ -1,0 +1,136 @@
+using System.Net;
+using System.Net.Sockets;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Storage.Api;
+using Storage.Api.Hosting;
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Gateway;
+using Storage.Hosting;
+using Storage.Reactor.Metrics;
+using Storage.Services;
+
+namespace Storage.Daemons.Web;
+
+/// <summary>The services of a gateway, and the API that serves them on a port and on a Unix socket.</summary>
+internal sealed class GatewayApi : IAsyncDisposable
+{
+    private readonly DaemonContext _context;
+    private readonly ClientSession _session;
+    private readonly MapAdmin _admin;
+    private readonly ClusterServices _services;
+    private readonly CallRecorder _recorder;
+    private readonly OnDemandServer? _server;
+
+    /// <summary>Takes the sockets, and begins to serve.</summary>
+    /// <param name="context">The gateway's process.</param>
+    /// <param name="session">Its client.</param>
+    /// <param name="role"><c>nbd</c> or <c>s3</c>.</param>
+    /// <param name="own">Where it serves its own protocol.</param>
+    /// <param name="store">Its volumes, if it has a store of them already.</param>
+    /// <param name="keys">Its passphrases of volumes; null for none.</param>
+    /// <exception cref="OperatorException">A port or socket that the operator has named cannot be had.</exception>
+    public GatewayApi(
+        DaemonContext context,
+        ClientSession session,
+        string role,
+        NodeAddress own,
+        VolumeStore? store = null,
+        IVolumeKeys? keys = null
+    )
+    {
+        _context = context;
+        _session = session;
+        _admin = new MapAdmin(session.Inner, context.Home.Identity);
+        _recorder = new CallRecorder(context.Log);
+        _services = session.NewServices(
+            $"{role} gateway at {context.Label.Host}, {own}",
+            () => _admin.Client,
+            store: store,
+            keys: keys
+        );
+
+        // Without identities everybody who reaches the API may do everything, so it does not follow the gateway's own
+        // port onto the network.
+        NodeAddress usual = context.Home.Identity.Current is null ? own with { Host = "127.0.0.1" } : own;
+        Socket[] sockets =
+        [
+            .. ((Socket?[])[WebPort.OpenApi(context, usual)?.Socket, OpenSocket(role)]).OfType<Socket>(),
+        ];
+        _server = sockets.Length == 0 ? null : new OnDemandServer(sockets, () => Build(sockets), context.Warn);
+    }
+
+    private bool AllowsPlain => _context.Home.Identity.AllowsPlain && _session.Inner.Map?.Security.IsEnforced != true;
+
+    /// <summary>Adds the figures of the API; on the loop.</summary>
+    public void WriteMetrics(MetricPage page) => _recorder.WriteMetrics(page);
+
+    public async ValueTask DisposeAsync()
+    {
+        if (_server is not null)
+        {
+            await _server.DisposeAsync();
+        }
+
+        _admin.Dispose();
+    }
+
+    private WebApplication Build(Socket[] sockets)
+    {
+        return ApiServer.Build(
+            new ApiOptions
+            {
+                Services = _services,
+                OnLoop = _session.Thread.InvokeAsync,
+                Sockets = sockets,
+                Recognize = Recognize,
+                // Plain text is let in, so that its sender can be told why he is refused.
+                Secure = listen => DaemonWeb.TlsOf(_context.Home).Guard(listen, static () => true),
+                Logging = _context.Logging,
+            },
+            _recorder
+        );
+    }
+
+    private Principal? Recognize(HttpContext call)
+    {
+        if (call.Request.IsHttps)
+        {
+            return DaemonWeb.CallerOf(call);
+        }
+
+        // Who may open the Unix socket may do what the gateway may, as at its NBD socket.
+        return call.Connection.RemoteIpAddress is not { } remote
+                ? _context.Home.Identity.Current?.Own.Principal ?? Principal.Anybody
+            : AllowsPlain && (IPAddress.IsLoopback(remote) || _context.Home.ApiListen is not null) ? Principal.Anybody
+            : null;
+    }
+
+    private Socket? OpenSocket(string role)
+    {
+        DaemonHome home = _context.Home;
+        string? path = home.ApiSocket
+            ?? (
+                _context.Folder is { } folder
+                    ? ApiAddresses.SocketOf(role, folder, home.Node is null ? null : home.Folder)
+                    : null
+            );
+        if (path is null or WebPort.Off)
+        {
+            return null;
+        }
+
+        try
+        {
+            return SocketFile.Listen(path);
+        }
+        catch (OperatorException e) when (home.ApiSocket is null)
+        {
+            _context.Warn($"the API has no Unix socket (--api-socket names one): {e.Message}");
+            return null;
+        }
+    }
+}
