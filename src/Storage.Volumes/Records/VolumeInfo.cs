@@ -88,6 +88,14 @@ public sealed record VolumeInfo(
     /// (<see cref="MovedFromAttribute"/>); null if it was never moved.</summary>
     internal VolumePlace? MovedFrom { get; init; }
 
+    /// <summary>Where it was before it was moved, oldest first (<see cref="Volumes.FormerPlaces"/>).</summary>
+    internal IReadOnlyList<VolumePlace> FormerPlaces { get; init; } = [];
+
+    /// <summary>Its lasting identifier. It stays when the volume is renamed, put into the trash and restored, or moved
+    /// to another pool. A clone, a copy, a restored backup and a mirror's copy each have their own. At a snapshot it is
+    /// still the volume's.</summary>
+    public Guid Uuid => VolumeUuid.Of(FormerPlaces is [var first, ..] ? first : Place, CreatedUnixMilliseconds);
+
     /// <summary>Its pool and id.</summary>
     internal VolumePlace Place => new(PoolId, Id);
 

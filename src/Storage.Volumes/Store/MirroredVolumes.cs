@@ -82,6 +82,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
             {
                 Id = store.NewId(),
                 PoolId = pool.Id,
+                FormerPlaces = [],
             },
             cancellation
         );

@@ -158,6 +158,7 @@ internal sealed class VolumeCreation(VolumeStore store)
                     .Add(OperationCode.RemoveOmap, key: intent);
             }
 
+            FormerPlaces.Enter(entry, info);
             await store.Namespaces.AddToNamespaceAsync(entry, info, cancellation);
             ResultCode result = await store.TryRunAsync(
                 info.PoolId,

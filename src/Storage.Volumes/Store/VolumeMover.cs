@@ -265,6 +265,7 @@ internal sealed class VolumeMover(VolumeStore store)
             PoolId = pool,
             Parent = new VolumeParent(before.PoolId, before.Id, 0, before.Size),
             FormerParent = null,
+            FormerPlaces = FormerPlaces.AfterMove(before),
             HasClones = false,
             Snapshots = VolumeSnapshots.None,
         };

@@ -180,6 +180,7 @@ internal sealed class VolumeRemoval(VolumeStore store)
 
         await store.Clones.LeaveParentsAsync(info, cancellation);
         await store.Maps.RemoveMapAsync(info, cancellation);
+        await FormerPlaces.ForgetAsync(store, info, cancellation);
         ResultCode removed = await store.TryRunAsync(
             info.PoolId,
             info.HeaderObject,

@@ -48,4 +48,7 @@ public sealed partial class VolumeStore
     internal VolumeTrash Trash => field ??= new(this);
 
     internal UsageSurvey Usage => field ??= new(this);
+
+    /// <summary>Finds volumes by their identifiers.</summary>
+    internal VolumeLookup Lookup => field ??= new(this);
 }

@@ -126,6 +126,7 @@ public sealed partial class VolumeStore
             MovedFrom = attributes.TryGetValue(VolumeInfo.MovedFromAttribute, out byte[]? place)
                 ? VolumePlace.Parse(Encoding.UTF8.GetString(place))
                 : null,
+            FormerPlaces = FormerPlaces.Decode(attributes.GetValueOrDefault(FormerPlaces.Attribute)),
             State = VolumeState.Decode(attributes),
         };
     }

@@ -153,6 +153,11 @@ public sealed partial class VolumeStore
             header.AddAttribute(OperationCode.SetAttribute, MirrorMark.Attribute, info.Mirror.Encode());
         }
 
+        if (info.FormerPlaces.Count > 0)
+        {
+            Put(header, FormerPlaces.Attribute, FormerPlaces.Encode(info.FormerPlaces));
+        }
+
         if (maker != 0)
         {
             header.AddAttribute(OperationCode.SetAttribute, VolumeClones.MakerAttribute, HeaderNumber.Encode(maker));
@@ -171,6 +176,7 @@ public sealed partial class VolumeStore
     {
         await Clones.LeaveParentsAsync(info, cancellation);
         await Maps.RemoveMapAsync(info, cancellation);
+        await FormerPlaces.ForgetAsync(this, info, cancellation);
         ResultCode result = await TryRunAsync(
             info.PoolId,
             info.HeaderObject,

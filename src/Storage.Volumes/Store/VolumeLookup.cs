@@ -1,0 +1,104 @@
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>A volume that was found by an identifier.</summary>
+/// <param name="Info">Its header in its present place, with its present name.</param>
+/// <param name="IsInTrash">It is in the trash. The name is the one that it had, and may be another volume's by
+/// now.</param>
+internal sealed record FoundVolume(VolumeInfo Info, bool IsInTrash);
+
+/// <summary>
+/// Finds volumes by their identifiers, whatever their names have become. That takes three operations, and one more for
+/// each pool if the place that the identifier names is gone. It checks no rights: a service checks them for the name
+/// that was found.
+/// </summary>
+internal sealed class VolumeLookup(VolumeStore store)
+{
+    // A damaged header could lead in a circle.
+    private const int MostMoves = 64;
+
+    /// <summary>Finds a volume by its <see cref="VolumeInfo.Uuid"/>.</summary>
+    /// <returns>Null if there is no such volume.</returns>
+    /// <exception cref="VolumeException">Several volumes claim it.</exception>
+    public async ValueTask<FoundVolume?> FindAsync(Guid uuid, CancellationToken cancellation) =>
+        VolumeUuid.OriginOf(uuid) is { } origin
+        && await FindAsync(origin, cancellation) is { } found
+        && found.Info.Uuid == uuid
+            ? found
+            : null;
+
+    /// <summary>Finds a volume by a pool and id that it has, or had before a move.</summary>
+    /// <returns>Null if there is no such volume.</returns>
+    /// <exception cref="VolumeException">Several volumes claim it.</exception>
+    public async ValueTask<FoundVolume?> FindAsync(VolumePlace place, CancellationToken cancellation)
+    {
+        if (!VolumeObjects.TryParseId(place.Id, out _))
+        {
+            return null;
+        }
+
+        if (await FollowAsync(place, cancellation) is { } here)
+        {
+            return here;
+        }
+
+        ClusterMap map = await store.Client.ConfirmMapAsync(cancellation);
+        List<FoundVolume?> answers = await VolumeListing.EachAsync(
+            map.Pools.Where(pool => !ProtectedPools.IsOfS3(pool)),
+            pool => FindArrivedAsync(pool, place, cancellation)
+        );
+        FoundVolume[] found = [.. answers.OfType<FoundVolume>().DistinctBy(volume => volume.Info.Place)];
+        return found.Length <= 1
+            ? found.FirstOrDefault()
+            : throw new VolumeException(
+                VolumeProblem.Conflict,
+                $"{found.Length} volumes claim to have had the id {place.Id}: use the volume's name"
+            );
+    }
+
+    private async ValueTask<FoundVolume?> FollowAsync(VolumePlace place, CancellationToken cancellation)
+    {
+        VolumeInfo? info = await store.Moved.ReadAsync(place, cancellation);
+        VolumeInfo? left = null;
+        for (int moves = 0; moves < MostMoves && info?.MovedTo is { } next; moves++)
+        {
+            left = info;
+            info = await store.Moved.ReadAsync(next, cancellation);
+        }
+
+        if (info is not { MovedTo: null })
+        {
+            return null;
+        }
+
+        // In the middle of a move, the volume has only its old name.
+        return await NameAsync(info, cancellation)
+            ?? (left is null || info.IsRemoving ? null : await NameAsync(left, cancellation));
+    }
+
+    // Null while the volume is being made, and when only its clones keep it.
+    private async ValueTask<FoundVolume?> NameAsync(VolumeInfo info, CancellationToken cancellation) =>
+        await new VolumeNames(store).FindAsync(info.PoolId, info.Id, cancellation) is { } known
+        && !(known.IsFormer && info.IsRemoving)
+            ? new FoundVolume(info with { Name = known.Name }, known.IsFormer)
+            : null;
+
+    private async Task<FoundVolume?> FindArrivedAsync(PoolInfo pool, VolumePlace from, CancellationToken cancellation)
+    {
+        var key = new VolumeName(pool.Name, FormerPlaces.KeyOf(from));
+        try
+        {
+            return await store.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
+                ? await FollowAsync(new VolumePlace(pool.Id, VolumeStore.DecodeEntry(key, entry)), cancellation)
+                : null;
+        }
+        catch (ObjectOperationException e) when (e.Result is ResultCode.NotPermitted or ResultCode.NoSuchPool)
+        {
+            return null; // For this identity, the volume is not in that pool.
+        }
+    }
+}
