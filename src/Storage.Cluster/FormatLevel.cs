@@ -56,6 +56,9 @@ public static class FormatLevel
     /// would not find them.</summary>
     public const byte BackgroundSplits = Gateways;
 
+    /// <summary>All OSDs keep jobs, schedules and backup targets from everybody but operators.</summary>
+    public const byte OperatorObjects = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

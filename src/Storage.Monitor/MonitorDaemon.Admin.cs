@@ -99,7 +99,7 @@ public sealed partial class MonitorDaemon
     private void AddVerbs()
     {
         new AdminQueries(_state, _leader, Quorum, () => _loop.Now).AddTo(_verbs);
-        new AdminChanges(_leader, () => _loop.Now, Quorum).AddTo(_verbs);
+        new AdminChanges(_leader, () => _loop.Now, Quorum, _random).AddTo(_verbs);
         new IdentityVerbs(_leader).AddTo(_verbs);
         new JoinVerbs(_leader).AddTo(_verbs);
         new Gateways.GatewayAdminVerbs(_leader).AddTo(_verbs);

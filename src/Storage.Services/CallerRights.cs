@@ -85,5 +85,5 @@ public sealed class CallerRights(IObjectClient client)
     }
 
     /// <summary>Whether capabilities are those of an administrator, or of a node of the cluster.</summary>
-    public static bool IsOperator(Capabilities rights) => rights.IsAdmin || rights.Role != EntityRole.Client;
+    public static bool IsOperator(Capabilities rights) => rights.IsOperator;
 }

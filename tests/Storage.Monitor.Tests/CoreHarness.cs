@@ -80,7 +80,8 @@ internal sealed class CoreHarness
                 {
                     Levels = MonitorLevels,
                     IsRemovingMonitor = IsRemovingMonitor,
-                }
+                },
+            new Random(1)
         ).AddTo(_verbs);
         new IdentityVerbs(Leader).AddTo(_verbs);
         new JoinVerbs(Leader).AddTo(_verbs);

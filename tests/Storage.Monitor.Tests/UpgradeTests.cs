@@ -31,6 +31,7 @@ public sealed class UpgradeTests
         Assert.Equal(RefusalReason.None, refusal.Reason);
         Assert.True(((ChangeReply)reply!).Changed);
         Assert.Equal(FormatLevel.Newest, core.Map.Level);
+        Assert.Matches("^volume_jobs_[0-9a-f]{16}$", OperatorObjects.NameIn(core.Map, OperatorObjects.Jobs));
 
         var restarted = new Storage.Monitor.Core.MapState();
         restarted.Restore(core.State.Encode());

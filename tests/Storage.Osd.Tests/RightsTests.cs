@@ -50,6 +50,25 @@ public sealed class RightsTests
         }
     }
 
+    [Theory]
+    [InlineData("objects rw, volumes rw, s3 rw, cluster rw", false)]
+    [InlineData("admin", true)]
+    [InlineData("node", true)]
+    [InlineData("monitor", true)]
+    public void OnlyOperatorsReachJobsSchedulesAndTargets(string capabilities, bool isAllowed)
+    {
+        _cluster.WaitClean();
+        Allow(capabilities);
+        using ObjectClient client = _cluster.NewClient(8, new Principal("x", "key"));
+        Assert.NotEqual(ResultCode.NotPermitted, Try(client, OperationCode.Write, "volume_job"));
+        foreach (string name in (string[])["volume_jobs", "volume_schedules.7", "volume_targets_12ab"])
+        {
+            Assert.All(Enum.GetValues<OperationCode>(), code =>
+                Assert.Equal(isAllowed, Try(client, code, name) != ResultCode.NotPermitted)
+            );
+        }
+    }
+
     [Fact]
     public void RightsEndWithTheEpochThatEndsThem()
     {
@@ -92,13 +111,13 @@ public sealed class RightsTests
         _cluster.Loop.RunFor(TimeSpan.FromMilliseconds(100));
     }
 
-    private ResultCode Try(ObjectClient client, OperationCode code) =>
+    private ResultCode Try(ObjectClient client, OperationCode code, string name = "a") =>
         Run(async () =>
         {
             ObjectOperation operation = OperationStep.CarriesData(code)
                 ? new ObjectOperation().AddData(code, 0, [1])
                 : new ObjectOperation().Add(code);
-            using OperationResult result = await client.ExecuteAsync(OsdCluster.Pool, "a", operation, default);
+            using OperationResult result = await client.ExecuteAsync(OsdCluster.Pool, name, operation, default);
             operation.Clear();
             return result.Result;
         });

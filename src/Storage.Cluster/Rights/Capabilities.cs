@@ -21,6 +21,9 @@ public sealed class Capabilities(IReadOnlyList<Capability> items)
     /// <summary>Whether it may give and take rights.</summary>
     public bool IsAdmin => Has(CapabilityKind.Admin) || Has(CapabilityKind.Monitor);
 
+    /// <summary>Whether it is an administrator, or a machine of the cluster.</summary>
+    public bool IsOperator => IsAdmin || Role != EntityRole.Client;
+
     /// <summary>What it may do with the cluster's state, map and settings.</summary>
     public Access Cluster =>
         IsAdmin

@@ -39,6 +39,11 @@ internal sealed partial class AdminChanges
                     );
                 }
 
+                if (draft.Base.Level < FormatLevel.OperatorObjects)
+                {
+                    draft.SetConfiguration(OperatorObjects.SuffixKey, OperatorObjects.DrawSuffix(random));
+                }
+
                 draft.RaiseLevel(FormatLevel.Newest);
                 message = $"daemons write formats of level {FormatLevel.Newest} from now on";
                 draft.Log(EventLevel.Info, "admin", $"the upgrade is finished: {message}");

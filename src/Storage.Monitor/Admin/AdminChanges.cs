@@ -10,7 +10,12 @@ namespace Storage.Monitor.Admin;
 
 /// <summary>Admin requests that change the map. Each queues a change with the leader and answers when that is
 /// committed.</summary>
-internal sealed partial class AdminChanges(MapLeader leader, Func<TimeSpan> clock, Func<QuorumView> quorum)
+internal sealed partial class AdminChanges(
+    MapLeader leader,
+    Func<TimeSpan> clock,
+    Func<QuorumView> quorum,
+    Random random
+)
 {
     /// <summary>Adds the methods that change the map.</summary>
     public void AddTo(AdminVerbs verbs)

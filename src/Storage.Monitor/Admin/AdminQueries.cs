@@ -397,7 +397,9 @@ internal sealed partial class AdminQueries(
         {
             foreach (
                 (string name, string value) in Map.Configuration.Where(entry =>
-                    !GatewayRecord.IsKey(entry.Key) && !Disks.SharedDevice.IsKey(entry.Key)
+                    !GatewayRecord.IsKey(entry.Key)
+                    && !Disks.SharedDevice.IsKey(entry.Key)
+                    && !entry.Key.StartsWith(VolumeTenants.Section, StringComparison.Ordinal)
                 )
             )
             {

@@ -217,7 +217,7 @@ internal sealed partial class ClientGate(
             return;
         }
 
-        if (!operation.Session.May(operation.IsWrite ? Access.Write : Access.Read, pool, map))
+        if (!operation.Session.May(operation.IsWrite ? Access.Write : Access.Read, operation.Object.Name, pool, map))
         {
             RefuseStranger(operation, pool);
             return;

@@ -13,6 +13,7 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
 
     private readonly Dictionary<long, Access> _access = []; // by pool
     private ClusterMap? _judgedBy;
+    private bool _isOperator;
     private int _underWay;
     private long _bytes;
     private bool _isPaused;
@@ -25,13 +26,14 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
     /// <summary>Whether it is the first time that something of this client is refused, which is worth a word.</summary>
     public bool IsFirstRefusal() => !_wasRefused && (_wasRefused = true);
 
-    /// <summary>Whether the client may do something with a pool's objects.</summary>
-    public bool May(Access wanted, PoolInfo pool, ClusterMap map)
+    /// <summary>Whether the client may do something with an object.</summary>
+    public bool May(Access wanted, string objectName, PoolInfo pool, ClusterMap map)
     {
         if (_judgedBy != map)
         {
             _judgedBy = map;
             _access.Clear();
+            _isOperator = connection.Principal.RightsIn(map)?.IsOperator ?? false;
         }
 
         if (!_access.TryGetValue(pool.Id, out Access allowed))
@@ -40,7 +42,7 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
             _access.Add(pool.Id, allowed);
         }
 
-        return (allowed & wanted) != 0;
+        return (allowed & wanted) != 0 && (_isOperator || !OperatorObjects.Contains(objectName));
     }
 
     /// <summary>An operation of so many bytes begins.</summary>
