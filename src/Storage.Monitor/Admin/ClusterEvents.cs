@@ -25,7 +25,7 @@ internal sealed class ClusterEvents(
         [EnumeratorCancellation] CancellationToken cancellation
     )
     {
-        MonitorDaemon.RequireKnown("Watch", request);
+        RequestCheck.RequireKnown("Watch", request);
         WatchRequest watch = WatchRequest.Parser.ParseFrom(request.Span);
         LogLastReply log = await AskAsync("LogLast", new LogLastRequest { Count = 1 }, LogLastReply.Parser);
         var seen = new Seen(log.Entries.LastOrDefault()?.Sequence ?? 0, watch.SinceEpoch, "", "");

@@ -8,6 +8,30 @@ namespace Storage.Monitor.Admin;
 /// pass it over, and the client would be told that all of its wish was carried out.</summary>
 internal static class RequestCheck
 {
+    /// <summary>Refuses a request that says more than this program understands.</summary>
+    /// <exception cref="RefusedException">It does, or is malformed.</exception>
+    public static void RequireKnown(string method, ReadOnlyMemory<byte> body)
+    {
+        try
+        {
+            if (FindUnknown(method, body) is { } unknown)
+            {
+                throw new RefusedException(
+                    RefusalReason.InvalidRequest,
+                    $"this monitor does not know {unknown}: the client is of a newer release, or wrong. Nothing "
+                        + "was done"
+                );
+            }
+        }
+        catch (InvalidProtocolBufferException e)
+        {
+            throw new RefusedException(
+                RefusalReason.InvalidRequest,
+                $"the request for {method} is malformed: {e.Message}"
+            );
+        }
+    }
+
     /// <summary>Looks through a request.</summary>
     /// <param name="method">The method's name.</param>
     /// <param name="body">The encoded request.</param>

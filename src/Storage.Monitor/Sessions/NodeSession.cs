@@ -4,7 +4,8 @@ using Storage.Messaging;
 namespace Storage.Monitor.Sessions;
 
 /// <summary>A connection that somebody dialled: an OSD, a client, or another monitor.</summary>
-internal sealed class NodeSession(MonitorDaemon daemon, PeerIdentity peer, Principal principal) : IConnectionHandler
+internal sealed class NodeSession(ISessionListener listener, PeerIdentity peer, Principal principal)
+    : IConnectionHandler
 {
     public IConnection? Connection { get; private set; }
 
@@ -24,16 +25,16 @@ internal sealed class NodeSession(MonitorDaemon daemon, PeerIdentity peer, Princ
     public void OnOpened(IConnection connection)
     {
         Connection = connection;
-        daemon.OnSessionOpened(this);
+        listener.OnSessionOpened(this);
     }
 
     public void OnMessage(IConnection connection, in Message message)
     {
         Connection = connection;
-        daemon.OnSessionMessage(this, message.Type, message.Body);
+        listener.OnSessionMessage(this, message.Type, message.Body);
     }
 
-    public void OnDrained(IConnection connection) => daemon.OnSessionDrained(this);
+    public void OnDrained(IConnection connection) => listener.OnSessionDrained(this);
 
-    public void OnClosed(IConnection connection, CloseReason reason) => daemon.OnSessionClosed(this, reason);
+    public void OnClosed(IConnection connection, CloseReason reason) => listener.OnSessionClosed(this, reason);
 }

@@ -1,15 +1,16 @@
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Monitor.Sessions;
 using Storage.Reactor;
 
-namespace Storage.Monitor.Sessions;
+namespace Storage.Monitor.Quorum;
 
 /// <summary>The way to another monitor: a connection that this one dials, and dials again. What it sends goes this way;
 /// answers come back on it.</summary>
 internal sealed class MonitorPeer : IConnectionHandler
 {
     private static readonly TimeSpan s_afterReset = TimeSpan.FromMilliseconds(5);
-    private readonly MonitorDaemon _daemon;
+    private readonly IPeerListener _listener;
     private readonly IEventLoop _loop;
     private readonly ITransport _transport;
     private readonly Random _random;
@@ -21,7 +22,7 @@ internal sealed class MonitorPeer : IConnectionHandler
     private bool _stopped;
 
     public MonitorPeer(
-        MonitorDaemon daemon,
+        IPeerListener listener,
         MonitorInfo info,
         IEventLoop loop,
         ITransport transport,
@@ -29,7 +30,7 @@ internal sealed class MonitorPeer : IConnectionHandler
         MonitorOptions options
     )
     {
-        _daemon = daemon;
+        _listener = listener;
         Info = info;
         _loop = loop;
         _transport = transport;
@@ -89,11 +90,11 @@ internal sealed class MonitorPeer : IConnectionHandler
 
         IsOpen = true;
         _pause = _longestPause / 20;
-        _daemon.OnPeerOpened(this);
+        _listener.OnPeerOpened(this);
     }
 
     public void OnMessage(IConnection connection, in Message message) =>
-        _daemon.OnPeerReply(this, message.Type, message.Body);
+        _listener.OnPeerReply(this, message.Type, message.Body);
 
     public void OnDrained(IConnection connection) => _parts.Continue(connection);
 
@@ -110,11 +111,11 @@ internal sealed class MonitorPeer : IConnectionHandler
 
         if (wasOpen)
         {
-            _daemon.OnPeerClosed(this);
+            _listener.OnPeerClosed(this);
         }
         else if (reason == CloseReason.Refused)
         {
-            _daemon.OnPeerRefused(this);
+            _listener.OnPeerRefused(this);
         }
 
         // A reset may mean that the process died: then the next attempt is refused, which proves it.

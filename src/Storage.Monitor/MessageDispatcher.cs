@@ -1,0 +1,157 @@
+using Storage.Cluster;
+using Storage.Consensus;
+using Storage.Messaging;
+using Storage.Monitor.Quorum;
+using Storage.Monitor.Sessions;
+using Storage.Rpc.Admin;
+using Storage.Wire;
+
+namespace Storage.Monitor;
+
+/// <summary>Hands each message and each event of a connection to the duty that it is for. It also decides which kind
+/// of sender may send which message.</summary>
+internal sealed class MessageDispatcher(MonitorContext context, MonitorParts parts) : IPeerListener, ISessionListener
+{
+    public void OnPeerOpened(MonitorPeer peer)
+    {
+        if (peer.Info.Id == context.Raft.Leader.Value)
+        {
+            parts.Reports.FlushHeld();
+        }
+    }
+
+    public void OnPeerClosed(MonitorPeer peer)
+    {
+        context.Raft.ReportUnreachable(new NodeId(peer.Info.Id));
+        parts.AdminCalls.OnPeerClosed(peer.Info.Id);
+        parts.Driver.SchedulePump();
+    }
+
+    public void OnPeerRefused(MonitorPeer peer)
+    {
+        context.Raft.ReportDead(new NodeId(peer.Info.Id));
+        parts.Driver.SchedulePump();
+    }
+
+    public void OnPeerReply(MonitorPeer peer, MessageType type, ReadOnlySpan<byte> body)
+    {
+        if (context.IsStopped)
+        {
+            return;
+        }
+
+        switch (type)
+        {
+            case MessageType.Raft:
+                OnRaftMessage(new PeerIdentity(EntityKind.Monitor, peer.Info.Id, 0), body);
+                break;
+            case MessageType.MonitorRemoved:
+                parts.Membership.OnRemoved(body);
+                break;
+            case MessageType.AdminReply:
+                parts.AdminCalls.OnReply(AdminReplyMessage.Decode(body));
+                break;
+            case MessageType.MonitorClockReply:
+                parts.Clocks.OnAnswer(peer.Info.Id, body);
+                break;
+            case MessageType.MonitorReachReply:
+                parts.Sites.OnAnswer(peer.Info.Id, body);
+                break;
+        }
+    }
+
+    public void OnSessionOpened(NodeSession session) => parts.Sessions.Add(session);
+
+    public void OnSessionDrained(NodeSession session) => parts.Publisher.SendMap(session);
+
+    public void OnSessionClosed(NodeSession session, CloseReason reason)
+    {
+        bool wasNewestOfOsd = parts.Sessions.Remove(session);
+        if (context.IsStopped)
+        {
+            return;
+        }
+
+        parts.Watcher.ReportOlderGateway(session, hasLeft: true);
+        if (wasNewestOfOsd && reason == CloseReason.Reset)
+        {
+            parts.Watcher.ProbeOsd(new OsdId((int)session.Peer.Id));
+        }
+    }
+
+    public void OnSessionMessage(NodeSession session, MessageType type, ReadOnlySpan<byte> body)
+    {
+        if (context.IsStopped)
+        {
+            return;
+        }
+
+        switch (type)
+        {
+            case MessageType.Raft:
+                OnRaftMessage(session.Peer, body);
+                break;
+            case MessageType.RaftPart when session.Peer.Kind == EntityKind.Monitor:
+                if (session.Parts.TryComplete(body, out byte[]? message))
+                {
+                    OnRaftMessage(session.Peer, message);
+                }
+
+                break;
+            case MessageType.MonitorForward when session.Peer.Kind == EntityKind.Monitor:
+                parts.Reports.Submit(MonitorForward.Decode(body), mayForward: false);
+                break;
+            case MessageType.AdminRequest when session.Peer.Kind == EntityKind.Monitor:
+                parts.Executor.OnForwarded(session, AdminRequestMessage.Decode(body));
+                break;
+            case MessageType.MonitorClock when session.Peer.Kind == EntityKind.Monitor:
+                parts.Clocks.OnQuestion(session, body);
+                break;
+            case MessageType.MonitorReach when session.Peer.Kind == EntityKind.Monitor:
+                parts.Sites.OnProbe(session, body);
+                break;
+            case MessageType.MapSubscribe:
+                parts.Publisher.Subscribe(session, MapSubscribe.Decode(body).Have);
+                break;
+            case MessageType.GatewayReport when session.Peer.Kind == EntityKind.Client:
+                _ = GatewayReport.Decode(body); // a malformed one ends its own connection, and never reaches the leader
+                parts.Reports.SubmitGatewayReport(session, type, body);
+                goto case MessageType.MonitorPing;
+            case MessageType.MonitorPing:
+                // A monitor that is cut off, removed or catching up stays silent, so that its clients turn to another.
+                if (context.IsInTouch)
+                {
+                    session.Connection?.Send(MessageType.MonitorPong, [1]);
+                }
+
+                break;
+            case MessageType.NewestEpoch:
+                parts.NewestEpoch.OnQuestion(session, body);
+                break;
+            case MessageType.OsdBoot
+            or MessageType.OsdFailure
+            or MessageType.OsdAlive
+            or MessageType.PgTempRequest
+            or MessageType.OsdStatistics
+            or MessageType.OsdStopping when session.Peer.Kind == EntityKind.Osd:
+                parts.Reports.Submit(
+                    new MonitorForward(session.Peer, session.Principal, type, body.ToArray()),
+                    mayForward: true
+                );
+                break;
+            case MessageType.PgCommandReply or MessageType.PgQueryReply when session.Peer.Kind == EntityKind.Osd:
+                parts.OsdRequests.OnReply(type, body);
+                break;
+            default:
+                throw new MalformedDataException($"{session.Peer} sent message 0x{(ushort)type:x} to a monitor");
+        }
+    }
+
+    private void OnRaftMessage(PeerIdentity from, ReadOnlySpan<byte> body)
+    {
+        if (parts.Messenger.TryReceive(from, body))
+        {
+            parts.Driver.SchedulePump();
+        }
+    }
+}

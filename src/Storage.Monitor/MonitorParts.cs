@@ -1,0 +1,89 @@
+using Storage.Consensus;
+using Storage.Monitor.Admin;
+using Storage.Monitor.Core;
+using Storage.Monitor.Disks;
+using Storage.Monitor.Gateways;
+using Storage.Monitor.Orders;
+using Storage.Monitor.Quorum;
+using Storage.Monitor.Reports;
+using Storage.Monitor.Sessions;
+using Storage.Monitor.Sites;
+using Storage.Monitor.Status;
+
+namespace Storage.Monitor;
+
+/// <summary>Creates the duties of a monitor and connects them. Each duty calls only those that are created before it;
+/// what goes the other way is an event.</summary>
+internal sealed class MonitorParts
+{
+    public MonitorParts(MonitorContext context, IRaftStorage storage, Random random)
+    {
+        var exposed = new ExposedDaemons();
+        var links = new Connectivity(context.Id, () => context.Loop.Now);
+        var verbs = new AdminVerbs();
+        Roster = new MonitorRoster(context);
+        Peers = new PeerTable(context, Roster, random);
+        Messenger = new RaftMessenger(context, Roster, Peers, Sessions);
+        Driver = new RaftDriver(context, Roster, storage, Messenger);
+        Membership = new Membership(context, Roster, Peers, Sessions, Messenger, Driver);
+        Clocks = new ClockSkew(context, Peers);
+        Sites = new SiteProbes(context, Peers, links);
+        Publisher = new MapPublisher(context, Sessions);
+        Reports = new ReportRouter(context, Peers, Driver, new ReportHandler(context, exposed));
+        Watcher = new SessionWatcher(context, Sessions, Reports);
+        Status = new QuorumStatus(context, Roster, Peers, Messenger, Clocks, exposed);
+        OsdRequests = new OsdRequests(context, Sessions);
+        Executor = new AdminExecutor(context, Driver, verbs);
+        AdminCalls = new AdminRouter(context, Roster, Peers, Driver, Executor, Status, random);
+        NewestEpoch = new NewestEpochQuery(context, AdminCalls);
+
+        Driver.MapChanged += Peers.Reconcile;
+        Driver.MapChanged += Publisher.PublishMap;
+        Driver.CaughtUp += Publisher.PublishMap; // subscribers without a map have got none so far
+        Driver.LeaderFound += Reports.FlushHeld;
+
+        MapLeader leader = context.Leader;
+        new AdminQueries(context.State, leader, Status.View, () => context.Loop.Now).AddTo(verbs);
+        new AdminChanges(leader, () => context.Loop.Now, Status.View, random).AddTo(verbs);
+        new IdentityVerbs(leader).AddTo(verbs);
+        new JoinVerbs(leader).AddTo(verbs);
+        new GatewayAdminVerbs(leader).AddTo(verbs);
+        new DiskVerbs(leader).AddTo(verbs);
+        new StretchVerbs(leader, links).AddTo(verbs);
+        new PgOrderVerbs(context, OsdRequests).AddTo(verbs);
+        new OsdOrderVerbs(context, OsdRequests).AddTo(verbs);
+        new MonitorVerbs(context, Roster, Sessions, Driver, Status).AddTo(verbs);
+    }
+
+    public SessionTable Sessions { get; } = new();
+
+    public MonitorRoster Roster { get; }
+
+    public PeerTable Peers { get; }
+
+    public RaftMessenger Messenger { get; }
+
+    public RaftDriver Driver { get; }
+
+    public Membership Membership { get; }
+
+    public ClockSkew Clocks { get; }
+
+    public SiteProbes Sites { get; }
+
+    public MapPublisher Publisher { get; }
+
+    public ReportRouter Reports { get; }
+
+    public SessionWatcher Watcher { get; }
+
+    public QuorumStatus Status { get; }
+
+    public OsdRequests OsdRequests { get; }
+
+    public AdminExecutor Executor { get; }
+
+    public AdminRouter AdminCalls { get; }
+
+    public NewestEpochQuery NewestEpoch { get; }
+}

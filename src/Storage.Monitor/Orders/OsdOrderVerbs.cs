@@ -1,0 +1,154 @@
+using Google.Protobuf;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Monitor.Admin;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Orders;
+
+/// <summary>The methods of the admin API that OSDs carry out, and that are about no PG.</summary>
+internal sealed class OsdOrderVerbs(MonitorContext context, OsdRequests requests)
+{
+    // An OSD of a newer release may send more fields.
+    private static readonly JsonParser s_metrics = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
+
+    public void AddTo(AdminVerbs verbs)
+    {
+        verbs.Order<OsdIdsRequest>("OsdClearErrors", ClearErrors);
+        verbs.Order<OsdIdsRequest>("OsdIdentify", Identify);
+        verbs.Query<SlowOpsRequest>("SlowOps", ListSlowOperations);
+        verbs.Query<OsdIdsRequest>("OsdMetrics", ListMetrics);
+    }
+
+    private void ClearErrors(OsdIdsRequest request, AdminReplyTo reply)
+    {
+        if (request.Osds.Count == 0)
+        {
+            throw new RefusedException(RefusalReason.InvalidRequest, "no OSD is named");
+        }
+
+        var result = new OsdIdsReply { Epoch = context.State.Epoch.Value };
+        OrderEach(
+            request.Osds,
+            PgCommand.ClearErrors,
+            (osd, _) => result.Changed.Add(osd),
+            refusals => reply(refusals.Count == 0 ? Refusal.None : refusals[^1], result)
+        );
+    }
+
+    private void Identify(OsdIdsRequest request, AdminReplyTo reply)
+    {
+        const int Seconds = 60;
+        var osd = new OsdId(
+            request.Osds is [>= 0 and var one]
+                ? one
+                : throw new RefusedException(RefusalReason.InvalidRequest, "name one OSD")
+        );
+        requests.Order(osd, default, PgCommand.Identify, Seconds, (refusal, device) => reply(
+                refusal,
+                new OsdIdsReply
+                {
+                    Epoch = context.State.Epoch.Value,
+                    Changed = { osd.Value },
+                    Message = $"{osd} is {device}; its activity light blinks once a second for a minute",
+                }
+            ));
+    }
+
+    private void ListSlowOperations(SlowOpsRequest request, AdminReplyTo reply)
+    {
+        var all = new SlowOpsReply();
+        OrderEach(
+            context.Map!.Osds.Where(osd => osd.IsUp).Select(osd => osd.Id.Value),
+            PgCommand.ListOperations,
+            (_, json) =>
+            {
+                SlowOpsReply more = s_metrics.Parse<SlowOpsReply>(json);
+                all.Total += more.Total;
+                foreach (SlowOperation operation in more.Operations)
+                {
+                    operation.Disks.Add(
+                        operation.WaitsFor.Select(osd => context.Leader.Statistics.Of(new OsdId(osd))?.Device ?? "")
+                    );
+                    all.Operations.Add(operation);
+                }
+            },
+            refusals =>
+            {
+                all.Failures.Add(refusals.Select(refusal => refusal.Message));
+                reply(Refusal.None, all);
+            },
+            (int)Math.Min(request.OlderThanMs, int.MaxValue)
+        );
+    }
+
+    private void ListMetrics(OsdIdsRequest request, AdminReplyTo reply)
+    {
+        IEnumerable<int> osds =
+            request.Osds.Count > 0
+                ? request.Osds
+                : context.Map!.Osds.Where(osd => osd.IsUp).Select(osd => osd.Id.Value);
+        var result = new OsdMetricsReply();
+        OrderEach(
+            osds,
+            PgCommand.ListMetrics,
+            (osd, json) =>
+                result.Osds.Add(new OsdMetrics { Osd = osd, Metrics = s_metrics.Parse<DaemonMetrics>(json) }),
+            refusals =>
+            {
+                result.Failures.Add(refusals.Select(refusal => refusal.Message));
+                reply(result.Osds.Count == 0 && refusals.Count > 0 ? refusals[^1] : Refusal.None, result);
+            }
+        );
+    }
+
+    /// <summary>Gives an order to several OSDs.</summary>
+    /// <param name="osds">The OSDs; one that is named twice gets the order once.</param>
+    /// <param name="command">The order.</param>
+    /// <param name="done">Called for each OSD that has carried it out, with its answer.</param>
+    /// <param name="ended">Called once at the end, with the refusals of the other OSDs.</param>
+    /// <param name="argument">The order's argument.</param>
+    private void OrderEach(
+        IEnumerable<int> osds,
+        PgCommand command,
+        Action<int, string> done,
+        Action<List<Refusal>> ended,
+        int argument = 0
+    )
+    {
+        int[] all = [.. osds.Distinct()];
+        var refusals = new List<Refusal>();
+        int open = all.Length;
+        if (open == 0)
+        {
+            ended(refusals);
+        }
+
+        foreach (int osd in all)
+        {
+            requests.Order(new OsdId(osd), default, command, argument, (refusal, text) =>
+            {
+                try
+                {
+                    if (refusal.IsNone)
+                    {
+                        done(osd, text);
+                    }
+                    else
+                    {
+                        refusals.Add(refusal);
+                    }
+                }
+                catch (Exception e) when (e is InvalidJsonException or InvalidProtocolBufferException)
+                {
+                    refusals.Add(new Refusal(RefusalReason.NotAllowedNow, $"the answer of osd.{osd} is malformed"));
+                }
+
+                if (--open == 0)
+                {
+                    ended(refusals);
+                }
+            });
+        }
+    }
+}

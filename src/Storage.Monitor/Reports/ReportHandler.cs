@@ -1,0 +1,123 @@
+using Microsoft.Extensions.Logging;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Monitor.Sessions;
+using Storage.Monitor.Status;
+using Storage.Wire;
+
+namespace Storage.Monitor.Reports;
+
+/// <summary>On the leader, checks who has sent a report of an OSD or a gateway, and hands it to the map's
+/// leader.</summary>
+internal sealed class ReportHandler(MonitorContext context, ExposedDaemons exposed)
+{
+    private TimeSpan _nextGatewayWarning;
+
+    /// <summary>Handles a report; a malformed or forbidden one is logged and dropped.</summary>
+    public void Handle(MonitorForward message)
+    {
+        try
+        {
+            HandleWellFormed(message);
+        }
+        catch (MalformedDataException e)
+        {
+            context.Log.LogWarning(
+                "mon.{Name}: {Origin} sent a malformed {Type}: {Reason}",
+                context.Name,
+                message.Origin,
+                message.Type,
+                e.Message
+            );
+        }
+    }
+
+    private void HandleWellFormed(MonitorForward message)
+    {
+        if (message.Type is MessageType.GatewayReport or MessageType.OlderGateway)
+        {
+            HandleGatewayReport(message);
+            return;
+        }
+
+        if (context.Map is { } map && !(message.Principal.RightsIn(map)?.Role >= EntityRole.Node))
+        {
+            context.Log.LogWarning(
+                "mon.{Name}: refusing {Type} of {Origin}: {Principal} may not run OSDs",
+                context.Name,
+                message.Type,
+                message.Origin,
+                message.Principal.Name
+            );
+            return;
+        }
+
+        var sender = new OsdId((int)message.Origin.Id);
+        ReadOnlySpan<byte> body = message.Body.Span;
+        switch (message.Type)
+        {
+            case MessageType.OsdBoot when OsdBoot.Decode(body) is var boot && boot.Osd == sender:
+                context.Leader.HandleBoot(boot, context.Loop.Now);
+                break;
+            case MessageType.OsdFailure:
+                context.Leader.HandleFailure(
+                    message.Origin.Kind == EntityKind.Osd ? sender : OsdId.None,
+                    OsdFailure.Decode(body),
+                    context.Loop.Now
+                );
+                break;
+            case MessageType.OsdAlive when OsdAlive.Decode(body) is var alive && alive.Osd == sender:
+                context.Leader.HandleAlive(alive, context.Loop.Now);
+                break;
+            case MessageType.PgTempRequest when PgTempRequest.Decode(body) is var request && request.Osd == sender:
+                context.Leader.HandlePgTemp(request);
+                break;
+            case MessageType.OsdStatistics
+                when OsdStatistics.Decode(body) is var statistics && statistics.Osd == sender:
+                context.Leader.HandleStatistics(statistics, context.Loop.Now);
+                break;
+            case MessageType.DaemonExposed:
+                exposed.Note(System.Text.Encoding.UTF8.GetString(body), context.Loop.Now);
+                break;
+            case MessageType.OsdStopping:
+                var reader = new WireReader(body);
+                if (reader.ReadInt32() == sender.Value)
+                {
+                    context.Leader.HandleStopping(sender, message.Origin.Instance);
+                }
+
+                break;
+            default:
+                context.Log.LogWarning(
+                    "mon.{Name}: {Origin} sent {Type} in the name of another OSD",
+                    context.Name,
+                    message.Origin,
+                    message.Type
+                );
+                break;
+        }
+    }
+
+    private void HandleGatewayReport(MonitorForward message)
+    {
+        GatewayReport report = GatewayReport.Decode(message.Body.Span);
+        ulong instance = message.Origin.Instance;
+        if (message.Type == MessageType.OlderGateway)
+        {
+            context.Leader.Gateways.HandleOlder(report, instance, message.Principal, context.Loop.Now);
+        }
+        else if (
+            context.Leader.Gateways.Handle(report, instance, message.Principal, context.Loop.Now) is { } refusal
+            && context.Loop.Now >= _nextGatewayWarning
+        )
+        {
+            _nextGatewayWarning = context.Loop.Now + TimeSpan.FromMinutes(1);
+            context.Log.LogWarning(
+                "mon.{Name}: gateway {Gateway} is not watched: {Reason}",
+                context.Name,
+                report.Name,
+                refusal
+            );
+        }
+    }
+}

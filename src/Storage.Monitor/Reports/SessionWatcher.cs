@@ -1,0 +1,106 @@
+using System.Text;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Monitor.Sessions;
+using Storage.Wire;
+
+namespace Storage.Monitor.Reports;
+
+/// <summary>Reports to the leader what this monitor sees on its own sessions: daemons that listen unprotected,
+/// gateways of releases that send no reports, and OSDs whose process has died.</summary>
+internal sealed class SessionWatcher(MonitorContext context, SessionTable sessions, ReportRouter router)
+{
+    /// <summary>Repeats the reports on all sessions.</summary>
+    public void Tick()
+    {
+        ReportExposed();
+        foreach (NodeSession session in sessions.All)
+        {
+            ReportOlderGateway(session, hasLeft: false);
+        }
+    }
+
+    /// <summary>Reports a session's other end, if that is a gateway of an older release.</summary>
+    public void ReportOlderGateway(NodeSession session, bool hasLeft)
+    {
+        if (
+            session.Connection is { } connection
+            && GatewayReport.OfOlder(connection.Peer, connection.Label) is { } report
+        )
+        {
+            var writer = new WireWriter(256);
+            (report with { IsStopping = hasLeft }).Encode(writer);
+            router.SubmitGatewayReport(session, MessageType.OlderGateway, writer.WrittenSpan);
+        }
+    }
+
+    /// <summary>Dials an OSD whose connection broke. If that is refused the OSD's process is dead, and the leader
+    /// learns of it before any other OSD has noticed.</summary>
+    public void ProbeOsd(OsdId osd)
+    {
+        if (context.Map?.FindOsd(osd) is { IsUp: true } info)
+        {
+            context.Transport.Connect(info.Address, new OsdProbe(this, info));
+        }
+    }
+
+    private void ReportExposed()
+    {
+        if (!(context.Map?.Level >= FormatLevel.Identities) || context.Raft.Leader.IsNone)
+        {
+            return;
+        }
+
+        foreach (NodeSession session in sessions.All)
+        {
+            if (session.Connection?.Label is { IsExposed: true } label)
+            {
+                byte[] name = Encoding.UTF8.GetBytes($"{label.Name} on {label.Host}");
+                router.Submit(
+                    new MonitorForward(session.Peer, context.Itself, MessageType.DaemonExposed, name),
+                    mayForward: true
+                );
+            }
+        }
+    }
+
+    private void ReportRefused(OsdInfo osd)
+    {
+        if (context.IsStopped)
+        {
+            return;
+        }
+
+        var writer = new WireWriter();
+        new OsdFailure(
+            osd.Id,
+            osd.UpFrom,
+            context.State.Epoch,
+            Refused: true,
+            SilentMilliseconds: 0,
+            Withdrawn: false
+        ).Encode(writer);
+        var self = new PeerIdentity(EntityKind.Monitor, context.Id, 0);
+        router.Submit(
+            new MonitorForward(self, context.Itself, MessageType.OsdFailure, writer.ToArray()),
+            mayForward: true
+        );
+    }
+
+    private sealed class OsdProbe(SessionWatcher watcher, OsdInfo osd) : IConnectionHandler
+    {
+        public void OnOpened(IConnection connection) => connection.Close();
+
+        public void OnMessage(IConnection connection, in Message message) { }
+
+        public void OnDrained(IConnection connection) { }
+
+        public void OnClosed(IConnection connection, CloseReason reason)
+        {
+            if (reason == CloseReason.Refused)
+            {
+                watcher.ReportRefused(osd);
+            }
+        }
+    }
+}

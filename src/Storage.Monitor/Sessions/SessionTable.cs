@@ -1,0 +1,45 @@
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Monitor.Sessions;
+
+/// <summary>The open connections that OSDs, clients and other monitors have dialled to this monitor.</summary>
+internal sealed class SessionTable
+{
+    private readonly HashSet<NodeSession> _sessions = [];
+    private readonly Dictionary<ulong, NodeSession> _newestOfOsd = [];
+
+    public IReadOnlyCollection<NodeSession> All => _sessions;
+
+    /// <summary>Returns the newest connection of an OSD, or null if it is not alive.</summary>
+    public IConnection? ConnectionOf(OsdId osd) =>
+        _newestOfOsd.GetValueOrDefault((ulong)osd.Value)?.Connection is { IsAlive: true } connection
+            ? connection
+            : null;
+
+    public void Add(NodeSession session)
+    {
+        _sessions.Add(session);
+        if (session.Peer.Kind == EntityKind.Osd)
+        {
+            _newestOfOsd[session.Peer.Id] = session;
+        }
+    }
+
+    /// <returns>Whether this was the newest session of an OSD.</returns>
+    public bool Remove(NodeSession session)
+    {
+        _sessions.Remove(session);
+        return session.Peer.Kind == EntityKind.Osd
+            && _newestOfOsd.GetValueOrDefault(session.Peer.Id) == session
+            && _newestOfOsd.Remove(session.Peer.Id);
+    }
+
+    public void CloseAll()
+    {
+        foreach (NodeSession session in _sessions.ToArray())
+        {
+            session.Connection?.Close();
+        }
+    }
+}

@@ -1,0 +1,101 @@
+using Storage.Cluster;
+using Storage.Consensus;
+using Storage.Monitor.Quorum;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Status;
+
+/// <summary>Describes the quorum as this monitor sees it, for health checks and <c>mon status</c>.</summary>
+internal sealed class QuorumStatus(
+    MonitorContext context,
+    MonitorRoster roster,
+    PeerTable peers,
+    RaftMessenger messenger,
+    ClockSkew clocks,
+    ExposedDaemons exposed
+)
+{
+    /// <summary>See <see cref="MonitorDaemon.Mirrors"/>.</summary>
+    public MirrorHealth? Mirrors { get; set; }
+
+    /// <summary>See <see cref="MonitorDaemon.UncountedBuckets"/>.</summary>
+    public UncountedBuckets UncountedBuckets { get; set; } = UncountedBuckets.None;
+
+    /// <summary>Returns what health checks and the guards of changes need to know beside the map.</summary>
+    public QuorumView View()
+    {
+        RaftConfiguration members = context.Raft.Configuration;
+        bool leads = context.Leader.IsLeading;
+        return new QuorumView(
+            [.. roster.Monitors.Select(monitor => monitor.Name)],
+            [
+                .. roster
+                    .Monitors.Where(monitor => monitor.Id == context.Id || messenger.IsHeard(monitor.Id))
+                    .Select(monitor => monitor.Name),
+            ],
+            roster.NameOf(context.Raft.Leader.Value),
+            context.Raft.Term,
+            leads ? context.Loop.Now - context.Leader.LeadingSince : TimeSpan.Zero
+        )
+        {
+            UnixMilliseconds = context.UnixMilliseconds,
+            ClockMilliseconds = context.Leader.ClockMilliseconds,
+            Exposed = exposed.At(context.Loop.Now),
+            Mirrors = Mirrors,
+            UncountedBuckets = UncountedBuckets,
+            Skews = clocks
+                .ByMonitor.Where(entry => roster.Monitors.Any(monitor => monitor.Id == entry.Key))
+                .ToDictionary(entry => roster.NameOf(entry.Key), entry => entry.Value),
+            IsRemovingMonitor = members.Voters.Concat(members.Learners).Any(node => roster.IsDropped(node.Value)),
+            Levels = roster.Monitors.ToDictionary(
+                monitor => monitor.Name,
+                monitor => monitor.Id == context.Id ? context.Options.Level : peers.Find(monitor.Id)?.Level ?? 0
+            ),
+        };
+    }
+
+    /// <summary>Returns the state of each monitor; works without a quorum too.</summary>
+    public MonStatusReply MonStatus()
+    {
+        QuorumView view = View();
+        bool leads = context.Raft.Role == RaftRole.Leader;
+        var reply = new MonStatusReply
+        {
+            Fsid = context.Options.Fsid.ToString(),
+            Name = context.Name,
+            Leader = view.Leader,
+            Term = view.Term,
+            Epoch = context.State.Epoch.Value,
+            CommitIndex = context.Raft.CommitIndex,
+            LastIndex = context.Raft.LastIndex,
+        };
+        if (view.Leader.Length > 0)
+        {
+            reply.Quorum.Add(view.InQuorum);
+        }
+
+        foreach (Cluster.MonitorInfo monitor in roster.Monitors)
+        {
+            var node = new NodeId(monitor.Id);
+            ulong matched = monitor.Id == context.Id ? context.Raft.LastIndex : messenger.MatchedIndexOf(monitor.Id);
+            reply.Monitors.Add(
+                new Rpc.Admin.MonitorInfo
+                {
+                    Name = monitor.Name,
+                    Id = (uint)monitor.Id,
+                    Address = monitor.Address.ToString(),
+                    AdminAddress = monitor.AdminAddress.ToString(),
+                    State =
+                        !view.InQuorum.Contains(monitor.Name) ? MonitorState.Down
+                        : node == context.Raft.Leader ? MonitorState.Leader
+                        : context.Raft.Configuration.IsLearner(node) ? MonitorState.Learner
+                        : monitor.Id == context.Id && context.Raft.Role != RaftRole.Follower ? MonitorState.Candidate
+                        : MonitorState.Follower,
+                    LagEntries = leads && matched < context.Raft.LastIndex ? context.Raft.LastIndex - matched : 0,
+                }
+            );
+        }
+
+        return reply;
+    }
+}
