@@ -5,6 +5,25 @@ namespace Storage.S3;
 /// <summary>Waiting for tasks.</summary>
 internal static class Tasks
 {
+    private const int LookupsAtOnce = 32;
+
+    /// <summary>Looks names up in their order, until so many have been found. Names without a result are passed over.</summary>
+    internal static async Task<List<T>> FindFirstAsync<T>(IEnumerable<string> names, int most, Func<string, Task<T?>> find)
+        where T : class
+    {
+        var found = new List<T>();
+        foreach (string[] batch in names.Chunk(Math.Min(most, LookupsAtOnce)))
+        {
+            found.AddRange((await Task.WhenAll(batch.Select(find))).OfType<T>());
+            if (found.Count >= most)
+            {
+                return found[..most];
+            }
+        }
+
+        return found;
+    }
+
     /// <summary>Waits for a task whose failure is told elsewhere, and stays in the caller's context, which may be the
     /// simulator's.</summary>
     internal static ConfiguredTaskAwaitable Ended(this Task task) =>

@@ -9,4 +9,21 @@ public sealed class ClusterServices(ServiceContext context)
 
     /// <summary>Creates, finds, resizes, renames and removes volumes.</summary>
     public VolumeService Volumes => field ??= new(context);
+
+    /// <summary>Creates, lists, limits, counts and removes the buckets of all S3 users.</summary>
+    public BucketService Buckets => field ??= new(S3);
+
+    /// <summary>Moves buckets here from other S3 stores.</summary>
+    public BucketImportService BucketImports => field ??= new(S3);
+
+    /// <summary>S3's users with their keys, policies, quotas and usage.</summary>
+    public S3UserService S3Users => field ??= new(S3);
+
+    /// <summary>The keys with which S3 gateways encrypt objects (SSE-KMS).</summary>
+    public KmsKeyService KmsKeys => field ??= new(S3);
+
+    /// <summary>Other S3 stores that buckets may be replicated to.</summary>
+    public S3RemoteService S3Remotes => field ??= new(S3);
+
+    private S3Context S3 => field ??= new(context);
 }

@@ -158,16 +158,18 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
     }
 
     /// <summary>Goes through an object's omap entries whose keys begin with a prefix, page by page; none if there is no
-    /// such object. Entries changed meanwhile may or may not be among them.</summary>
+    /// such object. Entries changed meanwhile may or may not be among them. Unless <c>after</c> is empty, the first
+    /// entry is the one that follows the key <c>after</c>.</summary>
     internal async IAsyncEnumerable<KeyValuePair<byte[], byte[]>> EnumerateOmapAsync(
         string objectName,
         string prefix,
         int pageSize,
-        [EnumeratorCancellation] CancellationToken cancellation
+        [EnumeratorCancellation] CancellationToken cancellation,
+        string after = ""
     )
     {
         byte[] prefixBytes = Encoding.UTF8.GetBytes(prefix);
-        byte[] from = [];
+        byte[] from = after.Length == 0 ? [] : Encoding.UTF8.GetBytes(after + "\0");
         OmapPage? page;
         do
         {
@@ -201,6 +203,10 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
         return names;
     }
+
+    /// <summary>The same in ordinal order, without the names up to <paramref name="after"/>.</summary>
+    internal async ValueTask<IEnumerable<string>> ListNamesAfterAsync(string prefix, string after, CancellationToken cancellation) =>
+        (await ListNamesAsync(prefix, cancellation)).Where(name => string.CompareOrdinal(name, after) > 0).Order(StringComparer.Ordinal);
 
     internal async ValueTask<byte[]?> ReadWholeAsync(string objectName, CancellationToken cancellation)
     {

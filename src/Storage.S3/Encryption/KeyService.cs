@@ -6,6 +6,7 @@ using Storage.Messaging;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
+using Storage.S3.Users;
 
 namespace Storage.S3.Encryption;
 
@@ -59,13 +60,13 @@ public sealed class KeyService
     /// <param name="id">Its id: 1 to 128 letters, digits and <c>-_/</c>; or null for a random one.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The key.</returns>
-    /// <exception cref="InvalidOperationException">There is one of that id, or nothing can have it.</exception>
+    /// <exception cref="S3AdminException">There is one of that id, or nothing can have it.</exception>
     public async ValueTask<ServiceKey> CreateAsync(string? id, CancellationToken cancellation)
     {
         id ??= Guid.NewGuid().ToString();
         if (id.Length is 0 or > LongestId || !id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '/'))
         {
-            throw new InvalidOperationException($"a key's id has 1 to {LongestId} letters, digits and -_/");
+            throw new S3AdminException(S3AdminProblem.Invalid, $"a key's id has 1 to {LongestId} letters, digits and -_/");
         }
 
         var key = new EncryptionKeyRecord
@@ -76,34 +77,33 @@ public sealed class KeyService
         };
         return await TryReplaceAsync([], key, cancellation)
             ? Describe(key)
-            : throw new InvalidOperationException($"there is a key '{id}' already");
+            : throw new S3AdminException(S3AdminProblem.Exists, $"there is a key '{id}' already");
     }
 
-    /// <summary>Lists all keys.</summary>
+    /// <summary>Reads a key as it is now; null if there is none of that id.</summary>
+    public async ValueTask<ServiceKey?> DescribeAsync(string id, CancellationToken cancellation) =>
+        await FindAsync(id, cancellation, int.MaxValue) is { } key ? Describe(key) : null;
+
+    /// <summary>Lists keys in the order of their ids.</summary>
     /// <param name="cancellation">Gives up.</param>
-    /// <returns>Ordered by id.</returns>
-    public async ValueTask<IReadOnlyList<ServiceKey>> ListAsync(CancellationToken cancellation)
-    {
-        var keys = new List<ServiceKey>();
-        await foreach ((_, byte[] value) in _pool.EnumerateOmapAsync(Container, "", 100, cancellation))
-        {
-            keys.Add(Describe(Json.Read(value, RecordContext.Default.EncryptionKeyRecord)));
-        }
-
-        return keys;
-    }
+    /// <param name="after">The list begins behind this id; empty for the first key.</param>
+    public IAsyncEnumerable<ServiceKey> ListAsync(CancellationToken cancellation, string after = "") =>
+        _pool
+            .EnumerateOmapAsync(Container, "", 100, cancellation, after)
+            .Select(entry => Describe(Json.Read(entry.Value, RecordContext.Default.EncryptionKeyRecord)));
 
     /// <summary>Gives a key another secret for what is encrypted from now on.</summary>
     /// <param name="id">The key.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="fromVersion">A key that is past this version stays as it is.</param>
     /// <returns>The key; gateways use the new secret after 10 seconds.</returns>
-    /// <exception cref="InvalidOperationException">There is no such key.</exception>
-    public ValueTask<ServiceKey> RotateAsync(string id, CancellationToken cancellation)
+    /// <exception cref="S3AdminException">There is no such key.</exception>
+    public ValueTask<ServiceKey> RotateAsync(string id, CancellationToken cancellation, int fromVersion = int.MaxValue)
     {
         string secret = NewSecret();
         return ChangeAsync(
             id,
-            key => key.Secrets.Contains(secret) ? key : key with { Secrets = [.. key.Secrets, secret] },
+            key => key.Secrets.Length > fromVersion || key.Secrets.Contains(secret) ? key : key with { Secrets = [.. key.Secrets, secret] },
             cancellation
         );
     }
@@ -113,7 +113,7 @@ public sealed class KeyService
     /// <param name="isEnabled">Whether it may be used.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The key; gateways obey after 10 seconds.</returns>
-    /// <exception cref="InvalidOperationException">There is no such key.</exception>
+    /// <exception cref="S3AdminException">There is no such key.</exception>
     public ValueTask<ServiceKey> EnableAsync(string id, bool isEnabled, CancellationToken cancellation) =>
         ChangeAsync(id, key => key with { IsDisabled = !isEnabled }, cancellation);
 
@@ -210,7 +210,7 @@ public sealed class KeyService
         while (true)
         {
             byte[] before = await _pool.GetOmapAsync(Container, Encoding.UTF8.GetBytes(id), cancellation)
-                ?? throw new InvalidOperationException($"there is no key '{id}'");
+                ?? throw new S3AdminException(S3AdminProblem.NotFound, $"there is no key '{id}'");
             EncryptionKeyRecord key = change(Json.Read(before, RecordContext.Default.EncryptionKeyRecord));
             if (await TryReplaceAsync(before, key, cancellation))
             {

@@ -113,7 +113,7 @@ internal sealed class RemoteStores(Pool pool)
     /// <exception cref="S3Exception">Another user replicates to one of them.</exception>
     internal async ValueTask ExpectUnusedAsync(ReplicaPlace[] places, string user, CancellationToken cancellation)
     {
-        List<RemoteStore> stores = places.Length == 0 ? [] : await ListAsync(cancellation);
+        List<RemoteStore> stores = places.Length == 0 ? [] : await ListAsync("", cancellation).ToListAsync(cancellation);
         var aliases = (
             from place in places
             join store in stores on place.Remote equals store.Name
@@ -168,16 +168,8 @@ internal sealed class RemoteStores(Pool pool)
             ? Json.Read(data, RecordContext.Default.RemoteStore)
             : null;
 
-    internal async ValueTask<List<RemoteStore>> ListAsync(CancellationToken cancellation)
-    {
-        var stores = new List<RemoteStore>();
-        await foreach ((_, byte[] data) in pool.EnumerateOmapAsync(ObjectName, "", 1000, cancellation))
-        {
-            stores.Add(Json.Read(data, RecordContext.Default.RemoteStore));
-        }
-
-        return stores;
-    }
+    internal IAsyncEnumerable<RemoteStore> ListAsync(string after, CancellationToken cancellation) =>
+        pool.EnumerateOmapAsync(ObjectName, "", 1000, cancellation, after).Select(entry => Json.Read(entry.Value, RecordContext.Default.RemoteStore));
 
     internal ValueTask SetAsync(RemoteStore store, CancellationToken cancellation) =>
         ChangeAsync(

@@ -48,27 +48,20 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
             || StorageClasses.Pairs(client.Map).Any(pair => pair[^1] == pool.Name)
         );
 
-    /// <summary>All buckets, by name.</summary>
-    public async Task<List<OwnedBucket>> ListAsync(CancellationToken cancellation)
-    {
-        var all = new List<OwnedBucket>();
-        foreach (S3User user in IndexPool is null ? [] : await Users.ListAsync(cancellation))
-        {
-            all.AddRange(
-                (await new OwnedBuckets(_index).ListAsync(user.FullId, cancellation)).Select(bucket => new OwnedBucket(
-                    bucket.Name,
-                    user.FullId,
-                    bucket.Created
-                ))
-            );
-        }
-
-        return [.. all.OrderBy(bucket => bucket.Name, StringComparer.Ordinal)];
-    }
+    /// <summary>Lists buckets in the order of their names. It lists the names in the index pool for that.</summary>
+    /// <param name="cancellation">Gives up.</param>
+    /// <param name="after">The list begins behind this name; empty for the first bucket.</param>
+    /// <param name="most">How many buckets are read at most.</param>
+    public async Task<List<OwnedBucket>> ListAsync(CancellationToken cancellation, string after = "", int most = int.MaxValue) =>
+        await Tasks.FindFirstAsync(
+            await _index.ListNamesAfterAsync(BucketNames.Prefix, after, cancellation),
+            most,
+            async name => (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket ? Describe(bucket) : null
+        );
 
     /// <summary>Finds a bucket's owner.</summary>
     public async Task<OwnedBucket> FindAsync(string name, CancellationToken cancellation) =>
-        new(name, (await ReadAsync(name, cancellation)).Owner);
+        Describe(await ReadAsync(name, cancellation));
 
     /// <summary>Reads how many objects and bytes a bucket holds, older versions too.</summary>
     public async Task<S3Usage> CountAsync(string name, CancellationToken cancellation) =>
@@ -85,11 +78,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         async Task<(OwnedBucket, S3Usage)?> CountOneAsync(string name) =>
             (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
                 ? (
-                    new OwnedBucket(
-                        name,
-                        bucket.Owner,
-                        DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds)
-                    ),
+Describe(bucket),
                     await new UsageCounter(_index).CountAsync(bucket, cancellation)
                 )
                 : null;
@@ -260,6 +249,9 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         return all;
     }
 
+    private static OwnedBucket Describe(BucketRecord bucket) =>
+        new(bucket.Name, bucket.Owner, DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds));
+
     private static DefaultHttpContext Request(
         string method,
         OwnedBucket bucket,
@@ -269,7 +261,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     {
         if (bucket.Name.Length == 0 || bucket.Name.AsSpan().ContainsAny('/', ':'))
         {
-            throw new IOException($"'{bucket.Name}' is no name of a bucket");
+            throw new IOException($"'{bucket.Name}' is no name of a bucket", new S3Exception(S3Error.InvalidBucketName));
         }
 
         var call = new DefaultHttpContext { RequestAborted = cancellation };
@@ -301,11 +293,12 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         XElement? xml = answer.Length == 0 ? null : XElement.Load(new MemoryStream(answer.ToArray()));
         string message = xml?.Element("Message")?.Value
             ?? $"{S3Uri.DecodedPath(call.Request)}: status {call.Response.StatusCode}";
+        var error = new S3Error(xml?.Element("Code")?.Value ?? "", call.Response.StatusCode, message);
         return call.Response.StatusCode switch
         {
             < 300 => xml,
             404 => throw new FileNotFoundException(message),
-            _ => throw new IOException(message),
+            _ => throw new IOException(message, new S3Exception(error)),
         };
     }
 }

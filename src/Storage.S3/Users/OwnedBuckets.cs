@@ -33,15 +33,16 @@ internal sealed class OwnedBuckets(Pool pool)
             ),
         ];
 
-    /// <summary>Finds a user's buckets, by name.</summary>
-    internal async ValueTask<List<BucketRecord>> ListRecordsAsync(string owner, CancellationToken cancellation)
+    /// <summary>Finds a user's buckets, by name: the first <c>most</c> behind the name <c>after</c>.</summary>
+    internal async ValueTask<List<BucketRecord>> ListRecordsAsync(string owner, CancellationToken cancellation, string after = "", int most = int.MaxValue)
     {
         var buckets = new List<BucketRecord>();
         IAsyncEnumerable<KeyValuePair<byte[], byte[]>> entries = pool.EnumerateOmapAsync(
             UserStore.UserName(owner),
             "b:",
             Page,
-            cancellation
+            cancellation,
+            after.Length == 0 ? "" : "b:" + after
         );
         await foreach (KeyValuePair<byte[], byte[]>[] batch in entries.Chunk(ReadsAtOnce))
         {
@@ -49,6 +50,10 @@ internal sealed class OwnedBuckets(Pool pool)
                 batch.Select(entry => FindAsync(owner, Encoding.UTF8.GetString(entry.Key.AsSpan(2)), cancellation))
             );
             buckets.AddRange(records.OfType<BucketRecord>());
+            if (buckets.Count >= most)
+            {
+                return buckets[..most];
+            }
         }
 
         return buckets;

@@ -44,17 +44,18 @@ public sealed class S3Admin
     /// <summary>Gives a user another key pair.</summary>
     /// <param name="user">Id, or TENANT$ID.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="requestId">Calls with the same id give the same pair; null for a new pair each time.</param>
     /// <returns>The pair.</returns>
-    /// <exception cref="InvalidOperationException">There is no such user, or it has 100 keys.</exception>
-    public async ValueTask<AccessKeyPair> CreateKeyAsync(string user, CancellationToken cancellation)
+    /// <exception cref="S3AdminException">There is no such user, or it has 100 keys.</exception>
+    public async ValueTask<AccessKeyPair> CreateKeyAsync(string user, CancellationToken cancellation, string? requestId = null)
     {
         try
         {
-            return await _users.AddKeyAsync(user, null, cancellation);
+            return await _users.AddKeyAsync(user, null, cancellation, requestId);
         }
         catch (IamException error)
         {
-            throw new InvalidOperationException(error.Message, error);
+            throw new S3AdminException(S3AdminProblem.Refused, error.Message, error);
         }
     }
 
@@ -63,13 +64,15 @@ public sealed class S3Admin
     /// <param name="accessKey">The key.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>When it is removed.</returns>
-    /// <exception cref="InvalidOperationException">There is no such user, or it has no such key.</exception>
+    /// <exception cref="S3AdminException">There is no such user, or it has no such key.</exception>
     public async ValueTask RemoveKeyAsync(string user, string accessKey, CancellationToken cancellation)
     {
         S3User found = await ExpectAsync(user, cancellation);
-        if (!found.Keys.Any(key => key.AccessKey == accessKey))
+
+        // A removal that was cut off has taken the key from the user's record, but the key still works.
+        if (!found.Keys.Any(key => key.AccessKey == accessKey) && !await _users.IsOwnKeyAsync(user, accessKey, cancellation))
         {
-            throw new InvalidOperationException($"user '{user}' has no key '{accessKey}'");
+            throw new S3AdminException(S3AdminProblem.NotFound, $"user '{user}' has no key '{accessKey}'");
         }
 
         await _users.RemoveKeyAsync(user, accessKey, cancellation);
@@ -90,13 +93,13 @@ public sealed class S3Admin
     /// <param name="policy">The policy, or null to remove it.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>When it is done; gateways obey after 10 seconds.</returns>
-    /// <exception cref="InvalidOperationException">There is no such user, or the policy is refused.</exception>
+    /// <exception cref="S3AdminException">There is no such user, or the policy is refused.</exception>
     public async ValueTask SetPolicyAsync(string user, string name, string? policy, CancellationToken cancellation)
     {
         await ExpectAsync(user, cancellation);
         if (policy is not null && name.Length > IamLimits.PolicyNameLength)
         {
-            throw new InvalidOperationException($"a policy's name has at most {IamLimits.PolicyNameLength} characters");
+            throw new S3AdminException(S3AdminProblem.Invalid, $"a policy's name has at most {IamLimits.PolicyNameLength} characters");
         }
 
         try
@@ -115,9 +118,10 @@ public sealed class S3Admin
                 cancellation
             );
         }
-        catch (Exception error) when (error is S3Exception or IamException)
+        catch (Exception error) when (error is S3Exception { Error.Status: 400 } or IamException)
         {
-            throw new InvalidOperationException(error.Message, error);
+            S3AdminProblem problem = error is IamException { Status: not 400 } ? S3AdminProblem.Refused : S3AdminProblem.Invalid;
+            throw new S3AdminException(problem, error.Message, error);
         }
     }
 
@@ -126,7 +130,7 @@ public sealed class S3Admin
     /// <param name="quota">The limits.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The limits that were replaced. Gateways obey the new ones after 10 seconds.</returns>
-    /// <exception cref="InvalidOperationException">There is no such user.</exception>
+    /// <exception cref="S3AdminException">There is no such user.</exception>
     public async ValueTask<S3Quota> SetUserQuotaAsync(string user, S3Quota quota, CancellationToken cancellation)
     {
         S3Quota? before = (await ExpectAsync(user, cancellation)).Quota;
@@ -153,13 +157,15 @@ public sealed class S3Admin
     /// <summary>Counts what a user's buckets hold.</summary>
     /// <param name="user">Id, or TENANT$ID.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <returns>Bucket by bucket.</returns>
-    /// <exception cref="InvalidOperationException">There is no such user.</exception>
-    public async ValueTask<IReadOnlyList<S3Usage>> CountAsync(string user, CancellationToken cancellation)
+    /// <param name="after">The list begins behind the bucket of this name; empty for the first bucket.</param>
+    /// <param name="most">How many buckets are counted at most.</param>
+    /// <returns>Bucket by bucket, in the order of their names.</returns>
+    /// <exception cref="S3AdminException">There is no such user.</exception>
+    public async ValueTask<IReadOnlyList<S3Usage>> CountAsync(string user, CancellationToken cancellation, string after = "", int most = int.MaxValue)
     {
         await ExpectAsync(user, cancellation);
         var usage = new List<S3Usage>();
-        foreach (BucketRecord bucket in await _owned.ListRecordsAsync(user, cancellation))
+        foreach (BucketRecord bucket in await _owned.ListRecordsAsync(user, cancellation, after, most))
         {
             usage.Add(await _counter.CountAsync(bucket, cancellation));
         }
@@ -182,7 +188,7 @@ public sealed class S3Admin
     /// <param name="store">The store.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>When it is done.</returns>
-    /// <exception cref="InvalidOperationException">Its user does not exist.</exception>
+    /// <exception cref="S3AdminException">Its user does not exist.</exception>
     public async ValueTask SetRemoteAsync(RemoteStore store, CancellationToken cancellation)
     {
         ArgumentNullException.ThrowIfNull(store);
@@ -194,27 +200,30 @@ public sealed class S3Admin
         await _remotes.SetAsync(store, cancellation);
     }
 
-    /// <summary>Lists the stores that gateways may copy objects to.</summary>
+    /// <summary>Finds a store that gateways may copy objects to; null if there is none of that name.</summary>
+    public ValueTask<RemoteStore?> FindRemoteAsync(string name, CancellationToken cancellation) => _remotes.FindAsync(name, cancellation);
+
+    /// <summary>Lists the stores that gateways may copy objects to, in the order of their names.</summary>
+    /// <param name="after">The list begins behind this name; empty for the first store.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <returns>The stores, by name.</returns>
-    public async ValueTask<IReadOnlyList<RemoteStore>> ListRemotesAsync(CancellationToken cancellation) =>
-        await _remotes.ListAsync(cancellation);
+    public IAsyncEnumerable<RemoteStore> ListRemotesAsync(string after, CancellationToken cancellation) =>
+        _remotes.ListAsync(after, cancellation);
 
     /// <summary>Takes such a store away; what was not copied yet waits until there is one of that name again.</summary>
     /// <param name="name">Its name.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>When it is done.</returns>
-    /// <exception cref="InvalidOperationException">There is none.</exception>
+    /// <exception cref="S3AdminException">There is none.</exception>
     public async ValueTask RemoveRemoteAsync(string name, CancellationToken cancellation)
     {
         if (await _remotes.FindAsync(name, cancellation) is null)
         {
-            throw new InvalidOperationException($"there is no store '{name}'");
+            throw new S3AdminException(S3AdminProblem.NotFound, $"there is no store '{name}'");
         }
 
         await _remotes.RemoveAsync(name, cancellation);
     }
 
     private async ValueTask<S3User> ExpectAsync(string user, CancellationToken cancellation) =>
-        await _users.FindAsync(user, cancellation) ?? throw new InvalidOperationException($"there is no user '{user}'");
+        await _users.FindAsync(user, cancellation) ?? throw S3AdminException.NoUser(user);
 }

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
@@ -47,15 +49,17 @@ public sealed class UserStore : IUserNames
     /// <param name="email">E-mail address, or empty.</param>
     /// <param name="tenant">Tenant, or empty.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="isAdministrator">Whether it may manage the policies of all users.</param>
     /// <returns>The user.</returns>
     /// <exception cref="ArgumentException">The id or tenant is malformed.</exception>
-    /// <exception cref="InvalidOperationException">The user exists.</exception>
+    /// <exception cref="S3AdminException">The user exists.</exception>
     public async ValueTask<S3User> CreateAsync(
         string id,
         string displayName,
         string email,
         string tenant,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        bool isAdministrator = false
     )
     {
         CheckName(id, "user id");
@@ -75,6 +79,7 @@ public sealed class UserStore : IUserNames
             Tenant = tenant,
             DisplayName = displayName.Length > 0 ? displayName : id,
             Email = email,
+            IsAdministrator = isAdministrator,
             CreatedUnixMilliseconds = _time.GetUtcNow().ToUnixTimeMilliseconds(),
             Keys = [NewPair()],
         };
@@ -100,18 +105,35 @@ public sealed class UserStore : IUserNames
         else if ((await FindAsync(user.FullId, cancellation))?.Keys.Contains(user.Keys[0]) != true)
         {
             await _pool.RemoveAsync(KeyName(user.Keys[0].AccessKey), cancellation);
-            throw new InvalidOperationException($"user '{user.FullId}' exists");
+            throw new S3AdminException(S3AdminProblem.Exists, $"user '{user.FullId}' exists");
         }
 
-        if (email.Length > 0)
-        {
-            // Last: an address whose user does not exist, or has another one, finds nobody.
-            using var name = new PooledOperation();
-            name.Value.AddData(OperationCode.WriteFull, 0, System.Text.Encoding.UTF8.GetBytes(user.FullId));
-            (await _pool.ExecuteAsync(EmailName(email), name.Value, cancellation)).ThrowUnlessOk("user " + user.FullId);
-        }
-
+        // Last: an address whose user does not exist, or has another one, finds nobody.
+        await WriteEmailAsync(user, cancellation);
         return user;
+    }
+
+    /// <summary>Ends the creation of a user that exists, in case it was cut off before its last step.</summary>
+    /// <exception cref="S3AdminException">The removal of the user has begun, so its keys may be gone.</exception>
+    public async ValueTask CompleteCreationAsync(S3User user, CancellationToken cancellation)
+    {
+        ObjectOperation check = new ObjectOperation()
+            .Add(OperationCode.AssertExists)
+            .AddAttribute(OperationCode.CompareAttribute, OwnedBuckets.RemovedAttribute);
+        PoolResult result = await _pool.ExecuteAsync(UserName(user.FullId), check, cancellation);
+        if (result.Code is ResultCode.GuardFailed or ResultCode.NotFound)
+        {
+            throw new S3AdminException(
+                S3AdminProblem.Removing,
+                $"user '{user.FullId}' is being removed; end that first: storage s3 user rm {user.FullId}"
+            );
+        }
+
+        result.ThrowUnlessOk("user " + user.FullId);
+        if (await FindByEmailAsync(user.Email, cancellation) is null)
+        {
+            await WriteEmailAsync(user, cancellation);
+        }
     }
 
     /// <summary>Finds a user.</summary>
@@ -169,37 +191,29 @@ public sealed class UserStore : IUserNames
         byte[]? id = address.Length is > 0 and <= LongestEmail
             ? await _pool.ReadWholeAsync(EmailName(address), cancellation)
             : null;
-        S3User? user = id is null ? null : await FindAsync(System.Text.Encoding.UTF8.GetString(id), cancellation);
+        S3User? user = id is null ? null : await FindAsync(Encoding.UTF8.GetString(id), cancellation);
         return user?.Email.Equals(address, StringComparison.OrdinalIgnoreCase) == true ? user.FullId : null;
     }
 
-    /// <summary>Lists all users.</summary>
+    /// <summary>Lists users in the order of their full ids. It lists the names in the index pool for that.</summary>
     /// <param name="cancellation">Gives up.</param>
-    /// <returns>Ordered by full id.</returns>
-    public async ValueTask<IReadOnlyList<S3User>> ListAsync(CancellationToken cancellation)
+    /// <param name="after">The list begins behind this full id; empty for the first user.</param>
+    /// <param name="most">How many users are read at most.</param>
+    public async ValueTask<IReadOnlyList<S3User>> ListAsync(CancellationToken cancellation, string after = "", int most = int.MaxValue)
     {
-        long pool = await _pool.GetIdAsync(cancellation);
-        var users = new List<S3User>();
-        await foreach (ObjectId id in _pool.Client.EnumerateObjectsAsync(pool, cancellation))
-        {
-            if (
-                id.Name.StartsWith("user.", StringComparison.Ordinal)
-                && await FindAsync(id.Name["user.".Length..], cancellation) is { } user
-            )
-            {
-                users.Add(user);
-            }
-        }
-
-        users.Sort((a, b) => string.CompareOrdinal(a.FullId, b.FullId));
-        return users;
+        await _pool.GetIdAsync(cancellation); // refuses a cluster without S3, by the name of the missing pool
+        return await Tasks.FindFirstAsync(
+            await _pool.ListNamesAfterAsync(UserName(""), after, cancellation),
+            most,
+            id => FindAsync(id, cancellation).AsTask()
+        );
     }
 
     /// <summary>Removes a user and its keys. Its buckets must be gone.</summary>
     /// <param name="fullId">Id, or TENANT$ID.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>False if there is no such user.</returns>
-    /// <exception cref="InvalidOperationException">The user owns buckets.</exception>
+    /// <exception cref="S3AdminException">The user owns buckets.</exception>
     public async ValueTask<bool> RemoveAsync(string fullId, CancellationToken cancellation)
     {
         if (await FindAsync(fullId, cancellation) is not { } user)
@@ -209,7 +223,7 @@ public sealed class UserStore : IUserNames
 
         if (await _owned.ListAsync(fullId, cancellation) is [var first, ..])
         {
-            throw new InvalidOperationException(
+            throw new S3AdminException(S3AdminProblem.Refused, 
                 $"user '{fullId}' owns bucket '{first.Name}' and maybe others: remove them first"
             );
         }
@@ -222,7 +236,7 @@ public sealed class UserStore : IUserNames
         PoolResult marked = await _pool.ExecuteAsync(UserName(fullId), mark, cancellation, evenIfFull: true);
         if (marked.Code == ResultCode.GuardFailed)
         {
-            throw new InvalidOperationException($"a bucket of user '{fullId}' is being created: remove it first");
+            throw new S3AdminException(S3AdminProblem.Refused, $"a bucket of user '{fullId}' is being created: remove it first");
         }
 
         if (marked.Code != ResultCode.NotFound)
@@ -297,12 +311,13 @@ public sealed class UserStore : IUserNames
     /// <param name="fullId">Id, or TENANT$ID.</param>
     /// <param name="identity">The id of its IAM user who gets it, and notes it itself; null for the user.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="requestId">Calls with the same id give the same pair, for as long as the user has it; or null.</param>
     /// <returns>The pair, which works from now on.</returns>
-    /// <exception cref="InvalidOperationException">There is no such user.</exception>
+    /// <exception cref="S3AdminException">There is no such user.</exception>
     /// <exception cref="IamException">The user has as many keys as it may.</exception>
-    internal async ValueTask<AccessKeyPair> AddKeyAsync(string fullId, string? identity, CancellationToken cancellation)
+    internal async ValueTask<AccessKeyPair> AddKeyAsync(string fullId, string? identity, CancellationToken cancellation, string? requestId = null)
     {
-        AccessKeyPair pair = NewPair();
+        AccessKeyPair pair = requestId is null ? NewPair() : NewPair() with { AccessKey = KeyOfRequest(fullId, requestId) };
         var key = new KeyRecord
         {
             User = fullId,
@@ -311,6 +326,14 @@ public sealed class UserStore : IUserNames
             CreatedUnixMilliseconds = _time.GetUtcNow().ToUnixTimeMilliseconds(),
         };
         await WriteKeyAsync(pair.AccessKey, key, cancellation);
+        if (requestId is not null)
+        {
+            // The secret is that of the first call that has written the key.
+            byte[] stored = await _pool.ReadWholeAsync(KeyName(pair.AccessKey), cancellation)
+                ?? throw new S3AdminException(S3AdminProblem.Refused, "the new key was removed meanwhile");
+            pair = pair with { SecretKey = Json.Read(stored, RecordContext.Default.KeyRecord).Secret };
+        }
+
         try
         {
             if (identity is null)
@@ -318,7 +341,7 @@ public sealed class UserStore : IUserNames
                 await ChangeAsync(fullId, Add, cancellation);
             }
         }
-        catch (Exception error) when (error is IamException or InvalidOperationException)
+        catch (Exception error) when (error is IamException or S3AdminException)
         {
             await _pool.RemoveAsync(KeyName(pair.AccessKey), cancellation); // else the collector finds it
             throw;
@@ -330,6 +353,13 @@ public sealed class UserStore : IUserNames
             user.Keys.Contains(pair) ? user
             : user.Keys.Length < IamLimits.KeysOfAccount ? user with { Keys = [.. user.Keys, pair] }
             : throw IamException.Limit($"A user has at most {IamLimits.KeysOfAccount} access keys. Remove one first.");
+    }
+
+    /// <summary>Whether a key signs for a user itself now, and not for one of its IAM users.</summary>
+    internal async ValueTask<bool> IsOwnKeyAsync(string fullId, string accessKey, CancellationToken cancellation)
+    {
+        _cache.TryRemove(accessKey, out _);
+        return await FindKeyAsync(accessKey, cancellation) is { Identity: null } key && key.User == fullId;
     }
 
     /// <summary>Removes a key; one of the user itself from its record, too.</summary>
@@ -374,7 +404,7 @@ public sealed class UserStore : IUserNames
     /// <param name="change">Makes the new record; it may run again.</param>
     /// <param name="cancellation">Gives up; the change may have happened.</param>
     /// <returns>The new record.</returns>
-    /// <exception cref="InvalidOperationException">There is no such user.</exception>
+    /// <exception cref="S3AdminException">There is no such user.</exception>
     public async ValueTask<S3User> ChangeAsync(
         string fullId,
         Func<S3User, S3User> change,
@@ -391,7 +421,7 @@ public sealed class UserStore : IUserNames
             {
                 if (read.Result == ResultCode.NotFound)
                 {
-                    throw new InvalidOperationException($"there is no user '{fullId}'");
+                    throw S3AdminException.NoUser(fullId);
                 }
 
                 PoolResult.ThrowUnlessOk(read.Result, "user " + fullId);
@@ -442,6 +472,22 @@ public sealed class UserStore : IUserNames
 
     private static AccessKeyPair NewPair() => new(RandomText.Of(KeyAlphabet, 20), RandomText.Of(SecretAlphabet, 40));
 
+    // An access key is no secret, so it may follow from the request. Nothing else has to remember the request then.
+    private static string KeyOfRequest(string fullId, string requestId) =>
+        string.Concat(
+            SHA256.HashData(Encoding.UTF8.GetBytes($"{fullId}\n{requestId}")).Take(20).Select(value => KeyAlphabet[value % KeyAlphabet.Length])
+        );
+
+    private async ValueTask WriteEmailAsync(S3User user, CancellationToken cancellation)
+    {
+        if (user.Email.Length > 0)
+        {
+            using var name = new PooledOperation();
+            name.Value.AddData(OperationCode.WriteFull, 0, Encoding.UTF8.GetBytes(user.FullId));
+            (await _pool.ExecuteAsync(EmailName(user.Email), name.Value, cancellation)).ThrowUnlessOk("user " + user.FullId);
+        }
+    }
+
     private async ValueTask WriteKeyAsync(string accessKey, KeyRecord key, CancellationToken cancellation)
     {
         await new WorkLists(_pool).AddAsync([WorkLists.EntryOf(WorkLists.Keys, accessKey)], cancellation);
@@ -456,7 +502,7 @@ public sealed class UserStore : IUserNames
         PoolResult result = await _pool.ExecuteAsync(KeyName(accessKey), operation.Value, cancellation);
         if (result.Code != ResultCode.Exists)
         {
-            result.ThrowUnlessOk("key " + accessKey); // one that exists is our own: it was just drawn
+            result.ThrowUnlessOk("key " + accessKey); // one that exists is from an earlier sending of this request
         }
     }
 
