@@ -28,6 +28,20 @@ internal static class MessageJson
             writer.WriteEndArray();
         });
 
+    /// <summary>An object whose values are JSON documents that users wrote, exactly as they wrote them.</summary>
+    public static string WriteDocuments(IEnumerable<(string Name, string Json)> documents) =>
+        Write(writer =>
+        {
+            writer.WriteStartObject();
+            foreach ((string name, string json) in documents)
+            {
+                writer.WritePropertyName(name);
+                writer.WriteRawValue(json);
+            }
+
+            writer.WriteEndObject();
+        });
+
     /// <summary>Indented JSON made by a function.</summary>
     public static string Write(Action<Utf8JsonWriter> write)
     {

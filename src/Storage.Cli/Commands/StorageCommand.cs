@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using Storage.Cli.Admin;
+using Storage.Cli.Buckets;
 using Storage.Cli.Daemons;
 using Storage.Cli.Data;
 using Storage.Cli.Faults;

@@ -2,9 +2,11 @@ using System.CommandLine;
 using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Block;
+using Storage.Cli.Buckets;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Cluster;
+using Storage.Contracts;
 using Storage.Rpc.Admin;
 using Storage.Volumes;
 using PoolInfo = Storage.Cluster.PoolInfo;
@@ -192,18 +194,12 @@ internal static class ProveCommands
         CancellationToken cancellation
     )
     {
-        var all = new HashSet<string>();
-        await DataSession.RunAsync(run, cancellation, async client =>
-        {
-            var buckets = S3BucketCommands.Open(client);
-            await buckets.FindAsync(name, cancellation);
-            all.UnionWith(
-                buckets.Pools.SelectMany(pool =>
-                    Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString())
-                )
-            );
-        });
-        return all;
+List<string> ids = await run.ListAllAsync<string>(async (services, caller, token) =>
+{
+BucketPgPage page = await services.Buckets.ListPgsAsync(new() { Bucket = name, PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
+return (page.Pgids, page.NextPageToken);
+}, cancellation);
+return [.. ids];
     }
 
     private static async Task<HashSet<string>> GroupsOfPoolAsync(

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Microsoft.Extensions.Logging.Abstractions;
 using Spectre.Console;
+using Storage.Cli.Buckets;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Client;

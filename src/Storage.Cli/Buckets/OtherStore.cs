@@ -1,9 +1,8 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
-using Storage.S3.Backend;
 using Storage.S3Client.Credentials;
 
-namespace Storage.Cli.Data;
+namespace Storage.Cli.Buckets;
 
 /// <summary>How commands are told of another S3 store.</summary>
 internal static class OtherStore
@@ -24,20 +23,12 @@ internal static class OtherStore
             DefaultValueFactory = _ => "us-east-1",
         };
 
-    public static Uri ReadAddress(string? text) =>
-        Uri.TryCreate(text, UriKind.Absolute, out Uri? address)
-        && address.Scheme is "http" or "https"
-        && address.PathAndQuery == "/"
-        && address.UserInfo.Length == 0
-            ? address
-            : throw new OperatorException($"'{text}' is no address of a store; write http://HOST:PORT.");
-
     /// <summary>Reads keys for gateways to keep. They are no option, since others can see a command line.</summary>
-    public static async ValueTask<AccessKeyPair> ReadKeysAsync(AwsProfile profile, CancellationToken cancellation)
+    public static async ValueTask<StoreKeys> ReadKeysAsync(AwsProfile profile, CancellationToken cancellation)
     {
-        StoreKeys keys = await profile.FindKeys(TimeProvider.System).GetAsync(cancellation).ConfigureAwait(false);
+        StoreKeys keys = await profile.FindKeys(TimeProvider.System).GetAsync(cancellation);
         return keys.SessionToken is null
-            ? new AccessKeyPair(keys.AccessKey, keys.SecretKey)
+            ? keys
             : throw new OperatorException(
                 "these are temporary credentials (they have a session token), and gateways need the store's keys for "
                     + "good. Name a file with lasting keys: --credentials FILE"

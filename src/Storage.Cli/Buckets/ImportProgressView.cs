@@ -1,20 +1,20 @@
 using System.Diagnostics;
+using Storage.Cli.Data;
 using Storage.S3.Import;
 
-namespace Storage.Cli.Data;
+namespace Storage.Cli.Buckets;
 
-/// <summary>Shows how far <c>s3 import</c> is with one bucket.</summary>
-internal sealed class ImportProgressView(string bucket) : IDisposable
+/// <summary>Shows how far <c>s3 import</c> is with the bucket that it works on.</summary>
+internal sealed class ImportProgressView : IDisposable
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(10);
 
     private readonly Lock _lock = new();
-    private readonly Progress _copying = new("importing " + bucket);
+    private Progress? _copying;
     private long _lastLine = Stopwatch.GetTimestamp();
-    private bool _isAnnounced;
 
     /// <summary>May be called from any thread.</summary>
-    public void Show(ImportProgress now)
+    public void Show(string bucket, ImportProgress now)
     {
         lock (_lock)
         {
@@ -23,16 +23,16 @@ internal sealed class ImportProgressView(string bucket) : IDisposable
                 // The total of a listing is not known before its end.
                 if (Stopwatch.GetElapsedTime(_lastLine) >= s_interval)
                 {
-                    Say($"{now.Objects} objects {(now.IsComparing ? "compared" : "listed")} so far");
+                    Say(bucket, $"{now.Objects} objects {(now.IsComparing ? "compared" : "listed")} so far");
                 }
 
                 return;
             }
 
-            if (!_isAnnounced)
+            if (_copying is null)
             {
-                _isAnnounced = true;
-                Say(
+                _copying = new Progress("importing " + bucket);
+                Say(bucket,
                     now.HasGaps
                         ? $"some of the {now.Objects} objects could not be listed, so clients would miss them here. "
                             + "The data of the others follows."
@@ -45,9 +45,20 @@ internal sealed class ImportProgressView(string bucket) : IDisposable
         }
     }
 
-    public void Dispose() => _copying.Dispose();
+    /// <summary>Clears the line of a bucket that has ended.</summary>
+    public void EndBucket()
+    {
+        lock (_lock)
+        {
+            _copying?.Dispose();
+            _copying = null;
+            _lastLine = Stopwatch.GetTimestamp();
+        }
+    }
 
-    private void Say(string text)
+    public void Dispose() => EndBucket();
+
+    private void Say(string bucket, string text)
     {
         Console.Error.WriteLine($"{bucket}: {text}");
         _lastLine = Stopwatch.GetTimestamp();

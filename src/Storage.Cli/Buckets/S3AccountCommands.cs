@@ -1,0 +1,180 @@
+using System.CommandLine;
+using System.Globalization;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Coding;
+using Storage.Contracts;
+using Storage.Services;
+
+namespace Storage.Cli.Buckets;
+
+/// <summary><c>s3 key</c>, <c>policy</c>, <c>kms</c> and <c>usage</c>: what users have beside
+/// buckets.</summary>
+internal static class S3AccountCommands
+{
+    public static Command[] Build() =>
+        [
+            StorageCommand.Group("key", "Access keys of the users.", CreateKey(), RemoveKey()),
+            StorageCommand.Group(
+                "policy",
+                "Policies of the users, which hold for all buckets.",
+                SetPolicy(),
+                ListPolicies(),
+                RemovePolicy()
+            ),
+            StorageCommand.Group(
+                "kms",
+                "Keys of server-side encryption with a key service (SSE-KMS).",
+                CreateEncryptionKey(),
+                ListEncryptionKeys(),
+                ChangeEncryptionKey(
+                    "rotate",
+                    "Gives a key another secret for new objects; the others stay readable.",
+                    (keys, id, caller, cancellation) => keys.RotateAsync(new() { Id = id }, caller, cancellation)
+                ),
+                ChangeEncryptionKey(
+                    "disable",
+                    "Ends the use of a key: its objects cannot be read, 10 seconds later, until it is enabled.",
+                    (keys, id, caller, cancellation) => keys.DisableAsync(new() { Id = id }, caller, cancellation)
+                ),
+                ChangeEncryptionKey("enable", "Lets a key be used again.", (keys, id, caller, cancellation) => keys.EnableAsync(new() { Id = id }, caller, cancellation)
+                )
+            ),
+            S3QuotaCommand.Build(),
+            S3UsageCommand.Build(User()),
+        ];
+
+    private static Argument<string> User() => new("USER") { Description = "The user's id, or TENANT$ID." };
+
+    private static Verb CreateKey()
+    {
+        Argument<string> user = User();
+        return new Verb("create", "Gives a user another key pair.", "storage s3 key create alice") { user }.Does(async (run, cancellation) =>
+{
+var request = new CreateS3KeyRequest { User = run.Get(user) };
+S3KeyPair pair = await run.CallAsync((services, caller) => services.S3Users.CreateKeyAsync(request, caller, cancellation), cancellation);
+run.Print(pair, $"access key: {pair.AccessKey}\nsecret key: {pair.SecretKey}");
+});
+    }
+
+    private static Verb RemoveKey()
+    {
+        Argument<string> user = User();
+        var key = new Argument<string>("KEY") { Description = "The access key." };
+        return new Verb("rm", "Removes a key; gateways refuse it 10 seconds later.", "storage s3 key rm alice AKEY")
+        {
+            user,
+            key,
+        }.Does(async (run, cancellation) =>
+{
+var request = new RemoveS3KeyRequest { User = run.Get(user), AccessKey = run.Get(key), MustExist = true };
+await run.CallAsync((services, caller) => services.S3Users.RemoveKeyAsync(request, caller, cancellation), cancellation);
+});
+    }
+
+    private static Verb SetPolicy()
+    {
+        Argument<string> user = User();
+        var name = new Argument<string>("NAME") { Description = "The policy's name; it replaces one of that name." };
+        var file = new Argument<string>("FILE") { Description = "The policy, JSON as AWS has it." };
+        return new Verb("set", "Gives a user a policy.", "storage s3 policy set alice read-all policy.json")
+        {
+            user,
+            name,
+            file,
+        }.Does(async (run, cancellation) =>
+{
+var request = new SetS3PolicyRequest { User = run.Get(user), Name = run.Get(name), Document = UserText.Decode(UserText.ReadFile(run.Get(file))) };
+await run.CallAsync((services, caller) => services.S3Users.SetPolicyAsync(request, caller, cancellation), cancellation);
+});
+    }
+
+    private static Verb ListPolicies()
+    {
+        Argument<string> user = User();
+        return new Verb("ls", "A user's policies.", "storage s3 policy ls alice") { user }.Does(async (run, cancellation) =>
+{
+List<S3Policy> policies = await run.ListAllAsync<S3Policy>(async (services, caller, token) =>
+{
+S3PolicyPage page = await services.S3Users.ListPoliciesAsync(new() { User = run.Get(user), PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
+return (page.Policies, page.NextPageToken);
+}, cancellation);
+if (run.Json)
+{
+Console.Out.WriteLine(MessageJson.WriteDocuments(policies.Select(policy => (policy.Name, policy.Document))));
+return;
+}
+
+Table table = Terminal.Table("NAME", "POLICY");
+policies.ForEach(policy => table.Row(policy.Name, policy.Document));
+run.Out.Write(table);
+});
+    }
+
+    private static Verb RemovePolicy()
+    {
+        Argument<string> user = User();
+        var name = new Argument<string>("NAME") { Description = "The policy's name." };
+        return new Verb("rm", "Takes a policy from a user.", "storage s3 policy rm alice read-all") { user, name }.Does(async (run, cancellation) =>
+{
+var request = new RemoveS3PolicyRequest { User = run.Get(user), Name = run.Get(name), MustExist = true };
+await run.CallAsync((services, caller) => services.S3Users.RemovePolicyAsync(request, caller, cancellation), cancellation);
+});
+    }
+
+    private static Verb CreateEncryptionKey()
+    {
+        var id = new Argument<string?>("KEY")
+        {
+            Description = "Its id; a random one without.",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        return new Verb("create", "Makes a key.", "storage s3 kms create invoices") { id }.Does(async (run, cancellation) =>
+{
+var request = new CreateKmsKeyRequest { Exclusive = true };
+if (run.Get(id) is { } given)
+{
+request.Id = given;
+}
+
+Print(run, [await run.CallAsync((services, caller) => services.KmsKeys.CreateAsync(request, caller, cancellation), cancellation)]);
+});
+    }
+
+    private static Verb ListEncryptionKeys() =>
+        new Verb("ls", "All keys.", "storage s3 kms ls").Does(async (run, cancellation) =>
+{
+List<KmsKey> keys = await run.ListAllAsync<KmsKey>(async (services, caller, token) =>
+{
+KmsKeyPage page = await services.KmsKeys.ListAsync(new() { PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
+return (page.Keys, page.NextPageToken);
+}, cancellation);
+Print(run, keys);
+});
+
+    private static Verb ChangeEncryptionKey(
+        string name,
+        string description,
+        Func<KmsKeyService, string, Caller, CancellationToken, Task<KmsKey>> change
+    )
+    {
+        var id = new Argument<string>("KEY") { Description = "The key's id." };
+        return new Verb(name, description, $"storage s3 kms {name} invoices") { id }.Does(async (run, cancellation) =>
+{
+KmsKey key = await run.CallAsync((services, caller) => change(services.KmsKeys, run.Get(id), caller, cancellation), cancellation);
+Print(run, [key]);
+});
+    }
+
+private static void Print(Invocation run, List<KmsKey> keys) =>
+run.Print(keys, console =>
+{
+Table table = Terminal.Table("KEY", "CREATED", "STATE", "VERSION");
+foreach (KmsKey key in keys)
+{
+table.Row(key.Id, DateTimeOffset.Parse(key.Created, CultureInfo.InvariantCulture).ToString("u", CultureInfo.InvariantCulture), key.Enabled ? "enabled" : "disabled", key.Version);
+}
+
+console.Write(table);
+});
+}

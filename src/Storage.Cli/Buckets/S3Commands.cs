@@ -1,0 +1,112 @@
+using System.CommandLine;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Cli.Daemons;
+using Storage.Contracts;
+
+namespace Storage.Cli.Buckets;
+
+/// <summary><c>s3</c>: users of the S3 gateways, and the gateway itself.</summary>
+internal static class S3Commands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "s3",
+            "S3: users, and the gateway itself.",
+            [
+                StorageCommand.Group("user", "Users of the S3 gateways.", Create(), List(), Info(), Remove()),
+                .. S3AccountCommands.Build(),
+                S3BucketCommands.Build(),
+                S3ImportCommand.Build(),
+                S3RemoteCommands.Build(),
+                S3DaemonVerbs.Mkfs(),
+                S3DaemonVerbs.Run(),
+            ]
+        );
+
+    private static Argument<string> Id() => new("ID") { Description = "The user's id, or TENANT$ID." };
+
+    private static Verb Create()
+    {
+        var id = new Argument<string>("ID") { Description = "The user's id." };
+        var display = new Option<string?>("--display-name") { Description = "Name for people." };
+        var email = new Option<string?>("--email") { Description = "E-mail address." };
+        var tenant = new Option<string?>("--tenant") { Description = "Tenant whose buckets it sees." };
+        var admin = new Option<bool>("--admin") { Description = "May manage the policies of all users, over IAM." };
+        return new Verb(
+            "create",
+            "Creates a user with a key pair.",
+            "storage s3 user create alice --display-name 'Alice A.'",
+            "storage s3 user create bob --json | jq -r .access_key"
+        )
+        {
+            id,
+            display,
+            email,
+            tenant,
+            admin,
+        }.Does(async (run, cancellation) =>
+{
+var request = new CreateS3UserRequest { Id = run.Get(id), DisplayName = run.Get(display) ?? "", Email = run.Get(email) ?? "", Tenant = run.Get(tenant) ?? "", Admin = run.Get(admin), Exclusive = true };
+Print(run, await run.CallAsync((services, caller) => services.S3Users.CreateAsync(request, caller, cancellation), cancellation));
+});
+    }
+
+    private static Verb List() =>
+        new Verb("ls", "All users.", "storage s3 user ls").Does(async (run, cancellation) =>
+{
+List<S3UserInfo> users = await run.ListAllAsync<S3UserInfo>(async (services, caller, token) =>
+{
+S3UserPage page = await services.S3Users.ListAsync(new() { PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
+return (page.Users, page.NextPageToken);
+}, cancellation);
+run.Print(users, console =>
+{
+Table table = Terminal.Table("ID", "NAME", "E-MAIL", "ACCESS KEYS");
+foreach (S3UserInfo user in users)
+{
+table.Row(user.FullId, user.DisplayName, user.Email, string.Join(' ', user.Keys.Select(key => key.AccessKey)));
+}
+
+console.Write(table);
+});
+});
+
+    private static Verb Info()
+    {
+        Argument<string> id = Id();
+        return new Verb("info", "A user with its keys.", "storage s3 user info alice") { id }.Does(async (run, cancellation) =>
+{
+var request = new GetS3UserRequest { User = run.Get(id) };
+Print(run, await run.CallAsync((services, caller) => services.S3Users.GetAsync(request, caller, cancellation), cancellation));
+});
+    }
+
+    private static Verb Remove()
+    {
+        Argument<string> id = Id();
+        return new Verb("rm", "Removes a user who owns no buckets, and its keys.", "storage s3 user rm alice")
+        {
+            id,
+        }.Does(async (run, cancellation) =>
+{
+var request = new RemoveS3UserRequest { User = run.Get(id), MustExist = true };
+await run.CallAsync((services, caller) => services.S3Users.RemoveAsync(request, caller, cancellation), cancellation);
+if (!run.Json)
+{
+run.Out.WriteLine($"user {request.User} removed");
+}
+});
+    }
+
+    private static void Print(Invocation run, S3UserInfo user) =>
+        run.Print(user, console =>
+        {
+            console.WriteLine($"user {user.FullId} ({user.DisplayName})");
+            foreach (S3KeyPair key in user.Keys)
+            {
+                console.WriteLine($"  access key: {key.AccessKey}");
+                console.WriteLine($"  secret key: {key.SecretKey}");
+            }
+        });
+}

@@ -1,0 +1,94 @@
+using System.CommandLine;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+using Storage.S3Client.Credentials;
+using Storage.Services;
+
+namespace Storage.Cli.Buckets;
+
+/// <summary><c>s3 import</c>: moves buckets here from another S3 store.</summary>
+internal static class S3ImportCommand
+{
+    public static Verb Build()
+    {
+        var address = new Argument<string>("URL") { Description = "The other store: http://HOST:PORT." };
+        var buckets = new Option<string[]>("--bucket")
+        {
+            Description = "A bucket there; may be given several times.",
+            Required = true,
+        };
+        var to = new Option<string?>("--to") { Description = "The bucket's name here; default the same." };
+        var user = new Option<string?>("--user")
+        {
+            Description = "The user who gets the buckets; needed if there are several.",
+        };
+        Option<string?> credentials = OtherStore.Credentials();
+        Option<string> region = OtherStore.Region();
+        var unverified = new Option<bool>("--accept-unverified")
+        {
+            Description =
+                "Also take objects whose ETag is not the checksum of their data, and objects whose tags or locks the "
+                + "keys may not read.",
+        };
+        return new Verb(
+            "import",
+            "Moves buckets here from another S3 store; start it again to go on after a stop.",
+            "storage s3 import http://old:9000 --bucket photos",
+            "storage s3 import http://old:9000 --bucket photos --to pictures --user alice --credentials old.ini"
+        )
+        {
+            address,
+            buckets,
+            to,
+            user,
+            credentials,
+            region,
+            unverified,
+        }.Does(async (run, cancellation) =>
+{
+var profile = new AwsProfile(run.Get(credentials));
+using var progress = new ImportProgressView();
+var request = new ImportBucketsRequest(run.Get(address), run.Get(buckets) ?? [], profile.FindKeys(TimeProvider.System), OtherStore.ReadRegion(run, region, profile))
+{ To = run.Get(to), User = run.Get(user), AcceptUnverified = run.Get(unverified), Progress = progress.Show, Notice = (bucket, text) => Console.Error.WriteLine($"{bucket}: {text}") };
+List<BucketImport> results = await run.CallAsync(async (services, caller) =>
+{
+List<BucketImport> ended = [];
+await foreach (BucketImport result in services.BucketImports.ImportAsync(request, caller, cancellation))
+{
+progress.EndBucket();
+Show(run, result);
+ended.Add(result);
+}
+
+return ended;
+}, cancellation);
+run.Print(results, _ => { }); // the text was shown bucket by bucket
+if (results.Any(result => !result.Complete))
+{
+throw new OperatorException("not everything is here. Keep the other store, remove the causes that are named above, and " + "start the command again.");
+}
+});
+    }
+
+    private static void Show(Invocation run, BucketImport result)
+    {
+        foreach (string problem in result.Problems)
+        {
+            Console.Error.WriteLine($"{result.Bucket}: {(result.Failed ? "" : "not taken over: ")}{problem}");
+        }
+
+        if (!run.Json && !result.Failed)
+        {
+            run.Out.WriteLine(
+                $"{result.Bucket}: {result.ObjectsHere} of {result.Objects} objects are here, "
+                    + Amount.Bytes(result.BytesHere)
+                    + (result.NotCompared > 0 ? $"; {result.NotCompared} had no checksum to compare" : "")
+                    + (result.ChangedHere > 0 ? $"; {result.ChangedHere} were replaced or removed here since" : "")
+                    + (result.RemovedThere > 0 ? $"; {result.RemovedThere} more are no longer listed there" : "")
+                    + (result.Differences > 0 ? $"; {result.Differences} are missing or differ" : "")
+                    + (result.Complete ? ". Both buckets were compared. The other store is not needed any more." : ".")
+            );
+        }
+    }
+}
