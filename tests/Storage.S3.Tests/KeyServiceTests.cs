@@ -102,7 +102,7 @@ public sealed class KeyServiceTests
         await client.PutBucketAsync(Bucket);
         await PutAsync(client, "k", null);
         Assert.Equal("k", await S3World.ReadAsync(world.Gateway(), Bucket, "k"));
-        Assert.Equal("aws/s3", Assert.Single(await Keys(world).ListAsync(default)).Id);
+        Assert.Equal("aws/s3", Assert.Single(await Keys(world).ListAsync(default).ToListAsync()).Id);
     }
 
     private static KeyService Keys(S3World world) => new(world.Cluster, world.Options, TimeProvider.System);

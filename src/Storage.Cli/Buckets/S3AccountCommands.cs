@@ -94,11 +94,7 @@ await run.CallAsync((services, caller) => services.S3Users.SetPolicyAsync(reques
         Argument<string> user = User();
         return new Verb("ls", "A user's policies.", "storage s3 policy ls alice") { user }.Does(async (run, cancellation) =>
 {
-List<S3Policy> policies = await run.ListAllAsync<S3Policy>(async (services, caller, token) =>
-{
-S3PolicyPage page = await services.S3Users.ListPoliciesAsync(new() { User = run.Get(user), PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
-return (page.Policies, page.NextPageToken);
-}, cancellation);
+List<S3Policy> policies = await run.ListAllAsync((services, caller, token) => services.S3Users.ListPoliciesAsync(new() { User = run.Get(user), PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Policies, page => page.NextPageToken, cancellation);
 if (run.Json)
 {
 Console.Out.WriteLine(MessageJson.WriteDocuments(policies.Select(policy => (policy.Name, policy.Document))));
@@ -144,11 +140,7 @@ Print(run, [await run.CallAsync((services, caller) => services.KmsKeys.CreateAsy
     private static Verb ListEncryptionKeys() =>
         new Verb("ls", "All keys.", "storage s3 kms ls").Does(async (run, cancellation) =>
 {
-List<KmsKey> keys = await run.ListAllAsync<KmsKey>(async (services, caller, token) =>
-{
-KmsKeyPage page = await services.KmsKeys.ListAsync(new() { PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
-return (page.Keys, page.NextPageToken);
-}, cancellation);
+List<KmsKey> keys = await run.ListAllAsync((services, caller, token) => services.KmsKeys.ListAsync(new() { PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Keys, page => page.NextPageToken, cancellation);
 Print(run, keys);
 });
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Contracts;
+using Storage.Services;
 
 namespace Storage.Cli.Buckets;
 
@@ -24,11 +25,7 @@ internal static class S3BucketCommands
     private static Verb List() =>
         new Verb("ls", "All buckets, with their owners.", "storage s3 bucket ls").Does(async (run, cancellation) =>
 {
-List<BucketInfo> buckets = await run.ListAllAsync<BucketInfo>(async (services, caller, token) =>
-{
-BucketPage page = await services.Buckets.ListAsync(new() { PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
-return (page.Buckets, page.NextPageToken);
-}, cancellation);
+List<BucketInfo> buckets = await run.ListAllAsync((services, caller, token) => services.Buckets.ListAsync(new() { PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Buckets, page => page.NextPageToken, cancellation);
 run.Print(buckets, console =>
 {
 Table table = Terminal.Table("NAME", "OWNER", "CREATED");

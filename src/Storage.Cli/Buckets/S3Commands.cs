@@ -3,6 +3,7 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
 using Storage.Contracts;
+using Storage.Services;
 
 namespace Storage.Cli.Buckets;
 
@@ -55,11 +56,7 @@ Print(run, await run.CallAsync((services, caller) => services.S3Users.CreateAsyn
     private static Verb List() =>
         new Verb("ls", "All users.", "storage s3 user ls").Does(async (run, cancellation) =>
 {
-List<S3UserInfo> users = await run.ListAllAsync<S3UserInfo>(async (services, caller, token) =>
-{
-S3UserPage page = await services.S3Users.ListAsync(new() { PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
-return (page.Users, page.NextPageToken);
-}, cancellation);
+List<S3UserInfo> users = await run.ListAllAsync((services, caller, token) => services.S3Users.ListAsync(new() { PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Users, page => page.NextPageToken, cancellation);
 run.Print(users, console =>
 {
 Table table = Terminal.Table("ID", "NAME", "E-MAIL", "ACCESS KEYS");

@@ -6,23 +6,16 @@ namespace Storage.Cli.Buckets;
 /// <summary>Fetches all pages of a list for a command.</summary>
 internal static class S3Listings
 {
-    public const int PageSize = 1000;
-
-    /// <summary>Connects once, and calls <paramref name="readPage"/> with each page's token until there is none.</summary>
-    public static Task<List<T>> ListAllAsync<T>(
+    /// <summary>Connects once, and fetches the page of each token until there is none.</summary>
+    public static async Task<List<T>> ListAllAsync<TPage, T>(
         this Invocation run,
-        Func<ClusterServices, Caller, string, Task<(IEnumerable<T> Entries, string NextToken)>> readPage,
+        Func<ClusterServices, Caller, string, Task<TPage>> fetch,
+        Func<TPage, IEnumerable<T>> entries,
+        Func<TPage, string> nextToken,
         CancellationToken cancellation
-    ) => run.CallAsync(async (services, caller) =>
+    )
     {
-        var all = new List<T>();
-        string token = "";
-        do
-        {
-            (IEnumerable<T> entries, token) = await readPage(services, caller, token);
-            all.AddRange(entries);
-        } while (token.Length > 0);
-
-        return all;
-    }, cancellation);
+        List<TPage> pages = await run.CallAsync((services, caller) => Pages.AllAsync(token => fetch(services, caller, token), nextToken), cancellation);
+        return [.. pages.SelectMany(entries)];
+    }
 }

@@ -3,6 +3,7 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Contracts;
 using Storage.S3Client.Credentials;
+using Storage.Services;
 
 namespace Storage.Cli.Buckets;
 
@@ -62,11 +63,7 @@ await Console.Error.WriteLineAsync("The first user whose rule names this store g
     private static Verb List() =>
         new Verb("ls", "All such stores.", "storage s3 remote ls").Does(async (run, cancellation) =>
 {
-List<S3Remote> stores = await run.ListAllAsync<S3Remote>(async (services, caller, token) =>
-{
-S3RemotePage page = await services.S3Remotes.ListAsync(new() { PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
-return (page.Remotes, page.NextPageToken);
-}, cancellation);
+List<S3Remote> stores = await run.ListAllAsync((services, caller, token) => services.S3Remotes.ListAsync(new() { PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Remotes, page => page.NextPageToken, cancellation);
 run.Print(stores, console =>
 {
 Table table = Terminal.Table("NAME", "URL", "USER");

@@ -29,11 +29,7 @@ internal static class S3UsageCommand
         }.Does(async (run, cancellation) =>
 {
 string month = MonthOf(run).ToString("yyyy-MM", CultureInfo.InvariantCulture);
-List<S3BucketUsage> buckets = await run.ListAllAsync<S3BucketUsage>(async (services, caller, token) =>
-{
-S3UsagePage page = await services.S3Users.ListUsageAsync(new() { User = run.Get(user), Month = month, PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
-return (page.Buckets, page.NextPageToken);
-}, cancellation);
+List<S3BucketUsage> buckets = await run.ListAllAsync((services, caller, token) => services.S3Users.ListUsageAsync(new() { User = run.Get(user), Month = month, PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Buckets, page => page.NextPageToken, cancellation);
 run.Print(buckets, console => console.Write(TableOf(buckets)));
 });
     }

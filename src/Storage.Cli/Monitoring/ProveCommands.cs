@@ -6,8 +6,8 @@ using Storage.Cli.Buckets;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Cluster;
-using Storage.Contracts;
 using Storage.Rpc.Admin;
+using Storage.Services;
 using Storage.Volumes;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
@@ -194,11 +194,7 @@ internal static class ProveCommands
         CancellationToken cancellation
     )
     {
-List<string> ids = await run.ListAllAsync<string>(async (services, caller, token) =>
-{
-BucketPgPage page = await services.Buckets.ListPgsAsync(new() { Bucket = name, PageSize = S3Listings.PageSize, PageToken = token }, caller, cancellation);
-return (page.Pgids, page.NextPageToken);
-}, cancellation);
+List<string> ids = await run.ListAllAsync((services, caller, token) => services.Buckets.ListPgsAsync(new() { Bucket = name, PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Pgids, page => page.NextPageToken, cancellation);
 return [.. ids];
     }
 
