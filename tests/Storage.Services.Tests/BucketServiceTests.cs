@@ -48,7 +48,7 @@ public sealed class BucketServiceTests
     {
         Caller stranger = Identity(rights);
         List<Func<Task>> calls = [.. AllCalls(stranger, _ => { })];
-        Assert.Equal(27, calls.Count);
+        Assert.Equal(26, calls.Count);
         foreach (Func<Task> call in calls)
         {
             Assert.Equal(ErrorCode.NotPermitted, await CodeAsync(call));
@@ -237,9 +237,9 @@ public sealed class BucketServiceTests
     private Caller Identity(string rights)
     {
         string name = rights.Replace(' ', '-');
-        var draft = new MapDraft(_cluster.Map!);
-        draft.Security = draft.Security.With(new Entity(name, Capabilities.Parse(rights), ["key"]));
-        _cluster.Map = _cluster.Map!.Apply(draft.Build()!);
+        ClusterMap map = _cluster.Map!;
+        ClusterSecurity security = map.Security.With(new Entity(name, Capabilities.Parse(rights), ["key"]));
+        _cluster.Map = map.Apply(new ClusterMapIncrement { Epoch = map.Epoch.Next, Security = security.ChangesSince(map.Security) });
         return new Caller(new Principal(name, "key"));
     }
 }

@@ -26,7 +26,4 @@ internal sealed class BucketFace(ApiCalls calls) : BucketApi.BucketApiBase
 
     public override Task<BucketCount> RecountBucket(RecountBucketRequest request, ServerCallContext context) =>
         calls.RunAsync<RecountBucketRequest, BucketCount>(request, context, services => services.Buckets.RecountAsync);
-
-    public override Task<BucketPgPage> ListBucketPgs(ListBucketPgsRequest request, ServerCallContext context) =>
-        calls.RunAsync<ListBucketPgsRequest, BucketPgPage>(request, context, services => services.Buckets.ListPgsAsync);
 }

@@ -1,13 +1,13 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
+using Microsoft.Extensions.Logging.Abstractions;
 using Spectre.Console;
 using Storage.Block;
-using Storage.Cli.Buckets;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Cluster;
 using Storage.Rpc.Admin;
-using Storage.Services;
+using Storage.S3.Users;
 using Storage.Volumes;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
@@ -194,8 +194,18 @@ internal static class ProveCommands
         CancellationToken cancellation
     )
     {
-List<string> ids = await run.ListAllAsync((services, caller, token) => services.Buckets.ListPgsAsync(new() { Bucket = name, PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Pgids, page => page.NextPageToken, cancellation);
-return [.. ids];
+        var all = new HashSet<string>();
+        await DataSession.RunAsync(run, cancellation, async client =>
+        {
+            var buckets = new OperatorBuckets(client, TimeProvider.System, NullLogger.Instance);
+            await buckets.FindAsync(name, cancellation);
+            all.UnionWith(
+                buckets.Pools.SelectMany(pool =>
+                    Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString())
+                )
+            );
+        });
+        return all;
     }
 
     private static async Task<HashSet<string>> GroupsOfPoolAsync(

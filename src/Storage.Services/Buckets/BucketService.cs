@@ -1,4 +1,3 @@
-using Storage.Cluster;
 using Storage.Contracts;
 using Storage.S3.Backend;
 using Storage.S3.Users;
@@ -77,19 +76,6 @@ return change;
 string name = S3Fields.Bucket(request.Bucket);
 CounterCheck result = request.Check ? await _s3.Buckets.CheckCountersAsync(name, caller.Progress, cancellation) : await _s3.Buckets.RecountAsync(name, caller.Progress, cancellation);
 return new BucketCount { Bucket = name, Objects = result.Index.Objects, Bytes = result.Index.Bytes, CountedObjects = result.Counters?.Objects, CountedBytes = result.Counters?.Bytes, Differs = result.Counters is { } counters && counters != result.Index };
-        }, cancellation);
-
-    /// <summary>Lists the PGs that may hold a part of a bucket: those of all pools of S3.</summary>
-    public Task<BucketPgPage> ListPgsAsync(ListBucketPgsRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-int size = Pages.SizeOf(request.PageSize);
-string after = S3Fields.After(request.PageToken);
-await _s3.Buckets.FindAsync(S3Fields.Bucket(request.Bucket), cancellation);
-string[] read = [.. _s3.Buckets.Pools.SelectMany(pool => Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString()))
-.Where(id => string.CompareOrdinal(id, after) > 0).Order(StringComparer.Ordinal)];
-(IEnumerable<string> ids, string next) = S3Fields.Page(read, size, id => id);
-return new BucketPgPage { Pgids = { ids }, NextPageToken = next };
         }, cancellation);
 
     private static BucketInfo Describe(OwnedBucket bucket) => new() { Name = bucket.Name, Owner = bucket.Owner, Created = Times.Text(bucket.Created) };
