@@ -8,7 +8,11 @@ internal static class Tasks
     private const int LookupsAtOnce = 32;
 
     /// <summary>Looks names up in their order, until so many have been found. Names without a result are passed over.</summary>
-    internal static async Task<List<T>> FindFirstAsync<T>(IEnumerable<string> names, int most, Func<string, Task<T?>> find)
+    internal static async Task<List<T>> FindFirstAsync<T>(
+        IEnumerable<string> names,
+        int most,
+        Func<string, Task<T?>> find
+    )
         where T : class
     {
         var found = new List<T>();

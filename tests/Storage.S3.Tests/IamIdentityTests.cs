@@ -178,9 +178,7 @@ public sealed class IamIdentityTests(GatewayFixture gateway) : IClassFixture<Gat
         Assert.Equal(6, await CountAsync(i => PutAsync("GroupName=g0", "Group", i, 10_000)));
 
         var admin = new S3Admin(gateway.Cluster, gateway.Options, TimeProvider.System);
-        await Assert.ThrowsAsync<S3AdminException>(() =>
-            admin.CreateKeyAsync(account.Account, default).AsTask()
-        );
+        await Assert.ThrowsAsync<S3AdminException>(() => admin.CreateKeyAsync(account.Account, default).AsTask());
         await Assert.ThrowsAsync<S3AdminException>(() =>
             admin.SetPolicyAsync(account.Account, "p", Policy(Everything).PadRight(70_000), default).AsTask()
         );

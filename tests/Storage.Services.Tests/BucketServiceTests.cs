@@ -16,7 +16,8 @@ namespace Storage.Services.Tests;
 /// <summary>The services of buckets, S3 users, KMS keys and other stores, on a cluster in memory.</summary>
 public sealed class BucketServiceTests
 {
-    private const string Policy = """{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}""";
+    private const string Policy =
+        """{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}""";
 
     private static readonly Caller s_self = Caller.Self;
 
@@ -39,7 +40,14 @@ public sealed class BucketServiceTests
     private BucketService Buckets => _services.Buckets;
 
     // Gateways never run in these tests, so nothing connects to the address.
-    private static AddS3RemoteRequest Remote(string name) => new() { Name = name, Url = "http://other.test:9000", AccessKey = "key", SecretKey = "hidden" };
+    private static AddS3RemoteRequest Remote(string name) =>
+        new()
+        {
+            Name = name,
+            Url = "http://other.test:9000",
+            AccessKey = "key",
+            SecretKey = "hidden",
+        };
 
     [Theory]
     [InlineData("volumes rw")]
@@ -62,9 +70,15 @@ public sealed class BucketServiceTests
     {
         Caller gateway = Identity("s3 rw");
         await Users.CreateAsync(new() { Id = "alice" }, gateway, default);
-        Assert.Equal(ErrorCode.NotPermitted, await CodeAsync(() => _services.S3Remotes.AddAsync(Remote("far"), gateway, default)));
+        Assert.Equal(
+            ErrorCode.NotPermitted,
+            await CodeAsync(() => _services.S3Remotes.AddAsync(Remote("far"), gateway, default))
+        );
         var import = new ImportBucketsRequest("http://other.test:9000", ["photos"], null!, "us-east-1");
-        Assert.Equal(ErrorCode.NotPermitted, await CodeAsync(() => _services.BucketImports.ImportAsync(import, gateway, default).ToListAsync().AsTask()));
+        Assert.Equal(
+            ErrorCode.NotPermitted,
+            await CodeAsync(() => _services.BucketImports.ImportAsync(import, gateway, default).ToListAsync().AsTask())
+        );
         await _services.S3Remotes.AddAsync(Remote("far"), Identity("admin"), default);
     }
 
@@ -82,7 +96,10 @@ public sealed class BucketServiceTests
             foreach (Func<Task> call in AllCalls(s_self, request => Fill(request, position, text)))
             {
                 Exception? failure = await Record.ExceptionAsync(call);
-                Assert.False(failure is not null && ServiceException.CodeOf(failure) == ErrorCode.Internal, $"{failure}");
+                Assert.False(
+                    failure is not null && ServiceException.CodeOf(failure) == ErrorCode.Internal,
+                    $"{failure}"
+                );
             }
         }
     }
@@ -90,7 +107,13 @@ public sealed class BucketServiceTests
     [Fact]
     public async Task ARepeatedCreationGivesTheSameUserAndAnotherOneIsRefused()
     {
-        var request = new CreateS3UserRequest { Id = "alice", Tenant = "acme", Email = "a@acme.test", Admin = true };
+        var request = new CreateS3UserRequest
+        {
+            Id = "alice",
+            Tenant = "acme",
+            Email = "a@acme.test",
+            Admin = true,
+        };
         S3UserInfo user = await Users.CreateAsync(request, s_self, default);
         Assert.Equal(("acme$alice", true), (user.FullId, user.Admin));
         Assert.Equal(user, await Users.CreateAsync(request, s_self, default));
@@ -109,12 +132,18 @@ public sealed class BucketServiceTests
             string id = $"user{write}";
             var store = new UserStore(_cluster, new(), TimeProvider.System);
             wasCut = false;
-            S3UserInfo user = await CutAsync(() => Users.CreateAsync(new() { Id = id, Email = id + "@a.test" }, s_self, default));
+            S3UserInfo user = await CutAsync(() =>
+                Users.CreateAsync(new() { Id = id, Email = id + "@a.test" }, s_self, default)
+            );
             Assert.Equal(id, await store.FindByEmailAsync(id + "@a.test", default));
-            S3KeyPair pair = await CutAsync(() => Users.CreateKeyAsync(new() { User = id, RequestId = "1" }, s_self, default));
+            S3KeyPair pair = await CutAsync(() =>
+                Users.CreateKeyAsync(new() { User = id, RequestId = "1" }, s_self, default)
+            );
             Assert.Equal([user.Keys[0], pair], (await Users.GetAsync(new() { User = id }, s_self, default)).Keys);
             Assert.Equal(pair.SecretKey, await store.FindSecretAsync(pair.AccessKey, default));
-            await CutAsync(() => Users.RemoveKeyAsync(new() { User = id, AccessKey = user.AccessKey }, s_self, default));
+            await CutAsync(() =>
+                Users.RemoveKeyAsync(new() { User = id, AccessKey = user.AccessKey }, s_self, default)
+            );
             Assert.Null(await store.FindSecretAsync(user.AccessKey, default));
             await CutAsync(() => Users.RemoveAsync(new() { User = id }, s_self, default));
             Assert.Null(await store.FindAsync(id, default));
@@ -122,7 +151,8 @@ public sealed class BucketServiceTests
             async Task<T> CutAsync<T>(Func<Task<T>> change)
             {
                 int writes = 0;
-                _cluster.Fault = (_, _, operation) => operation.IsWrite && writes++ >= write ? ResultCode.Blocklisted : ResultCode.Ok;
+                _cluster.Fault = (_, _, operation) =>
+                    operation.IsWrite && writes++ >= write ? ResultCode.Blocklisted : ResultCode.Ok;
                 wasCut |= await Record.ExceptionAsync(change) is not null;
                 _cluster.Fault = null;
                 return await change();
@@ -139,24 +169,77 @@ public sealed class BucketServiceTests
         {
             await CreateAsync(name, name);
             await CreateAsync("aaa", name + "-2");
-            await Users.SetPolicyAsync(new() { User = "aaa", Name = name, Document = Policy }, s_self, default);
+            await Users.SetPolicyAsync(
+                new()
+                {
+                    User = "aaa",
+                    Name = name,
+                    Document = Policy,
+                },
+                s_self,
+                default
+            );
             await _services.KmsKeys.CreateAsync(new() { Id = name }, s_self, default);
             await _services.S3Remotes.AddAsync(Remote(name), s_self, default);
         }
 
-        List<S3UserPage> users = await Pages.AllAsync(token => Users.ListAsync(new() { PageSize = 2, PageToken = token }, s_self, default), page => page.NextPageToken);
+        List<S3UserPage> users = await Pages.AllAsync(
+            token => Users.ListAsync(new() { PageSize = 2, PageToken = token }, s_self, default),
+            page => page.NextPageToken
+        );
         Assert.Equal([2, 2, 1], users.Select(page => page.Users.Count));
         Assert.Equal(names, users.SelectMany(page => page.Users).Select(user => user.Id));
         Assert.DoesNotContain("secret", string.Concat(users), StringComparison.OrdinalIgnoreCase);
-        List<BucketPage> buckets = await Pages.AllAsync(token => Buckets.ListAsync(new() { PageSize = 5, PageToken = token }, s_self, default), page => page.NextPageToken);
-        Assert.Equal(names.SelectMany(name => new[] { name, name + "-2" }), buckets.SelectMany(page => page.Buckets).Select(bucket => bucket.Name));
-        List<S3UsagePage> usage = await Pages.AllAsync(token => Users.ListUsageAsync(new() { User = "aaa", PageSize = 2, PageToken = token }, s_self, default), page => page.NextPageToken);
-        Assert.Equal(["aaa", .. names.Select(name => name + "-2")], usage.SelectMany(page => page.Buckets).Select(one => one.Bucket));
-        List<S3PolicyPage> policies = await Pages.AllAsync(token => Users.ListPoliciesAsync(new() { User = "aaa", PageSize = 2, PageToken = token }, s_self, default), page => page.NextPageToken);
+        List<BucketPage> buckets = await Pages.AllAsync(
+            token => Buckets.ListAsync(new() { PageSize = 5, PageToken = token }, s_self, default),
+            page => page.NextPageToken
+        );
+        Assert.Equal(
+            names.SelectMany(name => new[] { name, name + "-2" }),
+            buckets.SelectMany(page => page.Buckets).Select(bucket => bucket.Name)
+        );
+        List<S3UsagePage> usage = await Pages.AllAsync(
+            token =>
+                Users.ListUsageAsync(
+                    new()
+                    {
+                        User = "aaa",
+                        PageSize = 2,
+                        PageToken = token,
+                    },
+                    s_self,
+                    default
+                ),
+            page => page.NextPageToken
+        );
+        Assert.Equal(
+            ["aaa", .. names.Select(name => name + "-2")],
+            usage.SelectMany(page => page.Buckets).Select(one => one.Bucket)
+        );
+        List<S3PolicyPage> policies = await Pages.AllAsync(
+            token =>
+                Users.ListPoliciesAsync(
+                    new()
+                    {
+                        User = "aaa",
+                        PageSize = 2,
+                        PageToken = token,
+                    },
+                    s_self,
+                    default
+                ),
+            page => page.NextPageToken
+        );
         Assert.Equal(names, policies.SelectMany(page => page.Policies).Select(policy => policy.Name));
-        List<KmsKeyPage> keys = await Pages.AllAsync(token => _services.KmsKeys.ListAsync(new() { PageSize = 2, PageToken = token }, s_self, default), page => page.NextPageToken);
+        List<KmsKeyPage> keys = await Pages.AllAsync(
+            token => _services.KmsKeys.ListAsync(new() { PageSize = 2, PageToken = token }, s_self, default),
+            page => page.NextPageToken
+        );
         Assert.Equal(names, keys.SelectMany(page => page.Keys).Select(key => key.Id));
-        List<S3RemotePage> stores = await Pages.AllAsync(token => _services.S3Remotes.ListAsync(new() { PageSize = 2, PageToken = token }, s_self, default), page => page.NextPageToken);
+        List<S3RemotePage> stores = await Pages.AllAsync(
+            token => _services.S3Remotes.ListAsync(new() { PageSize = 2, PageToken = token }, s_self, default),
+            page => page.NextPageToken
+        );
         Assert.Equal(names, stores.SelectMany(page => page.Remotes).Select(store => store.Name));
         Assert.DoesNotContain("hidden", string.Concat(stores), StringComparison.Ordinal);
     }
@@ -168,22 +251,55 @@ public sealed class BucketServiceTests
         await CreateAsync("alice", "photos");
         Assert.Equal(ErrorCode.Exists, await CodeAsync(() => CreateAsync("bob", "photos")));
         Assert.Equal(ErrorCode.Invalid, await CodeAsync(() => CreateAsync("bob", "Photos")));
-        Assert.Equal(ErrorCode.NotFound, await CodeAsync(() => Users.SetQuotaAsync(new() { User = "carol" }, s_self, default)));
-        Assert.Equal(ErrorCode.Refused, await CodeAsync(() => Users.RemoveAsync(new() { User = "alice" }, s_self, default)));
-        Assert.Equal(ErrorCode.Invalid, await CodeAsync(() => Buckets.SetQuotaAsync(new() { Bucket = "photos", Quota = new() { MaxObjects = -1 } }, s_self, default)));
+        Assert.Equal(
+            ErrorCode.NotFound,
+            await CodeAsync(() => Users.SetQuotaAsync(new() { User = "carol" }, s_self, default))
+        );
+        Assert.Equal(
+            ErrorCode.Refused,
+            await CodeAsync(() => Users.RemoveAsync(new() { User = "alice" }, s_self, default))
+        );
+        Assert.Equal(
+            ErrorCode.Invalid,
+            await CodeAsync(() =>
+                Buckets.SetQuotaAsync(
+                    new()
+                    {
+                        Bucket = "photos",
+                        Quota = new() { MaxObjects = -1 },
+                    },
+                    s_self,
+                    default
+                )
+            )
+        );
         await Users.CreateAsync(new() { Id = "carol" }, s_self, default);
-        await Users.SetQuotaAsync(new() { User = "carol", Quota = new() { MaxBuckets = 0 } }, s_self, default);
+        await Users.SetQuotaAsync(
+            new()
+            {
+                User = "carol",
+                Quota = new() { MaxBuckets = 0 },
+            },
+            s_self,
+            default
+        );
         Assert.Equal(ErrorCode.Full, await CodeAsync(() => CreateAsync("carol", "more")));
 
         var inside = new OperatorBuckets(_cluster, TimeProvider.System, NullLogger.Instance);
         await inside.PutAsync(new("photos", "alice"), "cat", new MemoryStream([1, 2, 3]), 3, default);
         BucketCount count = await Buckets.RecountAsync(new() { Bucket = "photos", Check = true }, s_self, default);
         Assert.Equal((1, 3, false), (count.Objects, count.Bytes, count.Differs));
-        Assert.Equal(ErrorCode.Refused, await CodeAsync(() => Buckets.RemoveAsync(new() { Bucket = "photos" }, s_self, default)));
+        Assert.Equal(
+            ErrorCode.Refused,
+            await CodeAsync(() => Buckets.RemoveAsync(new() { Bucket = "photos" }, s_self, default))
+        );
         await Buckets.RemoveObjectAsync(new() { Bucket = "photos", Key = "cat" }, s_self, default);
         await Buckets.RemoveAsync(new() { Bucket = "photos" }, s_self, default);
         await Buckets.RemoveAsync(new() { Bucket = "photos" }, s_self, default);
-        Assert.Equal(ErrorCode.NotFound, await CodeAsync(() => Buckets.RemoveAsync(new() { Bucket = "photos", MustExist = true }, s_self, default)));
+        Assert.Equal(
+            ErrorCode.NotFound,
+            await CodeAsync(() => Buckets.RemoveAsync(new() { Bucket = "photos", MustExist = true }, s_self, default))
+        );
     }
 
     [Fact]
@@ -196,12 +312,17 @@ public sealed class BucketServiceTests
         Assert.Equal(2, (await _services.KmsKeys.RotateAsync(request, s_self, default)).Version);
     }
 
-    private static async Task<ErrorCode> CodeAsync(Func<Task> call) => (await Assert.ThrowsAsync<ServiceException>(call)).Code;
+    private static async Task<ErrorCode> CodeAsync(Func<Task> call) =>
+        (await Assert.ThrowsAsync<ServiceException>(call)).Code;
 
     // Gives the text field at a position the text, and the others values that pass.
     private static void Fill(IMessage request, int position, string text)
     {
-        foreach (FieldDescriptor field in request.Descriptor.Fields.InDeclarationOrder().Where(field => field.FieldType == FieldType.String))
+        foreach (
+            FieldDescriptor field in request
+                .Descriptor.Fields.InDeclarationOrder()
+                .Where(field => field.FieldType == FieldType.String)
+        )
         {
             string usual = field.Name switch
             {
@@ -220,7 +341,12 @@ public sealed class BucketServiceTests
     private IEnumerable<Func<Task>> AllCalls(Caller caller, Action<IMessage> fill)
     {
         object[] services = [Buckets, Users, _services.KmsKeys, _services.S3Remotes];
-        foreach ((object service, MethodInfo method) in services.SelectMany(service => service.GetType().GetMethods().Select(method => (service, method))).Where(one => one.method.Name.EndsWith("Async", StringComparison.Ordinal)).OrderBy(one => one.method.Name == "RemoveAsync"))
+        foreach (
+            (object service, MethodInfo method) in services
+                .SelectMany(service => service.GetType().GetMethods().Select(method => (service, method)))
+                .Where(one => one.method.Name.EndsWith("Async", StringComparison.Ordinal))
+                .OrderBy(one => one.method.Name == "RemoveAsync")
+        )
         {
             var request = (IMessage)Activator.CreateInstance(method.GetParameters()[0].ParameterType)!;
             fill(request);
@@ -239,7 +365,9 @@ public sealed class BucketServiceTests
         string name = rights.Replace(' ', '-');
         ClusterMap map = _cluster.Map!;
         ClusterSecurity security = map.Security.With(new Entity(name, Capabilities.Parse(rights), ["key"]));
-        _cluster.Map = map.Apply(new ClusterMapIncrement { Epoch = map.Epoch.Next, Security = security.ChangesSince(map.Security) });
+        _cluster.Map = map.Apply(
+            new ClusterMapIncrement { Epoch = map.Epoch.Next, Security = security.ChangesSince(map.Security) }
+        );
         return new Caller(new Principal(name, "key"));
     }
 }

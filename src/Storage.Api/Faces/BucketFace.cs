@@ -18,11 +18,18 @@ internal sealed class BucketFace(ApiCalls calls) : BucketApi.BucketApiBase
     public override Task<BucketChange> RemoveBucket(RemoveBucketRequest request, ServerCallContext context) =>
         calls.RunAsync<RemoveBucketRequest, BucketChange>(request, context, services => services.Buckets.RemoveAsync);
 
-    public override Task<BucketChange> RemoveBucketObject(RemoveBucketObjectRequest request, ServerCallContext context) =>
-        calls.RunAsync<RemoveBucketObjectRequest, BucketChange>(request, context, services => services.Buckets.RemoveObjectAsync);
+    public override Task<BucketChange> RemoveBucketObject(
+        RemoveBucketObjectRequest request,
+        ServerCallContext context
+    ) =>
+        calls.RunAsync<RemoveBucketObjectRequest, BucketChange>(request, context, services =>
+            services.Buckets.RemoveObjectAsync
+        );
 
     public override Task<S3QuotaChange> SetBucketQuota(SetBucketQuotaRequest request, ServerCallContext context) =>
-        calls.RunAsync<SetBucketQuotaRequest, S3QuotaChange>(request, context, services => services.Buckets.SetQuotaAsync);
+        calls.RunAsync<SetBucketQuotaRequest, S3QuotaChange>(request, context, services =>
+            services.Buckets.SetQuotaAsync
+        );
 
     public override Task<BucketCount> RecountBucket(RecountBucketRequest request, ServerCallContext context) =>
         calls.RunAsync<RecountBucketRequest, BucketCount>(request, context, services => services.Buckets.RecountAsync);

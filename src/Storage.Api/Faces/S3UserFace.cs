@@ -29,13 +29,17 @@ internal sealed class S3UserFace(ApiCalls calls) : S3UserApi.S3UserApiBase
         calls.RunAsync<SetS3PolicyRequest, Empty>(request, context, services => services.S3Users.SetPolicyAsync);
 
     public override Task<S3PolicyPage> ListS3Policies(ListS3PoliciesRequest request, ServerCallContext context) =>
-        calls.RunAsync<ListS3PoliciesRequest, S3PolicyPage>(request, context, services => services.S3Users.ListPoliciesAsync);
+        calls.RunAsync<ListS3PoliciesRequest, S3PolicyPage>(request, context, services =>
+            services.S3Users.ListPoliciesAsync
+        );
 
     public override Task<Empty> RemoveS3Policy(RemoveS3PolicyRequest request, ServerCallContext context) =>
         calls.RunAsync<RemoveS3PolicyRequest, Empty>(request, context, services => services.S3Users.RemovePolicyAsync);
 
     public override Task<S3QuotaChange> SetS3UserQuota(SetS3UserQuotaRequest request, ServerCallContext context) =>
-        calls.RunAsync<SetS3UserQuotaRequest, S3QuotaChange>(request, context, services => services.S3Users.SetQuotaAsync);
+        calls.RunAsync<SetS3UserQuotaRequest, S3QuotaChange>(request, context, services =>
+            services.S3Users.SetQuotaAsync
+        );
 
     public override Task<S3UsagePage> ListS3Usage(ListS3UsageRequest request, ServerCallContext context) =>
         calls.RunAsync<ListS3UsageRequest, S3UsagePage>(request, context, services => services.S3Users.ListUsageAsync);

@@ -32,7 +32,8 @@ internal sealed class ImportProgressView : IDisposable
             if (_copying is null)
             {
                 _copying = new Progress("importing " + bucket);
-                Say(bucket,
+                Say(
+                    bucket,
                     now.HasGaps
                         ? $"some of the {now.Objects} objects could not be listed, so clients would miss them here. "
                             + "The data of the others follows."

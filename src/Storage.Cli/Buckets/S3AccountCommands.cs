@@ -37,7 +37,8 @@ internal static class S3AccountCommands
                     "Ends the use of a key: its objects cannot be read, 10 seconds later, until it is enabled.",
                     (keys, id, caller, cancellation) => keys.DisableAsync(new() { Id = id }, caller, cancellation)
                 ),
-                ChangeEncryptionKey("enable", "Lets a key be used again.", (keys, id, caller, cancellation) => keys.EnableAsync(new() { Id = id }, caller, cancellation)
+                ChangeEncryptionKey("enable", "Lets a key be used again.", (keys, id, caller, cancellation) =>
+                    keys.EnableAsync(new() { Id = id }, caller, cancellation)
                 )
             ),
             S3QuotaCommand.Build(),
@@ -49,12 +50,17 @@ internal static class S3AccountCommands
     private static Verb CreateKey()
     {
         Argument<string> user = User();
-        return new Verb("create", "Gives a user another key pair.", "storage s3 key create alice") { user }.Does(async (run, cancellation) =>
-{
-var request = new CreateS3KeyRequest { User = run.Get(user) };
-S3KeyPair pair = await run.CallAsync((services, caller) => services.S3Users.CreateKeyAsync(request, caller, cancellation), cancellation);
-run.Print(pair, $"access key: {pair.AccessKey}\nsecret key: {pair.SecretKey}");
-});
+        return new Verb("create", "Gives a user another key pair.", "storage s3 key create alice") { user }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new CreateS3KeyRequest { User = run.Get(user) };
+                S3KeyPair pair = await run.CallAsync(
+                    (services, caller) => services.S3Users.CreateKeyAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(pair, $"access key: {pair.AccessKey}\nsecret key: {pair.SecretKey}");
+            }
+        );
     }
 
     private static Verb RemoveKey()
@@ -65,11 +71,21 @@ run.Print(pair, $"access key: {pair.AccessKey}\nsecret key: {pair.SecretKey}");
         {
             user,
             key,
-        }.Does(async (run, cancellation) =>
-{
-var request = new RemoveS3KeyRequest { User = run.Get(user), AccessKey = run.Get(key), MustExist = true };
-await run.CallAsync((services, caller) => services.S3Users.RemoveKeyAsync(request, caller, cancellation), cancellation);
-});
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveS3KeyRequest
+                {
+                    User = run.Get(user),
+                    AccessKey = run.Get(key),
+                    MustExist = true,
+                };
+                await run.CallAsync(
+                    (services, caller) => services.S3Users.RemoveKeyAsync(request, caller, cancellation),
+                    cancellation
+                );
+            }
+        );
     }
 
     private static Verb SetPolicy()
@@ -82,40 +98,79 @@ await run.CallAsync((services, caller) => services.S3Users.RemoveKeyAsync(reques
             user,
             name,
             file,
-        }.Does(async (run, cancellation) =>
-{
-var request = new SetS3PolicyRequest { User = run.Get(user), Name = run.Get(name), Document = UserText.Decode(UserText.ReadFile(run.Get(file))) };
-await run.CallAsync((services, caller) => services.S3Users.SetPolicyAsync(request, caller, cancellation), cancellation);
-});
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new SetS3PolicyRequest
+                {
+                    User = run.Get(user),
+                    Name = run.Get(name),
+                    Document = UserText.Decode(UserText.ReadFile(run.Get(file))),
+                };
+                await run.CallAsync(
+                    (services, caller) => services.S3Users.SetPolicyAsync(request, caller, cancellation),
+                    cancellation
+                );
+            }
+        );
     }
 
     private static Verb ListPolicies()
     {
         Argument<string> user = User();
-        return new Verb("ls", "A user's policies.", "storage s3 policy ls alice") { user }.Does(async (run, cancellation) =>
-{
-List<S3Policy> policies = await run.ListAllAsync((services, caller, token) => services.S3Users.ListPoliciesAsync(new() { User = run.Get(user), PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Policies, page => page.NextPageToken, cancellation);
-if (run.Json)
-{
-Console.Out.WriteLine(MessageJson.WriteDocuments(policies.Select(policy => (policy.Name, policy.Document))));
-return;
-}
+        return new Verb("ls", "A user's policies.", "storage s3 policy ls alice") { user }.Does(
+            async (run, cancellation) =>
+            {
+                List<S3Policy> policies = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.S3Users.ListPoliciesAsync(
+                            new()
+                            {
+                                User = run.Get(user),
+                                PageSize = Pages.Largest,
+                                PageToken = token,
+                            },
+                            caller,
+                            cancellation
+                        ),
+                    page => page.Policies,
+                    page => page.NextPageToken,
+                    cancellation
+                );
+                if (run.Json)
+                {
+                    Console.Out.WriteLine(
+                        MessageJson.WriteDocuments(policies.Select(policy => (policy.Name, policy.Document)))
+                    );
+                    return;
+                }
 
-Table table = Terminal.Table("NAME", "POLICY");
-policies.ForEach(policy => table.Row(policy.Name, policy.Document));
-run.Out.Write(table);
-});
+                Table table = Terminal.Table("NAME", "POLICY");
+                policies.ForEach(policy => table.Row(policy.Name, policy.Document));
+                run.Out.Write(table);
+            }
+        );
     }
 
     private static Verb RemovePolicy()
     {
         Argument<string> user = User();
         var name = new Argument<string>("NAME") { Description = "The policy's name." };
-        return new Verb("rm", "Takes a policy from a user.", "storage s3 policy rm alice read-all") { user, name }.Does(async (run, cancellation) =>
-{
-var request = new RemoveS3PolicyRequest { User = run.Get(user), Name = run.Get(name), MustExist = true };
-await run.CallAsync((services, caller) => services.S3Users.RemovePolicyAsync(request, caller, cancellation), cancellation);
-});
+        return new Verb("rm", "Takes a policy from a user.", "storage s3 policy rm alice read-all") { user, name }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveS3PolicyRequest
+                {
+                    User = run.Get(user),
+                    Name = run.Get(name),
+                    MustExist = true,
+                };
+                await run.CallAsync(
+                    (services, caller) => services.S3Users.RemovePolicyAsync(request, caller, cancellation),
+                    cancellation
+                );
+            }
+        );
     }
 
     private static Verb CreateEncryptionKey()
@@ -125,24 +180,46 @@ await run.CallAsync((services, caller) => services.S3Users.RemovePolicyAsync(req
             Description = "Its id; a random one without.",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        return new Verb("create", "Makes a key.", "storage s3 kms create invoices") { id }.Does(async (run, cancellation) =>
-{
-var request = new CreateKmsKeyRequest { Exclusive = true };
-if (run.Get(id) is { } given)
-{
-request.Id = given;
-}
+        return new Verb("create", "Makes a key.", "storage s3 kms create invoices") { id }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new CreateKmsKeyRequest { Exclusive = true };
+                if (run.Get(id) is { } given)
+                {
+                    request.Id = given;
+                }
 
-Print(run, [await run.CallAsync((services, caller) => services.KmsKeys.CreateAsync(request, caller, cancellation), cancellation)]);
-});
+                Print(
+                    run,
+                    [
+                        await run.CallAsync(
+                            (services, caller) => services.KmsKeys.CreateAsync(request, caller, cancellation),
+                            cancellation
+                        ),
+                    ]
+                );
+            }
+        );
     }
 
     private static Verb ListEncryptionKeys() =>
-        new Verb("ls", "All keys.", "storage s3 kms ls").Does(async (run, cancellation) =>
-{
-List<KmsKey> keys = await run.ListAllAsync((services, caller, token) => services.KmsKeys.ListAsync(new() { PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Keys, page => page.NextPageToken, cancellation);
-Print(run, keys);
-});
+        new Verb("ls", "All keys.", "storage s3 kms ls").Does(
+            async (run, cancellation) =>
+            {
+                List<KmsKey> keys = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.KmsKeys.ListAsync(
+                            new() { PageSize = Pages.Largest, PageToken = token },
+                            caller,
+                            cancellation
+                        ),
+                    page => page.Keys,
+                    page => page.NextPageToken,
+                    cancellation
+                );
+                Print(run, keys);
+            }
+        );
 
     private static Verb ChangeEncryptionKey(
         string name,
@@ -151,22 +228,33 @@ Print(run, keys);
     )
     {
         var id = new Argument<string>("KEY") { Description = "The key's id." };
-        return new Verb(name, description, $"storage s3 kms {name} invoices") { id }.Does(async (run, cancellation) =>
-{
-KmsKey key = await run.CallAsync((services, caller) => change(services.KmsKeys, run.Get(id), caller, cancellation), cancellation);
-Print(run, [key]);
-});
+        return new Verb(name, description, $"storage s3 kms {name} invoices") { id }.Does(
+            async (run, cancellation) =>
+            {
+                KmsKey key = await run.CallAsync(
+                    (services, caller) => change(services.KmsKeys, run.Get(id), caller, cancellation),
+                    cancellation
+                );
+                Print(run, [key]);
+            }
+        );
     }
 
-private static void Print(Invocation run, List<KmsKey> keys) =>
-run.Print(keys, console =>
-{
-Table table = Terminal.Table("KEY", "CREATED", "STATE", "VERSION");
-foreach (KmsKey key in keys)
-{
-table.Row(key.Id, DateTimeOffset.Parse(key.Created, CultureInfo.InvariantCulture).ToString("u", CultureInfo.InvariantCulture), key.Enabled ? "enabled" : "disabled", key.Version);
-}
+    private static void Print(Invocation run, List<KmsKey> keys) => run.Print(keys, console =>
+        {
+            Table table = Terminal.Table("KEY", "CREATED", "STATE", "VERSION");
+            foreach (KmsKey key in keys)
+            {
+                table.Row(
+                    key.Id,
+                    DateTimeOffset
+                        .Parse(key.Created, CultureInfo.InvariantCulture)
+                        .ToString("u", CultureInfo.InvariantCulture),
+                    key.Enabled ? "enabled" : "disabled",
+                    key.Version
+                );
+            }
 
-console.Write(table);
-});
+            console.Write(table);
+        });
 }

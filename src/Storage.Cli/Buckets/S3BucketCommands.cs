@@ -23,48 +23,92 @@ internal static class S3BucketCommands
         );
 
     private static Verb List() =>
-        new Verb("ls", "All buckets, with their owners.", "storage s3 bucket ls").Does(async (run, cancellation) =>
-{
-List<BucketInfo> buckets = await run.ListAllAsync((services, caller, token) => services.Buckets.ListAsync(new() { PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Buckets, page => page.NextPageToken, cancellation);
-run.Print(buckets, console =>
-{
-Table table = Terminal.Table("NAME", "OWNER", "CREATED");
-foreach (BucketInfo bucket in buckets)
-{
-table.Row(bucket.Name, bucket.Owner, bucket.Created);
-}
+        new Verb("ls", "All buckets, with their owners.", "storage s3 bucket ls").Does(
+            async (run, cancellation) =>
+            {
+                List<BucketInfo> buckets = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Buckets.ListAsync(
+                            new() { PageSize = Pages.Largest, PageToken = token },
+                            caller,
+                            cancellation
+                        ),
+                    page => page.Buckets,
+                    page => page.NextPageToken,
+                    cancellation
+                );
+                run.Print(buckets, console =>
+                {
+                    Table table = Terminal.Table("NAME", "OWNER", "CREATED");
+                    foreach (BucketInfo bucket in buckets)
+                    {
+                        table.Row(bucket.Name, bucket.Owner, bucket.Created);
+                    }
 
-console.Write(table);
-});
-});
+                    console.Write(table);
+                });
+            }
+        );
 
     private static Verb Create()
     {
         var owner = new Option<string>("--owner") { Description = "The user whose it is.", Required = true };
-        return new Verb("create", "Creates a bucket.", "storage s3 bucket create photos --owner alice") { s_bucket, owner }.Does(async (run, cancellation) =>
-{
-var request = new CreateBucketRequest { Bucket = run.Get(s_bucket), Owner = run.Get(owner) };
-BucketChange change = await run.CallAsync((services, caller) => services.Buckets.CreateAsync(request, caller, cancellation), cancellation);
-run.Print(change, $"bucket {change.Bucket} belongs to {change.Owner}");
-});
+        return new Verb("create", "Creates a bucket.", "storage s3 bucket create photos --owner alice")
+        {
+            s_bucket,
+            owner,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new CreateBucketRequest { Bucket = run.Get(s_bucket), Owner = run.Get(owner) };
+                BucketChange change = await run.CallAsync(
+                    (services, caller) => services.Buckets.CreateAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(change, $"bucket {change.Bucket} belongs to {change.Owner}");
+            }
+        );
     }
 
     private static Verb Remove() =>
-        new Verb("rm", "Removes an empty bucket.", "storage s3 bucket rm photos") { s_bucket }.Does(async (run, cancellation) =>
-{
-var request = new RemoveBucketRequest { Bucket = run.Get(s_bucket), MustExist = true };
-BucketChange change = await run.CallAsync((services, caller) => services.Buckets.RemoveAsync(request, caller, cancellation), cancellation);
-run.Print(change, $"bucket {change.Bucket} removed");
-});
+        new Verb("rm", "Removes an empty bucket.", "storage s3 bucket rm photos") { s_bucket }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveBucketRequest { Bucket = run.Get(s_bucket), MustExist = true };
+                BucketChange change = await run.CallAsync(
+                    (services, caller) => services.Buckets.RemoveAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(change, $"bucket {change.Bucket} removed");
+            }
+        );
 
     private static Verb RemoveObject()
     {
         var key = new Argument<string>("KEY") { Description = "The object." };
-        return new Verb("rm-object", "Removes an object; for good, unless its bucket keeps versions.", "storage s3 bucket rm-object photos cat.jpg") { s_bucket, key }.Does(async (run, cancellation) =>
-{
-var request = new RemoveBucketObjectRequest { Bucket = run.Get(s_bucket), Key = run.Get(key), MustExist = true };
-BucketChange change = await run.CallAsync((services, caller) => services.Buckets.RemoveObjectAsync(request, caller, cancellation), cancellation);
-run.Print(change, $"object {request.Key} removed");
-});
+        return new Verb(
+            "rm-object",
+            "Removes an object; for good, unless its bucket keeps versions.",
+            "storage s3 bucket rm-object photos cat.jpg"
+        )
+        {
+            s_bucket,
+            key,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveBucketObjectRequest
+                {
+                    Bucket = run.Get(s_bucket),
+                    Key = run.Get(key),
+                    MustExist = true,
+                };
+                BucketChange change = await run.CallAsync(
+                    (services, caller) => services.Buckets.RemoveObjectAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(change, $"object {request.Key} removed");
+            }
+        );
     }
 }

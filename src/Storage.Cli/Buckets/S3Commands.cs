@@ -46,37 +46,78 @@ internal static class S3Commands
             email,
             tenant,
             admin,
-        }.Does(async (run, cancellation) =>
-{
-var request = new CreateS3UserRequest { Id = run.Get(id), DisplayName = run.Get(display) ?? "", Email = run.Get(email) ?? "", Tenant = run.Get(tenant) ?? "", Admin = run.Get(admin), Exclusive = true };
-Print(run, await run.CallAsync((services, caller) => services.S3Users.CreateAsync(request, caller, cancellation), cancellation));
-});
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new CreateS3UserRequest
+                {
+                    Id = run.Get(id),
+                    DisplayName = run.Get(display) ?? "",
+                    Email = run.Get(email) ?? "",
+                    Tenant = run.Get(tenant) ?? "",
+                    Admin = run.Get(admin),
+                    Exclusive = true,
+                };
+                Print(
+                    run,
+                    await run.CallAsync(
+                        (services, caller) => services.S3Users.CreateAsync(request, caller, cancellation),
+                        cancellation
+                    )
+                );
+            }
+        );
     }
 
     private static Verb List() =>
-        new Verb("ls", "All users.", "storage s3 user ls").Does(async (run, cancellation) =>
-{
-List<S3UserInfo> users = await run.ListAllAsync((services, caller, token) => services.S3Users.ListAsync(new() { PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Users, page => page.NextPageToken, cancellation);
-run.Print(users, console =>
-{
-Table table = Terminal.Table("ID", "NAME", "E-MAIL", "ACCESS KEYS");
-foreach (S3UserInfo user in users)
-{
-table.Row(user.FullId, user.DisplayName, user.Email, string.Join(' ', user.Keys.Select(key => key.AccessKey)));
-}
+        new Verb("ls", "All users.", "storage s3 user ls").Does(
+            async (run, cancellation) =>
+            {
+                List<S3UserInfo> users = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.S3Users.ListAsync(
+                            new() { PageSize = Pages.Largest, PageToken = token },
+                            caller,
+                            cancellation
+                        ),
+                    page => page.Users,
+                    page => page.NextPageToken,
+                    cancellation
+                );
+                run.Print(users, console =>
+                {
+                    Table table = Terminal.Table("ID", "NAME", "E-MAIL", "ACCESS KEYS");
+                    foreach (S3UserInfo user in users)
+                    {
+                        table.Row(
+                            user.FullId,
+                            user.DisplayName,
+                            user.Email,
+                            string.Join(' ', user.Keys.Select(key => key.AccessKey))
+                        );
+                    }
 
-console.Write(table);
-});
-});
+                    console.Write(table);
+                });
+            }
+        );
 
     private static Verb Info()
     {
         Argument<string> id = Id();
-        return new Verb("info", "A user with its keys.", "storage s3 user info alice") { id }.Does(async (run, cancellation) =>
-{
-var request = new GetS3UserRequest { User = run.Get(id) };
-Print(run, await run.CallAsync((services, caller) => services.S3Users.GetAsync(request, caller, cancellation), cancellation));
-});
+        return new Verb("info", "A user with its keys.", "storage s3 user info alice") { id }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new GetS3UserRequest { User = run.Get(id) };
+                Print(
+                    run,
+                    await run.CallAsync(
+                        (services, caller) => services.S3Users.GetAsync(request, caller, cancellation),
+                        cancellation
+                    )
+                );
+            }
+        );
     }
 
     private static Verb Remove()
@@ -85,19 +126,23 @@ Print(run, await run.CallAsync((services, caller) => services.S3Users.GetAsync(r
         return new Verb("rm", "Removes a user who owns no buckets, and its keys.", "storage s3 user rm alice")
         {
             id,
-        }.Does(async (run, cancellation) =>
-{
-var request = new RemoveS3UserRequest { User = run.Get(id), MustExist = true };
-await run.CallAsync((services, caller) => services.S3Users.RemoveAsync(request, caller, cancellation), cancellation);
-if (!run.Json)
-{
-run.Out.WriteLine($"user {request.User} removed");
-}
-});
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveS3UserRequest { User = run.Get(id), MustExist = true };
+                await run.CallAsync(
+                    (services, caller) => services.S3Users.RemoveAsync(request, caller, cancellation),
+                    cancellation
+                );
+                if (!run.Json)
+                {
+                    run.Out.WriteLine($"user {request.User} removed");
+                }
+            }
+        );
     }
 
-    private static void Print(Invocation run, S3UserInfo user) =>
-        run.Print(user, console =>
+    private static void Print(Invocation run, S3UserInfo user) => run.Print(user, console =>
         {
             console.WriteLine($"user {user.FullId} ({user.DisplayName})");
             foreach (S3KeyPair key in user.Keys)

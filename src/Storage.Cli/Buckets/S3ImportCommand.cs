@@ -45,30 +45,51 @@ internal static class S3ImportCommand
             credentials,
             region,
             unverified,
-        }.Does(async (run, cancellation) =>
-{
-var profile = new AwsProfile(run.Get(credentials));
-using var progress = new ImportProgressView();
-var request = new ImportBucketsRequest(run.Get(address), run.Get(buckets) ?? [], profile.FindKeys(TimeProvider.System), OtherStore.ReadRegion(run, region, profile))
-{ To = run.Get(to), User = run.Get(user), AcceptUnverified = run.Get(unverified), Progress = progress.Show, Notice = (bucket, text) => Console.Error.WriteLine($"{bucket}: {text}") };
-List<BucketImport> results = await run.CallAsync(async (services, caller) =>
-{
-List<BucketImport> ended = [];
-await foreach (BucketImport result in services.BucketImports.ImportAsync(request, caller, cancellation))
-{
-progress.EndBucket();
-Show(run, result);
-ended.Add(result);
-}
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var profile = new AwsProfile(run.Get(credentials));
+                using var progress = new ImportProgressView();
+                var request = new ImportBucketsRequest(
+                    run.Get(address),
+                    run.Get(buckets) ?? [],
+                    profile.FindKeys(TimeProvider.System),
+                    OtherStore.ReadRegion(run, region, profile)
+                )
+                {
+                    To = run.Get(to),
+                    User = run.Get(user),
+                    AcceptUnverified = run.Get(unverified),
+                    Progress = progress.Show,
+                    Notice = (bucket, text) => Console.Error.WriteLine($"{bucket}: {text}"),
+                };
+                List<BucketImport> results = await run.CallAsync(
+                    async (services, caller) =>
+                    {
+                        List<BucketImport> ended = [];
+                        await foreach (
+                            BucketImport result in services.BucketImports.ImportAsync(request, caller, cancellation)
+                        )
+                        {
+                            progress.EndBucket();
+                            Show(run, result);
+                            ended.Add(result);
+                        }
 
-return ended;
-}, cancellation);
-run.Print(results, _ => { }); // the text was shown bucket by bucket
-if (results.Any(result => !result.Complete))
-{
-throw new OperatorException("not everything is here. Keep the other store, remove the causes that are named above, and " + "start the command again.");
-}
-});
+                        return ended;
+                    },
+                    cancellation
+                );
+                run.Print(results, _ => { }); // the text was shown bucket by bucket
+                if (results.Any(result => !result.Complete))
+                {
+                    throw new OperatorException(
+                        "not everything is here. Keep the other store, remove the causes that are named above, and "
+                            + "start the command again."
+                    );
+                }
+            }
+        );
     }
 
     private static void Show(Invocation run, BucketImport result)

@@ -15,7 +15,10 @@ internal static class S3Listings
         CancellationToken cancellation
     )
     {
-        List<TPage> pages = await run.CallAsync((services, caller) => Pages.AllAsync(token => fetch(services, caller, token), nextToken), cancellation);
+        List<TPage> pages = await run.CallAsync(
+            (services, caller) => Pages.AllAsync(token => fetch(services, caller, token), nextToken),
+            cancellation
+        );
         return [.. pages.SelectMany(entries)];
     }
 }

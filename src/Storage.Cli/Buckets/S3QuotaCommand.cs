@@ -31,23 +31,44 @@ internal static class S3QuotaCommand
             size,
             objects,
             buckets,
-        }.Does(async (run, cancellation) =>
-{
-var quota = new S3Limits { MaxBytes = run.Get(size) is { } text ? Amount.ParseBytes(text) : null, MaxObjects = run.Get(objects), MaxBuckets = run.Get(buckets) };
-S3QuotaChange change = (run.Get(user), run.Get(bucket)) switch
-{
-({ } name, null) => await run.CallAsync((services, caller) => services.S3Users.SetQuotaAsync(new() { User = name, Quota = quota }, caller, cancellation), cancellation),
-(null, { } name) => await run.CallAsync((services, caller) => services.Buckets.SetQuotaAsync(new() { Bucket = name, Quota = quota }, caller, cancellation), cancellation),
-_ => throw new OperatorException("name either a --user or a --bucket."),
-};
-Print(run, change);
-});
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var quota = new S3Limits
+                {
+                    MaxBytes = run.Get(size) is { } text ? Amount.ParseBytes(text) : null,
+                    MaxObjects = run.Get(objects),
+                    MaxBuckets = run.Get(buckets),
+                };
+                S3QuotaChange change = (run.Get(user), run.Get(bucket)) switch
+                {
+                    ({ } name, null) => await run.CallAsync(
+                        (services, caller) =>
+                            services.S3Users.SetQuotaAsync(new() { User = name, Quota = quota }, caller, cancellation),
+                        cancellation
+                    ),
+                    (null, { } name) => await run.CallAsync(
+                        (services, caller) =>
+                            services.Buckets.SetQuotaAsync(
+                                new() { Bucket = name, Quota = quota },
+                                caller,
+                                cancellation
+                            ),
+                        cancellation
+                    ),
+                    _ => throw new OperatorException("name either a --user or a --bucket."),
+                };
+                Print(run, change);
+            }
+        );
     }
 
     private static void Print(Invocation run, S3QuotaChange change)
     {
         string subject = change.HasUser ? "user " + change.User : "bucket " + change.Bucket;
-        string before = change.Quota.Equals(change.PreviousQuota) ? "as before" : "was: " + S3Fields.QuotaOf(change.PreviousQuota).Describe();
+        string before = change.Quota.Equals(change.PreviousQuota)
+            ? "as before"
+            : "was: " + S3Fields.QuotaOf(change.PreviousQuota).Describe();
         run.Print(change, $"quota of {subject}: {S3Fields.QuotaOf(change.Quota).Describe()} ({before})");
     }
 }

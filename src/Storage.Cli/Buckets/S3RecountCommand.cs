@@ -24,16 +24,24 @@ internal static class S3RecountCommand
         {
             bucket,
             check,
-        }.Does(async (run, cancellation) =>
-{
-var request = new RecountBucketRequest { Bucket = run.Get(bucket), Check = run.Get(check) };
-BucketCount count = await run.CallAsync("counting " + request.Bucket, (services, caller) => services.Buckets.RecountAsync(request, caller, cancellation), cancellation);
-Print(run, count, isCorrected: !request.Check);
-if (request.Check && count.Differs)
-{
-throw new OperatorException($"the counters differ from the index; correct them: storage s3 bucket recount {count.Bucket}");
-}
-});
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RecountBucketRequest { Bucket = run.Get(bucket), Check = run.Get(check) };
+                BucketCount count = await run.CallAsync(
+                    "counting " + request.Bucket,
+                    (services, caller) => services.Buckets.RecountAsync(request, caller, cancellation),
+                    cancellation
+                );
+                Print(run, count, isCorrected: !request.Check);
+                if (request.Check && count.Differs)
+                {
+                    throw new OperatorException(
+                        $"the counters differ from the index; correct them: storage s3 bucket recount {count.Bucket}"
+                    );
+                }
+            }
+        );
     }
 
     private static void Print(Invocation run, BucketCount count, bool isCorrected)
@@ -42,7 +50,8 @@ throw new OperatorException($"the counters differ from the index; correct them: 
         {
             { CountedObjects: null } => isCorrected ? "it has counters from now on" : "it has no counters yet",
             { Differs: false } => "its counters are right",
-            _ => $"its counters {(isCorrected ? "were corrected from" : "say")} " + TextOf(count.CountedObjects, count.CountedBytes),
+            _ => $"its counters {(isCorrected ? "were corrected from" : "say")} "
+                + TextOf(count.CountedObjects, count.CountedBytes),
         };
         run.Print(count, $"bucket {count.Bucket} holds {TextOf(count.Objects, count.Bytes)}; {counters}");
     }

@@ -42,47 +42,80 @@ internal static class S3RemoteCommands
             everybody,
             credentials,
             region,
-        }.Does(async (run, cancellation) =>
-{
-var profile = new AwsProfile(run.Get(credentials));
-StoreKeys keys = await OtherStore.ReadKeysAsync(profile, cancellation);
-var request = new AddS3RemoteRequest { Name = run.Get(name), Url = run.Get(address), Region = OtherStore.ReadRegion(run, region, profile), AllUsers = run.Get(everybody), AccessKey = keys.AccessKey, SecretKey = keys.SecretKey };
-if (run.Get(user) is { } only)
-{
-request.User = only;
-}
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var profile = new AwsProfile(run.Get(credentials));
+                StoreKeys keys = await OtherStore.ReadKeysAsync(profile, cancellation);
+                var request = new AddS3RemoteRequest
+                {
+                    Name = run.Get(name),
+                    Url = run.Get(address),
+                    Region = OtherStore.ReadRegion(run, region, profile),
+                    AllUsers = run.Get(everybody),
+                    AccessKey = keys.AccessKey,
+                    SecretKey = keys.SecretKey,
+                };
+                if (run.Get(user) is { } only)
+                {
+                    request.User = only;
+                }
 
-S3Remote store = await run.CallAsync((services, caller) => services.S3Remotes.AddAsync(request, caller, cancellation), cancellation);
-if (store is { User: null, AllUsers: false })
-{
-await Console.Error.WriteLineAsync("The first user whose rule names this store gets it, and can then write to every " + "bucket that its keys reach. To choose, add the store again with --user.");
-}
-});
+                S3Remote store = await run.CallAsync(
+                    (services, caller) => services.S3Remotes.AddAsync(request, caller, cancellation),
+                    cancellation
+                );
+                if (store is { User: null, AllUsers: false })
+                {
+                    await Console.Error.WriteLineAsync(
+                        "The first user whose rule names this store gets it, and can then write to every "
+                            + "bucket that its keys reach. To choose, add the store again with --user."
+                    );
+                }
+            }
+        );
     }
 
     private static Verb List() =>
-        new Verb("ls", "All such stores.", "storage s3 remote ls").Does(async (run, cancellation) =>
-{
-List<S3Remote> stores = await run.ListAllAsync((services, caller, token) => services.S3Remotes.ListAsync(new() { PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Remotes, page => page.NextPageToken, cancellation);
-run.Print(stores, console =>
-{
-Table table = Terminal.Table("NAME", "URL", "USER");
-foreach (S3Remote store in stores)
-{
-table.Row(store.Name, store.Url, store.User ?? (store.AllUsers ? "(all)" : "(the first)"));
-}
+        new Verb("ls", "All such stores.", "storage s3 remote ls").Does(
+            async (run, cancellation) =>
+            {
+                List<S3Remote> stores = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.S3Remotes.ListAsync(
+                            new() { PageSize = Pages.Largest, PageToken = token },
+                            caller,
+                            cancellation
+                        ),
+                    page => page.Remotes,
+                    page => page.NextPageToken,
+                    cancellation
+                );
+                run.Print(stores, console =>
+                {
+                    Table table = Terminal.Table("NAME", "URL", "USER");
+                    foreach (S3Remote store in stores)
+                    {
+                        table.Row(store.Name, store.Url, store.User ?? (store.AllUsers ? "(all)" : "(the first)"));
+                    }
 
-console.Write(table);
-});
-});
+                    console.Write(table);
+                });
+            }
+        );
 
     private static Verb Remove()
     {
         Argument<string> name = Name();
-        return new Verb("rm", "Takes a store away.", "storage s3 remote rm backup") { name }.Does(async (run, cancellation) =>
-{
-var request = new RemoveS3RemoteRequest { Name = run.Get(name), MustExist = true };
-await run.CallAsync((services, caller) => services.S3Remotes.RemoveAsync(request, caller, cancellation), cancellation);
-});
+        return new Verb("rm", "Takes a store away.", "storage s3 remote rm backup") { name }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveS3RemoteRequest { Name = run.Get(name), MustExist = true };
+                await run.CallAsync(
+                    (services, caller) => services.S3Remotes.RemoveAsync(request, caller, cancellation),
+                    cancellation
+                );
+            }
+        );
     }
 }

@@ -26,22 +26,62 @@ internal static class S3UsageCommand
         {
             user,
             Month,
-        }.Does(async (run, cancellation) =>
-{
-string month = MonthOf(run).ToString("yyyy-MM", CultureInfo.InvariantCulture);
-List<S3BucketUsage> buckets = await run.ListAllAsync((services, caller, token) => services.S3Users.ListUsageAsync(new() { User = run.Get(user), Month = month, PageSize = Pages.Largest, PageToken = token }, caller, cancellation), page => page.Buckets, page => page.NextPageToken, cancellation);
-run.Print(buckets, console => console.Write(TableOf(buckets)));
-});
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string month = MonthOf(run).ToString("yyyy-MM", CultureInfo.InvariantCulture);
+                List<S3BucketUsage> buckets = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.S3Users.ListUsageAsync(
+                            new()
+                            {
+                                User = run.Get(user),
+                                Month = month,
+                                PageSize = Pages.Largest,
+                                PageToken = token,
+                            },
+                            caller,
+                            cancellation
+                        ),
+                    page => page.Buckets,
+                    page => page.NextPageToken,
+                    cancellation
+                );
+                run.Print(buckets, console => console.Write(TableOf(buckets)));
+            }
+        );
     }
 
     private static Table TableOf(List<S3BucketUsage> buckets)
     {
-        Table table = Terminal.Table("BUCKET", ">OBJECTS", ">SIZE", ">READS", ">WRITES", ">LISTS", ">DELETES", ">IN", ">OUT", ">GIB-HOURS");
+        Table table = Terminal.Table(
+            "BUCKET",
+            ">OBJECTS",
+            ">SIZE",
+            ">READS",
+            ">WRITES",
+            ">LISTS",
+            ">DELETES",
+            ">IN",
+            ">OUT",
+            ">GIB-HOURS"
+        );
         buckets.ForEach(bucket => AddRow(table, bucket.Bucket, [bucket]));
         AddRow(table, "(all)", buckets);
         return table;
     }
 
     private static void AddRow(Table table, string name, List<S3BucketUsage> buckets) =>
-        table.Row(name, Amount.Count(buckets.Sum(one => one.Objects)), Amount.Bytes(buckets.Sum(one => one.Bytes)), Amount.Count(buckets.Sum(one => one.Reads)), Amount.Count(buckets.Sum(one => one.Writes)), Amount.Count(buckets.Sum(one => one.Lists)), Amount.Count(buckets.Sum(one => one.Deletes)), Amount.Bytes(buckets.Sum(one => one.BytesIn)), Amount.Bytes(buckets.Sum(one => one.BytesOut)), buckets.Sum(one => one.GibHours).ToString("0.000", CultureInfo.InvariantCulture));
+        table.Row(
+            name,
+            Amount.Count(buckets.Sum(one => one.Objects)),
+            Amount.Bytes(buckets.Sum(one => one.Bytes)),
+            Amount.Count(buckets.Sum(one => one.Reads)),
+            Amount.Count(buckets.Sum(one => one.Writes)),
+            Amount.Count(buckets.Sum(one => one.Lists)),
+            Amount.Count(buckets.Sum(one => one.Deletes)),
+            Amount.Bytes(buckets.Sum(one => one.BytesIn)),
+            Amount.Bytes(buckets.Sum(one => one.BytesOut)),
+            buckets.Sum(one => one.GibHours).ToString("0.000", CultureInfo.InvariantCulture)
+        );
 }

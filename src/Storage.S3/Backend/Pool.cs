@@ -205,8 +205,14 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
     }
 
     /// <summary>The same in ordinal order, without the names up to <paramref name="after"/>.</summary>
-    internal async ValueTask<IEnumerable<string>> ListNamesAfterAsync(string prefix, string after, CancellationToken cancellation) =>
-        (await ListNamesAsync(prefix, cancellation)).Where(name => string.CompareOrdinal(name, after) > 0).Order(StringComparer.Ordinal);
+    internal async ValueTask<IEnumerable<string>> ListNamesAfterAsync(
+        string prefix,
+        string after,
+        CancellationToken cancellation
+    ) =>
+        (await ListNamesAsync(prefix, cancellation))
+            .Where(name => string.CompareOrdinal(name, after) > 0)
+            .Order(StringComparer.Ordinal);
 
     internal async ValueTask<byte[]?> ReadWholeAsync(string objectName, CancellationToken cancellation)
     {

@@ -66,7 +66,10 @@ public sealed class KeyService
         id ??= Guid.NewGuid().ToString();
         if (id.Length is 0 or > LongestId || !id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '/'))
         {
-            throw new S3AdminException(S3AdminProblem.Invalid, $"a key's id has 1 to {LongestId} letters, digits and -_/");
+            throw new S3AdminException(
+                S3AdminProblem.Invalid,
+                $"a key's id has 1 to {LongestId} letters, digits and -_/"
+            );
         }
 
         var key = new EncryptionKeyRecord
@@ -103,7 +106,13 @@ public sealed class KeyService
         string secret = NewSecret();
         return ChangeAsync(
             id,
-            key => key.Secrets.Length > fromVersion || key.Secrets.Contains(secret) ? key : key with { Secrets = [.. key.Secrets, secret] },
+            key =>
+                key.Secrets.Length > fromVersion || key.Secrets.Contains(secret)
+                    ? key
+                    : key with
+                    {
+                        Secrets = [.. key.Secrets, secret],
+                    },
             cancellation
         );
     }

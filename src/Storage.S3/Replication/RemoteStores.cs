@@ -113,7 +113,8 @@ internal sealed class RemoteStores(Pool pool)
     /// <exception cref="S3Exception">Another user replicates to one of them.</exception>
     internal async ValueTask ExpectUnusedAsync(ReplicaPlace[] places, string user, CancellationToken cancellation)
     {
-        List<RemoteStore> stores = places.Length == 0 ? [] : await ListAsync("", cancellation).ToListAsync(cancellation);
+        List<RemoteStore> stores =
+            places.Length == 0 ? [] : await ListAsync("", cancellation).ToListAsync(cancellation);
         var aliases = (
             from place in places
             join store in stores on place.Remote equals store.Name
@@ -169,7 +170,8 @@ internal sealed class RemoteStores(Pool pool)
             : null;
 
     internal IAsyncEnumerable<RemoteStore> ListAsync(string after, CancellationToken cancellation) =>
-        pool.EnumerateOmapAsync(ObjectName, "", 1000, cancellation, after).Select(entry => Json.Read(entry.Value, RecordContext.Default.RemoteStore));
+        pool.EnumerateOmapAsync(ObjectName, "", 1000, cancellation, after)
+            .Select(entry => Json.Read(entry.Value, RecordContext.Default.RemoteStore));
 
     internal ValueTask SetAsync(RemoteStore store, CancellationToken cancellation) =>
         ChangeAsync(

@@ -52,11 +52,18 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     /// <param name="cancellation">Gives up.</param>
     /// <param name="after">The list begins behind this name; empty for the first bucket.</param>
     /// <param name="most">How many buckets are read at most.</param>
-    public async Task<List<OwnedBucket>> ListAsync(CancellationToken cancellation, string after = "", int most = int.MaxValue) =>
+    public async Task<List<OwnedBucket>> ListAsync(
+        CancellationToken cancellation,
+        string after = "",
+        int most = int.MaxValue
+    ) =>
         await Tasks.FindFirstAsync(
             await _index.ListNamesAfterAsync(BucketNames.Prefix, after, cancellation),
             most,
-            async name => (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket ? Describe(bucket) : null
+            async name =>
+                (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
+                    ? Describe(bucket)
+                    : null
         );
 
     /// <summary>Finds a bucket's owner.</summary>
@@ -77,10 +84,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
 
         async Task<(OwnedBucket, S3Usage)?> CountOneAsync(string name) =>
             (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
-                ? (
-Describe(bucket),
-                    await new UsageCounter(_index).CountAsync(bucket, cancellation)
-                )
+                ? (Describe(bucket), await new UsageCounter(_index).CountAsync(bucket, cancellation))
                 : null;
     }
 
@@ -261,7 +265,10 @@ Describe(bucket),
     {
         if (bucket.Name.Length == 0 || bucket.Name.AsSpan().ContainsAny('/', ':'))
         {
-            throw new IOException($"'{bucket.Name}' is no name of a bucket", new S3Exception(S3Error.InvalidBucketName));
+            throw new IOException(
+                $"'{bucket.Name}' is no name of a bucket",
+                new S3Exception(S3Error.InvalidBucketName)
+            );
         }
 
         var call = new DefaultHttpContext { RequestAborted = cancellation };

@@ -34,7 +34,12 @@ internal sealed class OwnedBuckets(Pool pool)
         ];
 
     /// <summary>Finds a user's buckets, by name: the first <c>most</c> behind the name <c>after</c>.</summary>
-    internal async ValueTask<List<BucketRecord>> ListRecordsAsync(string owner, CancellationToken cancellation, string after = "", int most = int.MaxValue)
+    internal async ValueTask<List<BucketRecord>> ListRecordsAsync(
+        string owner,
+        CancellationToken cancellation,
+        string after = "",
+        int most = int.MaxValue
+    )
     {
         var buckets = new List<BucketRecord>();
         IAsyncEnumerable<KeyValuePair<byte[], byte[]>> entries = pool.EnumerateOmapAsync(

@@ -47,7 +47,11 @@ public sealed class S3Admin
     /// <param name="requestId">Calls with the same id give the same pair; null for a new pair each time.</param>
     /// <returns>The pair.</returns>
     /// <exception cref="S3AdminException">There is no such user, or it has 100 keys.</exception>
-    public async ValueTask<AccessKeyPair> CreateKeyAsync(string user, CancellationToken cancellation, string? requestId = null)
+    public async ValueTask<AccessKeyPair> CreateKeyAsync(
+        string user,
+        CancellationToken cancellation,
+        string? requestId = null
+    )
     {
         try
         {
@@ -70,7 +74,10 @@ public sealed class S3Admin
         S3User found = await ExpectAsync(user, cancellation);
 
         // A removal that was cut off has taken the key from the user's record, but the key still works.
-        if (!found.Keys.Any(key => key.AccessKey == accessKey) && !await _users.IsOwnKeyAsync(user, accessKey, cancellation))
+        if (
+            !found.Keys.Any(key => key.AccessKey == accessKey)
+            && !await _users.IsOwnKeyAsync(user, accessKey, cancellation)
+        )
         {
             throw new S3AdminException(S3AdminProblem.NotFound, $"user '{user}' has no key '{accessKey}'");
         }
@@ -99,7 +106,10 @@ public sealed class S3Admin
         await ExpectAsync(user, cancellation);
         if (policy is not null && name.Length > IamLimits.PolicyNameLength)
         {
-            throw new S3AdminException(S3AdminProblem.Invalid, $"a policy's name has at most {IamLimits.PolicyNameLength} characters");
+            throw new S3AdminException(
+                S3AdminProblem.Invalid,
+                $"a policy's name has at most {IamLimits.PolicyNameLength} characters"
+            );
         }
 
         try
@@ -120,7 +130,9 @@ public sealed class S3Admin
         }
         catch (Exception error) when (error is S3Exception { Error.Status: 400 } or IamException)
         {
-            S3AdminProblem problem = error is IamException { Status: not 400 } ? S3AdminProblem.Refused : S3AdminProblem.Invalid;
+            S3AdminProblem problem = error is IamException { Status: not 400 }
+                ? S3AdminProblem.Refused
+                : S3AdminProblem.Invalid;
             throw new S3AdminException(problem, error.Message, error);
         }
     }
@@ -161,7 +173,12 @@ public sealed class S3Admin
     /// <param name="most">How many buckets are counted at most.</param>
     /// <returns>Bucket by bucket, in the order of their names.</returns>
     /// <exception cref="S3AdminException">There is no such user.</exception>
-    public async ValueTask<IReadOnlyList<S3Usage>> CountAsync(string user, CancellationToken cancellation, string after = "", int most = int.MaxValue)
+    public async ValueTask<IReadOnlyList<S3Usage>> CountAsync(
+        string user,
+        CancellationToken cancellation,
+        string after = "",
+        int most = int.MaxValue
+    )
     {
         await ExpectAsync(user, cancellation);
         var usage = new List<S3Usage>();
@@ -201,7 +218,8 @@ public sealed class S3Admin
     }
 
     /// <summary>Finds a store that gateways may copy objects to; null if there is none of that name.</summary>
-    public ValueTask<RemoteStore?> FindRemoteAsync(string name, CancellationToken cancellation) => _remotes.FindAsync(name, cancellation);
+    public ValueTask<RemoteStore?> FindRemoteAsync(string name, CancellationToken cancellation) =>
+        _remotes.FindAsync(name, cancellation);
 
     /// <summary>Lists the stores that gateways may copy objects to, in the order of their names.</summary>
     /// <param name="after">The list begins behind this name; empty for the first store.</param>

@@ -199,7 +199,11 @@ public sealed class UserStore : IUserNames
     /// <param name="cancellation">Gives up.</param>
     /// <param name="after">The list begins behind this full id; empty for the first user.</param>
     /// <param name="most">How many users are read at most.</param>
-    public async ValueTask<IReadOnlyList<S3User>> ListAsync(CancellationToken cancellation, string after = "", int most = int.MaxValue)
+    public async ValueTask<IReadOnlyList<S3User>> ListAsync(
+        CancellationToken cancellation,
+        string after = "",
+        int most = int.MaxValue
+    )
     {
         await _pool.GetIdAsync(cancellation); // refuses a cluster without S3, by the name of the missing pool
         return await Tasks.FindFirstAsync(
@@ -223,7 +227,8 @@ public sealed class UserStore : IUserNames
 
         if (await _owned.ListAsync(fullId, cancellation) is [var first, ..])
         {
-            throw new S3AdminException(S3AdminProblem.Refused, 
+            throw new S3AdminException(
+                S3AdminProblem.Refused,
                 $"user '{fullId}' owns bucket '{first.Name}' and maybe others: remove them first"
             );
         }
@@ -236,7 +241,10 @@ public sealed class UserStore : IUserNames
         PoolResult marked = await _pool.ExecuteAsync(UserName(fullId), mark, cancellation, evenIfFull: true);
         if (marked.Code == ResultCode.GuardFailed)
         {
-            throw new S3AdminException(S3AdminProblem.Refused, $"a bucket of user '{fullId}' is being created: remove it first");
+            throw new S3AdminException(
+                S3AdminProblem.Refused,
+                $"a bucket of user '{fullId}' is being created: remove it first"
+            );
         }
 
         if (marked.Code != ResultCode.NotFound)
@@ -315,9 +323,19 @@ public sealed class UserStore : IUserNames
     /// <returns>The pair, which works from now on.</returns>
     /// <exception cref="S3AdminException">There is no such user.</exception>
     /// <exception cref="IamException">The user has as many keys as it may.</exception>
-    internal async ValueTask<AccessKeyPair> AddKeyAsync(string fullId, string? identity, CancellationToken cancellation, string? requestId = null)
+    internal async ValueTask<AccessKeyPair> AddKeyAsync(
+        string fullId,
+        string? identity,
+        CancellationToken cancellation,
+        string? requestId = null
+    )
     {
-        AccessKeyPair pair = requestId is null ? NewPair() : NewPair() with { AccessKey = KeyOfRequest(fullId, requestId) };
+        AccessKeyPair pair = requestId is null
+            ? NewPair()
+            : NewPair() with
+            {
+                AccessKey = KeyOfRequest(fullId, requestId),
+            };
         var key = new KeyRecord
         {
             User = fullId,
@@ -475,7 +493,10 @@ public sealed class UserStore : IUserNames
     // An access key is no secret, so it may follow from the request. Nothing else has to remember the request then.
     private static string KeyOfRequest(string fullId, string requestId) =>
         string.Concat(
-            SHA256.HashData(Encoding.UTF8.GetBytes($"{fullId}\n{requestId}")).Take(20).Select(value => KeyAlphabet[value % KeyAlphabet.Length])
+            SHA256
+                .HashData(Encoding.UTF8.GetBytes($"{fullId}\n{requestId}"))
+                .Take(20)
+                .Select(value => KeyAlphabet[value % KeyAlphabet.Length])
         );
 
     private async ValueTask WriteEmailAsync(S3User user, CancellationToken cancellation)
@@ -484,7 +505,9 @@ public sealed class UserStore : IUserNames
         {
             using var name = new PooledOperation();
             name.Value.AddData(OperationCode.WriteFull, 0, Encoding.UTF8.GetBytes(user.FullId));
-            (await _pool.ExecuteAsync(EmailName(user.Email), name.Value, cancellation)).ThrowUnlessOk("user " + user.FullId);
+            (await _pool.ExecuteAsync(EmailName(user.Email), name.Value, cancellation)).ThrowUnlessOk(
+                "user " + user.FullId
+            );
         }
     }
 

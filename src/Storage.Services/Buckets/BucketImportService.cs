@@ -82,7 +82,12 @@ public sealed class BucketImportService
             {
                 return request.Buckets.Count == 1
                     ? throw new ServiceException(ErrorCode.Refused, error.Message, error)
-                    : new BucketImport { Bucket = here, Failed = true, Problems = { error.Message } };
+                    : new BucketImport
+                    {
+                        Bucket = here,
+                        Failed = true,
+                        Problems = { error.Message },
+                    };
             }
         }
     }
@@ -107,7 +112,8 @@ public sealed class BucketImportService
     {
         if (user is not null)
         {
-            return (await _s3.Users.FindAsync(S3Fields.User(user), cancellation))?.FullId ?? throw S3UserService.NoUser(user);
+            return (await _s3.Users.FindAsync(S3Fields.User(user), cancellation))?.FullId
+                ?? throw S3UserService.NoUser(user);
         }
 
         return await _s3.Users.ListAsync(cancellation, most: 2) is [var only]

@@ -15,68 +15,141 @@ public sealed class BucketService
 
     /// <summary>Creates a bucket, unless its owner has it.</summary>
     public Task<BucketChange> CreateAsync(CreateBucketRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string name = S3Fields.Bucket(request.Bucket);
-S3User owner = await _s3.Users.FindAsync(S3Fields.User(request.Owner), cancellation)
-?? throw new ServiceException(ErrorCode.NotFound, $"there is no user '{request.Owner}'; see 'storage s3 user ls'.");
-await _s3.Buckets.CreateAsync(new OwnedBucket(name, owner.FullId), cancellation);
-return new BucketChange { Bucket = name, Owner = owner.FullId };
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string name = S3Fields.Bucket(request.Bucket);
+                S3User owner = await _s3.Users.FindAsync(S3Fields.User(request.Owner), cancellation)
+                    ?? throw new ServiceException(
+                        ErrorCode.NotFound,
+                        $"there is no user '{request.Owner}'; see 'storage s3 user ls'."
+                    );
+                await _s3.Buckets.CreateAsync(new OwnedBucket(name, owner.FullId), cancellation);
+                return new BucketChange { Bucket = name, Owner = owner.FullId };
+            },
+            cancellation
+        );
 
     /// <summary>Describes a bucket.</summary>
     public Task<BucketInfo> GetAsync(GetBucketRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        Describe(await _s3.Buckets.FindAsync(S3Fields.Bucket(request.Bucket), cancellation)), cancellation);
+        _s3.RunAsync(
+            caller,
+            async () => Describe(await _s3.Buckets.FindAsync(S3Fields.Bucket(request.Bucket), cancellation)),
+            cancellation
+        );
 
     /// <summary>Lists buckets in the order of their names.</summary>
     public Task<BucketPage> ListAsync(ListBucketsRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-int size = Pages.SizeOf(request.PageSize);
-List<OwnedBucket> read = await _s3.Buckets.ListAsync(cancellation, S3Fields.After(request.PageToken), size + 1);
-(IEnumerable<OwnedBucket> buckets, string next) = S3Fields.Page(read, size, bucket => bucket.Name);
-return new BucketPage { Buckets = { buckets.Select(Describe) }, NextPageToken = next };
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                int size = Pages.SizeOf(request.PageSize);
+                List<OwnedBucket> read = await _s3.Buckets.ListAsync(
+                    cancellation,
+                    S3Fields.After(request.PageToken),
+                    size + 1
+                );
+                (IEnumerable<OwnedBucket> buckets, string next) = S3Fields.Page(read, size, bucket => bucket.Name);
+                return new BucketPage { Buckets = { buckets.Select(Describe) }, NextPageToken = next };
+            },
+            cancellation
+        );
 
     /// <summary>Removes an empty bucket.</summary>
     public Task<BucketChange> RemoveAsync(RemoveBucketRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string name = S3Fields.Bucket(request.Bucket);
-await S3Context.RemoveAsync(request.MustExist, async () => await _s3.Buckets.RemoveAsync(await _s3.Buckets.FindAsync(name, cancellation), "", cancellation));
-return new BucketChange { Bucket = name };
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string name = S3Fields.Bucket(request.Bucket);
+                await S3Context.RemoveAsync(request.MustExist, async () =>
+                    await _s3.Buckets.RemoveAsync(await _s3.Buckets.FindAsync(name, cancellation), "", cancellation)
+                );
+                return new BucketChange { Bucket = name };
+            },
+            cancellation
+        );
 
     /// <summary>Removes an object; a bucket that keeps versions gets a delete marker instead.</summary>
-    public Task<BucketChange> RemoveObjectAsync(RemoveBucketObjectRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string name = S3Fields.Bucket(request.Bucket);
-string key = request.Key.Length > 0 ? S3Fields.Text(request.Key, "a key", 1024) : throw S3Fields.Invalid("the key is empty.");
-await S3Context.RemoveAsync(request.MustExist, async () => await _s3.Buckets.RemoveAsync(await _s3.Buckets.FindAsync(name, cancellation), key, cancellation));
-return new BucketChange { Bucket = name };
-        }, cancellation);
+    public Task<BucketChange> RemoveObjectAsync(
+        RemoveBucketObjectRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string name = S3Fields.Bucket(request.Bucket);
+                string key =
+                    request.Key.Length > 0
+                        ? S3Fields.Text(request.Key, "a key", 1024)
+                        : throw S3Fields.Invalid("the key is empty.");
+                await S3Context.RemoveAsync(request.MustExist, async () =>
+                    await _s3.Buckets.RemoveAsync(await _s3.Buckets.FindAsync(name, cancellation), key, cancellation)
+                );
+                return new BucketChange { Bucket = name };
+            },
+            cancellation
+        );
 
     /// <summary>Replaces the limits of a bucket.</summary>
-    public Task<S3QuotaChange> SetQuotaAsync(SetBucketQuotaRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-S3Quota quota = S3Fields.NewQuotaOf(request.Quota) with { MaxBuckets = null };
-S3Quota before = await _s3.Admin.SetBucketQuotaAsync(S3Fields.Bucket(request.Bucket), quota, cancellation);
-S3QuotaChange change = S3Fields.Change(before, quota);
-change.Bucket = request.Bucket;
-return change;
-        }, cancellation);
+    public Task<S3QuotaChange> SetQuotaAsync(
+        SetBucketQuotaRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                S3Quota quota = S3Fields.NewQuotaOf(request.Quota) with { MaxBuckets = null };
+                S3Quota before = await _s3.Admin.SetBucketQuotaAsync(
+                    S3Fields.Bucket(request.Bucket),
+                    quota,
+                    cancellation
+                );
+                S3QuotaChange change = S3Fields.Change(before, quota);
+                change.Bucket = request.Bucket;
+                return change;
+            },
+            cancellation
+        );
 
     /// <summary>Compares a bucket's counters with its index, and corrects them unless the request only checks.</summary>
-    public Task<BucketCount> RecountAsync(RecountBucketRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string name = S3Fields.Bucket(request.Bucket);
-CounterCheck result = request.Check ? await _s3.Buckets.CheckCountersAsync(name, caller.Progress, cancellation) : await _s3.Buckets.RecountAsync(name, caller.Progress, cancellation);
-return new BucketCount { Bucket = name, Objects = result.Index.Objects, Bytes = result.Index.Bytes, CountedObjects = result.Counters?.Objects, CountedBytes = result.Counters?.Bytes, Differs = result.Counters is { } counters && counters != result.Index };
-        }, cancellation);
+    public Task<BucketCount> RecountAsync(
+        RecountBucketRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string name = S3Fields.Bucket(request.Bucket);
+                CounterCheck result = request.Check
+                    ? await _s3.Buckets.CheckCountersAsync(name, caller.Progress, cancellation)
+                    : await _s3.Buckets.RecountAsync(name, caller.Progress, cancellation);
+                return new BucketCount
+                {
+                    Bucket = name,
+                    Objects = result.Index.Objects,
+                    Bytes = result.Index.Bytes,
+                    CountedObjects = result.Counters?.Objects,
+                    CountedBytes = result.Counters?.Bytes,
+                    Differs = result.Counters is { } counters && counters != result.Index,
+                };
+            },
+            cancellation
+        );
 
-    private static BucketInfo Describe(OwnedBucket bucket) => new() { Name = bucket.Name, Owner = bucket.Owner, Created = Times.Text(bucket.Created) };
+    private static BucketInfo Describe(OwnedBucket bucket) =>
+        new()
+        {
+            Name = bucket.Name,
+            Owner = bucket.Owner,
+            Created = Times.Text(bucket.Created),
+        };
 }

@@ -18,48 +18,76 @@ public sealed class KmsKeyService
 
     /// <summary>Creates a key, or finds the one that has the id.</summary>
     public Task<KmsKey> CreateAsync(CreateKmsKeyRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-try
-{
-    return Describe(await Keys.CreateAsync(request.HasId ? request.Id : null, cancellation));
-}
-catch (S3AdminException refusal) when (refusal.Problem == S3AdminProblem.Exists && !request.Exclusive)
-{
-    return Describe((await Keys.DescribeAsync(request.Id, cancellation))!); // keys are never removed
-}
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                try
+                {
+                    return Describe(await Keys.CreateAsync(request.HasId ? request.Id : null, cancellation));
+                }
+                catch (S3AdminException refusal) when (refusal.Problem == S3AdminProblem.Exists && !request.Exclusive)
+                {
+                    return Describe((await Keys.DescribeAsync(request.Id, cancellation))!); // keys are never removed
+                }
+            },
+            cancellation
+        );
 
     /// <summary>Lists keys in the order of their ids.</summary>
     public Task<KmsKeyPage> ListAsync(ListKmsKeysRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-int size = Pages.SizeOf(request.PageSize);
-List<ServiceKey> read = await Keys.ListAsync(cancellation, S3Fields.After(request.PageToken)).Take(size + 1).ToListAsync(cancellation);
-(IEnumerable<ServiceKey> keys, string next) = S3Fields.Page(read, size, key => key.Id);
-return new KmsKeyPage { Keys = { keys.Select(Describe) }, NextPageToken = next };
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                int size = Pages.SizeOf(request.PageSize);
+                List<ServiceKey> read = await Keys.ListAsync(cancellation, S3Fields.After(request.PageToken))
+                    .Take(size + 1)
+                    .ToListAsync(cancellation);
+                (IEnumerable<ServiceKey> keys, string next) = S3Fields.Page(read, size, key => key.Id);
+                return new KmsKeyPage { Keys = { keys.Select(Describe) }, NextPageToken = next };
+            },
+            cancellation
+        );
 
     /// <summary>Gives a key another secret for new objects.</summary>
     public Task<KmsKey> RotateAsync(RotateKmsKeyRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-int from = request.HasFromVersion ? request.FromVersion : int.MaxValue;
-return from > 0 ? Describe(await Keys.RotateAsync(Id(request.Id), cancellation, from)) : throw S3Fields.Invalid("a key's versions begin at 1.");
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                int from = request.HasFromVersion ? request.FromVersion : int.MaxValue;
+                return from > 0
+                    ? Describe(await Keys.RotateAsync(Id(request.Id), cancellation, from))
+                    : throw S3Fields.Invalid("a key's versions begin at 1.");
+            },
+            cancellation
+        );
 
     /// <summary>Lets a key be used again.</summary>
     public Task<KmsKey> EnableAsync(EnableKmsKeyRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        Describe(await Keys.EnableAsync(Id(request.Id), true, cancellation)), cancellation);
+        _s3.RunAsync(
+            caller,
+            async () => Describe(await Keys.EnableAsync(Id(request.Id), true, cancellation)),
+            cancellation
+        );
 
     /// <summary>Ends the use of a key: its objects cannot be read until it is enabled.</summary>
     public Task<KmsKey> DisableAsync(DisableKmsKeyRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        Describe(await Keys.EnableAsync(Id(request.Id), false, cancellation)), cancellation);
+        _s3.RunAsync(
+            caller,
+            async () => Describe(await Keys.EnableAsync(Id(request.Id), false, cancellation)),
+            cancellation
+        );
 
     private static string Id(string text) => S3Fields.Name(text, "a key's id");
 
     private static KmsKey Describe(ServiceKey key) =>
-        new() { Id = key.Id, Created = key.Created.ToString("yyyy-MM-ddTHH:mm:ss.FFFzzz", CultureInfo.InvariantCulture), Enabled = key.IsEnabled, Version = key.Version };
+        new()
+        {
+            Id = key.Id,
+            Created = key.Created.ToString("yyyy-MM-ddTHH:mm:ss.FFFzzz", CultureInfo.InvariantCulture),
+            Enabled = key.IsEnabled,
+            Version = key.Version,
+        };
 }

@@ -31,7 +31,8 @@ internal sealed class S3Context(ServiceContext context)
     {
         await Rights.RequireAsync(
             caller,
-            static (rights, _) => CallerRights.IsOperator(rights) || rights.Items.Any(item => item.Kind == CapabilityKind.S3),
+            static (rights, _) =>
+                CallerRights.IsOperator(rights) || rights.Items.Any(item => item.Kind == CapabilityKind.S3),
             "'s3 rw'",
             cancellation
         );
@@ -70,7 +71,8 @@ internal sealed class S3Context(ServiceContext context)
             IOException { InnerException: S3Exception cause } => CodeOf(cause),
             S3Exception { Error.Code: "BucketAlreadyExists" } => ErrorCode.Exists,
             S3Exception { Error.Code: "OperationAborted" } => ErrorCode.Conflict,
-            S3Exception { Error.Code: "QuotaExceeded" or "TooManyBuckets" } or S3Exception { Error.Status: 507 } => ErrorCode.Full,
+            S3Exception { Error.Code: "QuotaExceeded" or "TooManyBuckets" } or S3Exception { Error.Status: 507 } =>
+                ErrorCode.Full,
 
             // The bucket's policy or a lock forbids it. No capability of the caller would change that.
             S3Exception { Error.Status: 403 } => ErrorCode.Refused,

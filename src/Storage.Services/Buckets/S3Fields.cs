@@ -23,7 +23,13 @@ public static class S3Fields
     /// <exception cref="ServiceException">The text is none.</exception>
     public static DateOnly Month(string? text) =>
         text is null ? DateOnly.FromDateTime(DateTime.UtcNow)
-        : DateOnly.TryParseExact(Name(text, "a month"), "yyyy-M", CultureInfo.InvariantCulture, DateTimeStyles.None, out DateOnly month)
+        : DateOnly.TryParseExact(
+            Name(text, "a month"),
+            "yyyy-M",
+            CultureInfo.InvariantCulture,
+            DateTimeStyles.None,
+            out DateOnly month
+        )
             ? month
         : throw Invalid($"'{text}' is no month; write for example 2026-11.");
 
@@ -56,11 +62,19 @@ public static class S3Fields
 
     /// <summary>Cuts a page from entries that were read with one more than it takes.</summary>
     /// <returns>The entries of the page, and the token of the next page or an empty one.</returns>
-    internal static (IEnumerable<T> Entries, string Next) Page<T>(IReadOnlyList<T> read, int size, Func<T, string> nameOf) =>
-        (read.Take(size), read.Count > size ? Pages.TokenOf(nameOf(read[size - 1])) : "");
+    internal static (IEnumerable<T> Entries, string Next) Page<T>(
+        IReadOnlyList<T> read,
+        int size,
+        Func<T, string> nameOf
+    ) => (read.Take(size), read.Count > size ? Pages.TokenOf(nameOf(read[size - 1])) : "");
 
     internal static ServiceException Invalid(string message) => new(ErrorCode.Invalid, message);
 
     private static S3Limits LimitsOf(S3Quota quota) =>
-        new() { MaxBytes = quota.MaxBytes, MaxObjects = quota.MaxObjects, MaxBuckets = quota.MaxBuckets };
+        new()
+        {
+            MaxBytes = quota.MaxBytes,
+            MaxObjects = quota.MaxObjects,
+            MaxBuckets = quota.MaxBuckets,
+        };
 }

@@ -20,35 +20,57 @@ public sealed class S3RemoteService
     {
         await _s3.Rights.RequireOperatorAsync(caller, cancellation);
         RemoteStore wanted = Check(request);
-        return await _s3.RunAsync(caller, async () =>
-        {
-            // New keys for a store do not change who may use it.
-            RemoteStore store = wanted.IsForFirstUser && await _s3.Admin.FindRemoteAsync(wanted.Name, cancellation) is { } before
-                ? wanted with { User = before.User, IsForFirstUser = before.IsForFirstUser }
-                : wanted;
-            await _s3.Admin.SetRemoteAsync(store, cancellation);
-            return Describe(store);
-        }, cancellation);
+        return await _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                // New keys for a store do not change who may use it.
+                RemoteStore store =
+                    wanted.IsForFirstUser && await _s3.Admin.FindRemoteAsync(wanted.Name, cancellation) is { } before
+                        ? wanted with
+                        {
+                            User = before.User,
+                            IsForFirstUser = before.IsForFirstUser,
+                        }
+                        : wanted;
+                await _s3.Admin.SetRemoteAsync(store, cancellation);
+                return Describe(store);
+            },
+            cancellation
+        );
     }
 
     /// <summary>Lists the stores in the order of their names, without their secrets.</summary>
     public Task<S3RemotePage> ListAsync(ListS3RemotesRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-int size = Pages.SizeOf(request.PageSize);
-List<RemoteStore> read = await _s3.Admin.ListRemotesAsync(S3Fields.After(request.PageToken), cancellation).Take(size + 1).ToListAsync(cancellation);
-(IEnumerable<RemoteStore> stores, string next) = S3Fields.Page(read, size, store => store.Name);
-return new S3RemotePage { Remotes = { stores.Select(Describe) }, NextPageToken = next };
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                int size = Pages.SizeOf(request.PageSize);
+                List<RemoteStore> read = await _s3
+                    .Admin.ListRemotesAsync(S3Fields.After(request.PageToken), cancellation)
+                    .Take(size + 1)
+                    .ToListAsync(cancellation);
+                (IEnumerable<RemoteStore> stores, string next) = S3Fields.Page(read, size, store => store.Name);
+                return new S3RemotePage { Remotes = { stores.Select(Describe) }, NextPageToken = next };
+            },
+            cancellation
+        );
 
     /// <summary>Removes a store. What was not copied yet waits until there is a store of that name again.</summary>
     public Task<Empty> RemoveAsync(RemoveS3RemoteRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string name = S3Fields.Name(request.Name, "a store's name");
-await S3Context.RemoveAsync(request.MustExist, () => _s3.Admin.RemoveRemoteAsync(name, cancellation).AsTask());
-return new Empty();
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string name = S3Fields.Name(request.Name, "a store's name");
+                await S3Context.RemoveAsync(request.MustExist, () =>
+                    _s3.Admin.RemoveRemoteAsync(name, cancellation).AsTask()
+                );
+                return new Empty();
+            },
+            cancellation
+        );
 
     private static RemoteStore Check(AddS3RemoteRequest request)
     {
@@ -74,10 +96,21 @@ return new Empty();
             Region = request.Region.Length > 0 ? S3Fields.Name(request.Region, "a region") : "us-east-1",
             User = request.HasUser ? S3Fields.User(request.User) : null,
             IsForFirstUser = !request.HasUser && !request.AllUsers,
-            Keys = new AccessKeyPair(S3Fields.Name(request.AccessKey, "an access key"), S3Fields.Text(request.SecretKey, "a secret key", 1024)),
+            Keys = new AccessKeyPair(
+                S3Fields.Name(request.AccessKey, "an access key"),
+                S3Fields.Text(request.SecretKey, "a secret key", 1024)
+            ),
         };
     }
 
     private static S3Remote Describe(RemoteStore store) =>
-        new() { Name = store.Name, Url = store.Endpoint, Region = store.Region, User = store.User, AllUsers = store is { User: null, IsForFirstUser: false }, AccessKey = store.Keys.AccessKey };
+        new()
+        {
+            Name = store.Name,
+            Url = store.Endpoint,
+            Region = store.Region,
+            User = store.User,
+            AllUsers = store is { User: null, IsForFirstUser: false },
+            AccessKey = store.Keys.AccessKey,
+        };
 }

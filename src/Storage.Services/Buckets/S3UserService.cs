@@ -17,139 +17,255 @@ public sealed class S3UserService
 
     /// <summary>Creates a user with one key pair, or finds the one that the same request has created.</summary>
     public Task<S3UserInfo> CreateAsync(CreateS3UserRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string id = S3Fields.User(request.Id);
-string tenant = S3Fields.Name(request.Tenant, "a tenant");
-try
-{
-    return Describe(await _s3.Users.CreateAsync(id, request.DisplayName, request.Email, tenant, cancellation, request.Admin), withSecrets: true);
-}
-catch (S3AdminException refusal) when (refusal.Problem == S3AdminProblem.Exists && !request.Exclusive)
-{
-    S3User? user = await _s3.Users.FindAsync(tenant.Length > 0 ? $"{tenant}${id}" : id, cancellation);
-    if (user is null || !IsCreatedBy(user, request))
-    {
-        throw;
-    }
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string id = S3Fields.User(request.Id);
+                string tenant = S3Fields.Name(request.Tenant, "a tenant");
+                try
+                {
+                    return Describe(
+                        await _s3.Users.CreateAsync(
+                            id,
+                            request.DisplayName,
+                            request.Email,
+                            tenant,
+                            cancellation,
+                            request.Admin
+                        ),
+                        withSecrets: true
+                    );
+                }
+                catch (S3AdminException refusal) when (refusal.Problem == S3AdminProblem.Exists && !request.Exclusive)
+                {
+                    S3User? user = await _s3.Users.FindAsync(tenant.Length > 0 ? $"{tenant}${id}" : id, cancellation);
+                    if (user is null || !IsCreatedBy(user, request))
+                    {
+                        throw;
+                    }
 
-    await _s3.Users.CompleteCreationAsync(user, cancellation);
-    return Describe(user, withSecrets: true);
-}
-        }, cancellation);
+                    await _s3.Users.CompleteCreationAsync(user, cancellation);
+                    return Describe(user, withSecrets: true);
+                }
+            },
+            cancellation
+        );
 
     /// <summary>Describes a user, with its secrets.</summary>
     public Task<S3UserInfo> GetAsync(GetS3UserRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-S3User? user = await _s3.Users.FindAsync(S3Fields.User(request.User), cancellation);
-return Describe(user ?? throw NoUser(request.User), withSecrets: true);
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                S3User? user = await _s3.Users.FindAsync(S3Fields.User(request.User), cancellation);
+                return Describe(user ?? throw NoUser(request.User), withSecrets: true);
+            },
+            cancellation
+        );
 
     /// <summary>Lists users, without their secrets.</summary>
     public Task<S3UserPage> ListAsync(ListS3UsersRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-int size = Pages.SizeOf(request.PageSize);
-IReadOnlyList<S3User> read = await _s3.Users.ListAsync(cancellation, S3Fields.After(request.PageToken), size + 1);
-(IEnumerable<S3User> users, string next) = S3Fields.Page(read, size, user => user.FullId);
-return new S3UserPage { Users = { users.Select(user => Describe(user, withSecrets: false)) }, NextPageToken = next };
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                int size = Pages.SizeOf(request.PageSize);
+                IReadOnlyList<S3User> read = await _s3.Users.ListAsync(
+                    cancellation,
+                    S3Fields.After(request.PageToken),
+                    size + 1
+                );
+                (IEnumerable<S3User> users, string next) = S3Fields.Page(read, size, user => user.FullId);
+                return new S3UserPage
+                {
+                    Users = { users.Select(user => Describe(user, withSecrets: false)) },
+                    NextPageToken = next,
+                };
+            },
+            cancellation
+        );
 
     /// <summary>Removes a user who owns no bucket, with its keys.</summary>
     public Task<Empty> RemoveAsync(RemoveS3UserRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-bool existed = await _s3.Users.RemoveAsync(S3Fields.User(request.User), cancellation);
-return existed || !request.MustExist ? new Empty() : throw NoUser(request.User);
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                bool existed = await _s3.Users.RemoveAsync(S3Fields.User(request.User), cancellation);
+                return existed || !request.MustExist ? new Empty() : throw NoUser(request.User);
+            },
+            cancellation
+        );
 
     /// <summary>Gives a user another key pair.</summary>
     public Task<S3KeyPair> CreateKeyAsync(CreateS3KeyRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string requestId = S3Fields.Text(request.RequestId, "a request's id", 128);
-AccessKeyPair pair = await _s3.Admin.CreateKeyAsync(S3Fields.User(request.User), cancellation, requestId.Length > 0 ? requestId : null);
-return Describe(pair, withSecret: true);
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string requestId = S3Fields.Text(request.RequestId, "a request's id", 128);
+                AccessKeyPair pair = await _s3.Admin.CreateKeyAsync(
+                    S3Fields.User(request.User),
+                    cancellation,
+                    requestId.Length > 0 ? requestId : null
+                );
+                return Describe(pair, withSecret: true);
+            },
+            cancellation
+        );
 
     /// <summary>Removes a key pair of a user.</summary>
     public Task<Empty> RemoveKeyAsync(RemoveS3KeyRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string user = S3Fields.User(request.User);
-string key = S3Fields.Name(request.AccessKey, "an access key");
-await S3Context.RemoveAsync(request.MustExist, () => _s3.Admin.RemoveKeyAsync(user, key, cancellation).AsTask());
-return new Empty();
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string user = S3Fields.User(request.User);
+                string key = S3Fields.Name(request.AccessKey, "an access key");
+                await S3Context.RemoveAsync(request.MustExist, () =>
+                    _s3.Admin.RemoveKeyAsync(user, key, cancellation).AsTask()
+                );
+                return new Empty();
+            },
+            cancellation
+        );
 
     /// <summary>Gives a user a policy, in place of one of the same name.</summary>
     public Task<Empty> SetPolicyAsync(SetS3PolicyRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string document = S3Fields.Text(request.Document, "a policy", 1 << 20);
-await _s3.Admin.SetPolicyAsync(S3Fields.User(request.User), request.Name, document, cancellation);
-return new Empty();
-        }, cancellation);
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string document = S3Fields.Text(request.Document, "a policy", 1 << 20);
+                await _s3.Admin.SetPolicyAsync(S3Fields.User(request.User), request.Name, document, cancellation);
+                return new Empty();
+            },
+            cancellation
+        );
 
     /// <summary>Lists the policies that a user was given. All of them lie in one record.</summary>
-    public Task<S3PolicyPage> ListPoliciesAsync(ListS3PoliciesRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-int size = Pages.SizeOf(request.PageSize);
-string after = Pages.KeyOf(request.PageToken);
-S3Policy[] read = [.. (await _s3.Admin.ListPoliciesAsync(S3Fields.User(request.User), cancellation))
-.Where(policy => request.PageToken.Length == 0 || string.CompareOrdinal(policy.Key, after) > 0).OrderBy(policy => policy.Key, StringComparer.Ordinal).Select(policy => new S3Policy { Name = policy.Key, Document = policy.Value })];
-(IEnumerable<S3Policy> policies, string next) = S3Fields.Page(read, size, policy => policy.Name);
-return new S3PolicyPage { Policies = { policies }, NextPageToken = next };
-        }, cancellation);
+    public Task<S3PolicyPage> ListPoliciesAsync(
+        ListS3PoliciesRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                int size = Pages.SizeOf(request.PageSize);
+                string after = Pages.KeyOf(request.PageToken);
+                S3Policy[] read =
+                [
+                    .. (await _s3.Admin.ListPoliciesAsync(S3Fields.User(request.User), cancellation))
+                        .Where(policy => request.PageToken.Length == 0 || string.CompareOrdinal(policy.Key, after) > 0)
+                        .OrderBy(policy => policy.Key, StringComparer.Ordinal)
+                        .Select(policy => new S3Policy { Name = policy.Key, Document = policy.Value }),
+                ];
+                (IEnumerable<S3Policy> policies, string next) = S3Fields.Page(read, size, policy => policy.Name);
+                return new S3PolicyPage { Policies = { policies }, NextPageToken = next };
+            },
+            cancellation
+        );
 
     /// <summary>Takes a policy from a user.</summary>
-    public Task<Empty> RemovePolicyAsync(RemoveS3PolicyRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-string user = S3Fields.User(request.User);
-await S3Context.RemoveAsync(request.MustExist, () => _s3.Admin.SetPolicyAsync(user, request.Name, null, cancellation).AsTask());
-return new Empty();
-        }, cancellation);
+    public Task<Empty> RemovePolicyAsync(
+        RemoveS3PolicyRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string user = S3Fields.User(request.User);
+                await S3Context.RemoveAsync(request.MustExist, () =>
+                    _s3.Admin.SetPolicyAsync(user, request.Name, null, cancellation).AsTask()
+                );
+                return new Empty();
+            },
+            cancellation
+        );
 
     /// <summary>Replaces the limits of all of a user's buckets together.</summary>
-    public Task<S3QuotaChange> SetQuotaAsync(SetS3UserQuotaRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-S3Quota quota = S3Fields.NewQuotaOf(request.Quota);
-S3Quota before = await _s3.Admin.SetUserQuotaAsync(S3Fields.User(request.User), quota, cancellation);
-S3QuotaChange change = S3Fields.Change(before, quota);
-change.User = request.User;
-return change;
-        }, cancellation);
+    public Task<S3QuotaChange> SetQuotaAsync(
+        SetS3UserQuotaRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                S3Quota quota = S3Fields.NewQuotaOf(request.Quota);
+                S3Quota before = await _s3.Admin.SetUserQuotaAsync(S3Fields.User(request.User), quota, cancellation);
+                S3QuotaChange change = S3Fields.Change(before, quota);
+                change.User = request.User;
+                return change;
+            },
+            cancellation
+        );
 
     /// <summary>Lists what a user's buckets hold now, and what was done with them in a month.</summary>
-    public Task<S3UsagePage> ListUsageAsync(ListS3UsageRequest request, Caller caller, CancellationToken cancellation) =>
-        _s3.RunAsync(caller, async () =>
-        {
-int size = Pages.SizeOf(request.PageSize);
-string user = S3Fields.User(request.User);
-string after = S3Fields.After(request.PageToken);
-DateOnly month = S3Fields.Month(request.HasMonth ? request.Month : null);
-IReadOnlyDictionary<string, S3Activity> done = await _s3.Admin.ReadActivityAsync(user, month, cancellation);
-IReadOnlyList<S3Usage> held = await _s3.Admin.CountAsync(user, cancellation, after, size + 1);
+    public Task<S3UsagePage> ListUsageAsync(
+        ListS3UsageRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                int size = Pages.SizeOf(request.PageSize);
+                string user = S3Fields.User(request.User);
+                string after = S3Fields.After(request.PageToken);
+                DateOnly month = S3Fields.Month(request.HasMonth ? request.Month : null);
+                IReadOnlyDictionary<string, S3Activity> done = await _s3.Admin.ReadActivityAsync(
+                    user,
+                    month,
+                    cancellation
+                );
+                IReadOnlyList<S3Usage> held = await _s3.Admin.CountAsync(user, cancellation, after, size + 1);
 
-// Buckets that were used in the month and are gone hold nothing.
-IEnumerable<S3Usage> used = done.Keys.Where(name => string.CompareOrdinal(name, after) > 0).Select(name => new S3Usage(name, 0, 0));
-S3Usage[] read = [.. held.UnionBy(used, one => one.Bucket).OrderBy(one => one.Bucket, StringComparer.Ordinal)];
-(IEnumerable<S3Usage> buckets, string next) = S3Fields.Page(read, size, one => one.Bucket);
-return new S3UsagePage { Buckets = { buckets.Select(one => Describe(one, done.GetValueOrDefault(one.Bucket))) }, NextPageToken = next };
-        }, cancellation);
+                // Buckets that were used in the month and are gone hold nothing.
+                IEnumerable<S3Usage> used = done
+                    .Keys.Where(name => string.CompareOrdinal(name, after) > 0)
+                    .Select(name => new S3Usage(name, 0, 0));
+                S3Usage[] read =
+                [
+                    .. held.UnionBy(used, one => one.Bucket).OrderBy(one => one.Bucket, StringComparer.Ordinal),
+                ];
+                (IEnumerable<S3Usage> buckets, string next) = S3Fields.Page(read, size, one => one.Bucket);
+                return new S3UsagePage
+                {
+                    Buckets = { buckets.Select(one => Describe(one, done.GetValueOrDefault(one.Bucket))) },
+                    NextPageToken = next,
+                };
+            },
+            cancellation
+        );
 
-    internal static ServiceException NoUser(string user) => new(ErrorCode.NotFound, $"no user '{user}'; see 'storage s3 user ls'.");
+    internal static ServiceException NoUser(string user) =>
+        new(ErrorCode.NotFound, $"no user '{user}'; see 'storage s3 user ls'.");
 
     private static bool IsCreatedBy(S3User user, CreateS3UserRequest request) =>
-        user.DisplayName == (request.DisplayName.Length > 0 ? request.DisplayName : request.Id) && user.Email == request.Email && user.IsAdministrator == request.Admin;
+        user.DisplayName == (request.DisplayName.Length > 0 ? request.DisplayName : request.Id)
+        && user.Email == request.Email
+        && user.IsAdministrator == request.Admin;
 
     private static S3UserInfo Describe(S3User user, bool withSecrets)
     {
-        var info = new S3UserInfo { Id = user.Id, Tenant = user.Tenant, DisplayName = user.DisplayName, Email = user.Email, Keys = { user.Keys.Select(pair => Describe(pair, withSecrets)) }, FullId = user.FullId, Admin = user.IsAdministrator };
+        var info = new S3UserInfo
+        {
+            Id = user.Id,
+            Tenant = user.Tenant,
+            DisplayName = user.DisplayName,
+            Email = user.Email,
+            Keys = { user.Keys.Select(pair => Describe(pair, withSecrets)) },
+            FullId = user.FullId,
+            Admin = user.IsAdministrator,
+        };
         if (user.Keys is [var first, ..])
         {
             info.AccessKey = first.AccessKey;
@@ -163,8 +279,22 @@ return new S3UsagePage { Buckets = { buckets.Select(one => Describe(one, done.Ge
     }
 
     private static S3KeyPair Describe(AccessKeyPair pair, bool withSecret) =>
-        withSecret ? new() { AccessKey = pair.AccessKey, SecretKey = pair.SecretKey } : new() { AccessKey = pair.AccessKey };
+        withSecret
+            ? new() { AccessKey = pair.AccessKey, SecretKey = pair.SecretKey }
+            : new() { AccessKey = pair.AccessKey };
 
     private static S3BucketUsage Describe(S3Usage held, S3Activity done) =>
-        new() { Bucket = held.Bucket, Objects = held.Objects, Bytes = held.Bytes, Reads = done.Reads, Writes = done.Writes, Lists = done.Lists, Deletes = done.Deletes, BytesIn = done.BytesIn, BytesOut = done.BytesOut, GibHours = done.GibHours };
+        new()
+        {
+            Bucket = held.Bucket,
+            Objects = held.Objects,
+            Bytes = held.Bytes,
+            Reads = done.Reads,
+            Writes = done.Writes,
+            Lists = done.Lists,
+            Deletes = done.Deletes,
+            BytesIn = done.BytesIn,
+            BytesOut = done.BytesOut,
+            GibHours = done.GibHours,
+        };
 }
