@@ -7,7 +7,8 @@ internal static class Tasks
 {
     private const int LookupsAtOnce = 32;
 
-    /// <summary>Looks names up in their order, until so many have been found. Names without a result are passed over.</summary>
+    /// <summary>Looks names up in their order, until so many have been found. Names without a result are passed
+    /// over.</summary>
     internal static async Task<List<T>> FindFirstAsync<T>(
         IEnumerable<string> names,
         int most,

@@ -319,7 +319,8 @@ public sealed class UserStore : IUserNames
     /// <param name="fullId">Id, or TENANT$ID.</param>
     /// <param name="identity">The id of its IAM user who gets it, and notes it itself; null for the user.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <param name="requestId">Calls with the same id give the same pair, for as long as the user has it; or null.</param>
+    /// <param name="requestId">Calls with the same id give the same pair, for as long as the user has it; or
+    /// null.</param>
     /// <returns>The pair, which works from now on.</returns>
     /// <exception cref="S3AdminException">There is no such user.</exception>
     /// <exception cref="IamException">The user has as many keys as it may.</exception>

@@ -41,7 +41,8 @@ public sealed class BucketImportService
 
     /// <summary>Imports buckets one after the other. Only operators may, because this process and the gateways
     /// connect to the store's address.</summary>
-    /// <returns>A result for each bucket as it ends. Of several buckets, one that fails does not stop the others.</returns>
+    /// <returns>A result for each bucket as it ends. Of several buckets, one that fails does not stop the
+    /// others.</returns>
     /// <exception cref="ServiceException">The request is refused, or its only bucket has failed.</exception>
     public async IAsyncEnumerable<BucketImport> ImportAsync(
         ImportBucketsRequest request,

@@ -4,8 +4,8 @@ using Storage.S3.Users;
 
 namespace Storage.Services;
 
-/// <summary>The buckets of all S3 users. Changes are made in the owner's name, so the bucket's policy, its locks and the
-/// owner's quota apply. Callers are operators, or have <c>s3 rw</c>.
+/// <summary>The buckets of all S3 users. Changes are made in the owner's name, so the bucket's policy, its locks and
+/// the owner's quota apply. Callers are operators, or have <c>s3 rw</c>.
 /// Each refusal is a <see cref="ServiceException"/>.</summary>
 public sealed class BucketService
 {
@@ -118,7 +118,8 @@ public sealed class BucketService
             cancellation
         );
 
-    /// <summary>Compares a bucket's counters with its index, and corrects them unless the request only checks.</summary>
+    /// <summary>Compares a bucket's counters with its index, and corrects them unless the request only
+    /// checks.</summary>
     public Task<BucketCount> RecountAsync(
         RecountBucketRequest request,
         Caller caller,

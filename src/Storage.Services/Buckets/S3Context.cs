@@ -25,7 +25,8 @@ internal sealed class S3Context(ServiceContext context)
 
     public OperatorBuckets Buckets => field ??= new(Client, TimeProvider.System, NullLogger.Instance);
 
-    /// <summary>Requires an operator or an identity with <c>s3 rw</c>, and then runs an operation off the loop.</summary>
+    /// <summary>Requires an operator or an identity with <c>s3 rw</c>, and then runs an operation off the
+    /// loop.</summary>
     /// <exception cref="ServiceException">The caller lacks the right, or S3 has refused the operation.</exception>
     public async Task<T> RunAsync<T>(Caller caller, Func<Task<T>> operation, CancellationToken cancellation)
     {
@@ -46,7 +47,7 @@ internal sealed class S3Context(ServiceContext context)
         }
     }
 
-    /// <summary>Runs a removal, which succeeds if what it names is gone, unless the request demands otherwise.</summary>
+    /// <summary>Runs a removal. Unless it must exist, something that is gone counts as removed.</summary>
     public static async Task RemoveAsync(bool mustExist, Func<Task> removal)
     {
         try
