@@ -49,7 +49,7 @@ public sealed class KeyServiceTests
         }
 
         await keys.EnableAsync("invoices", false, default);
-        Assert.False(Assert.Single(await keys.ListAsync(default)).IsEnabled);
+        Assert.False(Assert.Single(await keys.ListAsync(default).ToListAsync()).IsEnabled);
         using (AmazonS3Client client = world.Gateway())
         {
             Assert.Equal("KMS.DisabledException", await ErrorAsync(() => client.GetObjectAsync(Bucket, "k")));
