@@ -10,6 +10,27 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Creates, finds, resizes, renames and removes volumes.</summary>
     public VolumeService Volumes => field ??= new(context);
 
+    /// <summary>Takes, lists and removes snapshots of volumes.</summary>
+    public SnapshotService Snapshots => field ??= new(context);
+
+    /// <summary>Makes and lists clones.</summary>
+    public CloneService Clones => field ??= new(context);
+
+    /// <summary>Lists, restores and purges removed volumes.</summary>
+    public TrashService Trash => field ??= new(context);
+
+    /// <summary>Keeps users' notes about volumes.</summary>
+    public VolumeMetadataService VolumeMetadata => field ??= new(context);
+
+    /// <summary>Deals with the gateways that have a volume open, and with its lock.</summary>
+    public OpenerService Openers => field ??= new(context);
+
+    /// <summary>Streams the ranges of a volume that hold data or have changed.</summary>
+    public RangeService Ranges => field ??= new(context);
+
+    /// <summary>Measures the space and the traffic of volumes.</summary>
+    public VolumeUsageService VolumeUsage => field ??= new(context);
+
     /// <summary>Creates, lists, limits, counts and removes the buckets of all S3 users.</summary>
     public BucketService Buckets => field ??= new(S3);
 

@@ -37,5 +37,5 @@ public sealed class ServiceContext
     internal Passphrases Passphrases => field ??= new(Cpu);
 
     /// <summary>Decides what callers may do.</summary>
-    public CallerRights Rights => field ??= new(Client);
+    public CallerRights Rights => field ??= new(Store);
 }

@@ -1,5 +1,5 @@
 using Storage.Block;
-using Storage.Cli.Data;
+using Storage.Cli.Volumes;
 using Storage.Coding;
 using Xunit;
 
@@ -8,7 +8,7 @@ namespace Storage.Cli.Tests;
 /// <summary>Sizes and names as users write them for volume commands.</summary>
 public sealed class VolumeInputTests
 {
-    private static readonly VolumeInfo s_disk = new(VolumeName.Parse("disk"), "0", 1, 20L << 30, 22, 0, false);
+    private static readonly Contracts.Volume s_disk = new() { FullName = "disk", Size = 20L << 30 };
 
     [Theory]
     [InlineData("10", 10, true)]
@@ -33,14 +33,13 @@ public sealed class VolumeInputTests
         Assert.Throws<OperatorException>(() => VolumeSizes.Parse(text, Assert.Fail));
 
     [Theory]
-    [InlineData("10G", false, "has 20 GiB; shrinking it to 10 GiB loses the data beyond that. Add --allow-shrink")]
-    [InlineData("10240", true, "write 10240B if you mean that, or 10240MiB")]
-    [InlineData("10240B", true, null)]
-    [InlineData("10737418240", true, null)]
-    [InlineData("30G", false, null)]
-    public void ShrinkingIsRefusedWithTheWayToAskForIt(string text, bool allowed, string? advice)
+    [InlineData("10240", "write 10240B if you mean that, or 10240MiB")]
+    [InlineData("10240B", null)]
+    [InlineData("10737418240", null)]
+    [InlineData("30G", null)]
+    public void ShrinkingToANumberThatMayMeanMebibytesIsRefused(string text, string? advice)
     {
-        Exception? refusal = Record.Exception(() => VolumeSizes.RefuseLoss(s_disk, text, allowed));
+        Exception? refusal = Record.Exception(() => VolumeSizes.RefuseAmbiguous(s_disk, text));
         Assert.Equal(advice is null, refusal is null);
         Assert.Contains(advice ?? "", refusal?.Message ?? "", StringComparison.Ordinal);
     }

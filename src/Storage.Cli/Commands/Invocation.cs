@@ -65,6 +65,19 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
         }
     }
 
+    /// <summary>Prints a reply's map: as a JSON object if that was asked for, else by the given function.</summary>
+    public void Print(IEnumerable<KeyValuePair<string, string>> map, Action<IAnsiConsole> text)
+    {
+        if (Json)
+        {
+            Console.Out.WriteLine(MessageJson.Write(map));
+        }
+        else
+        {
+            text(Out);
+        }
+    }
+
     /// <summary>Prints a line, or with --json the object.</summary>
     public void Print(IMessage reply, string line) => Print(reply, console => console.WriteLine(line));
 

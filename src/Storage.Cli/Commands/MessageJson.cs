@@ -28,6 +28,19 @@ internal static class MessageJson
             writer.WriteEndArray();
         });
 
+    /// <summary>A map of texts, as an object.</summary>
+    public static string Write(IEnumerable<KeyValuePair<string, string>> map) =>
+        Write(writer =>
+        {
+            writer.WriteStartObject();
+            foreach ((string key, string value) in map)
+            {
+                writer.WriteString(key, value);
+            }
+
+            writer.WriteEndObject();
+        });
+
     /// <summary>An object whose values are JSON documents that users wrote, exactly as they wrote them.</summary>
     public static string WriteDocuments(IEnumerable<(string Name, string Json)> documents) =>
         Write(writer =>

@@ -31,21 +31,6 @@ internal static class VolumeKeyCommands
             Adopt()
         );
 
-    /// <summary>Makes a new volume's container, with the passphrase that the command line names.</summary>
-    /// <returns>Null if the volume is not to be encrypted.</returns>
-    public static LuksChange? MakeContainer(Invocation run, VolumeName name)
-    {
-        if (!run.Get(Encrypt))
-        {
-            return run.Has(KeyFile)
-                ? throw new OperatorException("--key-file alone would leave the volume unencrypted: add --encrypt.")
-                : null;
-        }
-
-        byte[] passphrase = ReadPassphrase(run.Get(KeyFile), $"passphrase for volume {name}", twice: true);
-        return LuksHeader.Create(RandomNumberGenerator.GetBytes(LuksHeader.KeyLength), passphrase);
-    }
-
     /// <summary>Copies a snapshot into a volume whose data has a new key. On the client's loop.</summary>
     public static async Task<VolumeInfo> CopyAsync(
         Invocation run,

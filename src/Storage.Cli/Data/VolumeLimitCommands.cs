@@ -87,10 +87,12 @@ internal static class VolumeLimitCommands
                         return;
                     }
 
-                    IReadOnlyList<VolumeActivity> activity = await VolumeTopCommand
-                        .ReadAsync(volumes, wanted.Pool, info.Openers.Contains, cancellation)
-                        .ConfigureAwait(false);
-                    Print(run, info, activity);
+                    var request = new Contracts.ListVolumeTrafficRequest { Pool = wanted.Pool };
+                    Contracts.VolumeTrafficList all = await run.CallAsync(
+                        (services, caller) => services.VolumeUsage.ListTrafficAsync(request, caller, cancellation),
+                        cancellation
+                    );
+                    Print(run, info, [.. all.Volumes.Where(one => one.Volume.Split('@')[0] == info.Name.ToString())]);
                 }));
 
         static bool Promises(Invocation run) =>
@@ -212,7 +214,7 @@ internal static class VolumeLimitCommands
             : throw new OperatorException($"'{part}' is no number of operations; write for example 2000.");
     }
 
-    private static void Print(Invocation run, VolumeInfo volume, IReadOnlyList<VolumeActivity> activity)
+    private static void Print(Invocation run, VolumeInfo volume, List<Contracts.VolumeTraffic> activity)
     {
         if (run.Json)
         {
@@ -223,8 +225,9 @@ internal static class VolumeLimitCommands
                     writer.WriteString("volume", volume.Name.ToString());
                     Write(writer, volume.Limits);
                     writer.WriteNumber("min_iops", volume.GuaranteedOperations);
-                    writer.WritePropertyName("activity");
-                    VolumeTopCommand.Write(writer, activity);
+                    writer.WriteStartArray("activity");
+                    activity.ForEach(one => MessageJson.WriteMessage(writer, one));
+                    writer.WriteEndArray();
                     writer.WriteEndObject();
                 })
             );
@@ -239,7 +242,7 @@ internal static class VolumeLimitCommands
 
         if (activity.Count > 0)
         {
-            run.Out.Write(VolumeTopCommand.Table(activity));
+            run.Out.Write(Volumes.VolumeTopCommand.Table(activity));
         }
     }
 

@@ -5,8 +5,9 @@ using Storage.Volumes;
 namespace Storage.Services;
 
 /// <summary>Turns what a volume's header says into the results of operations.</summary>
-internal static class VolumeMessages
+public static class VolumeMessages
 {
+    /// <summary>Describes a volume or snapshot, as far as its own header tells.</summary>
     public static Contracts.Volume Describe(VolumeInfo info)
     {
         var volume = new Contracts.Volume
@@ -15,6 +16,7 @@ internal static class VolumeMessages
             Pool = info.Name.Pool,
             FullName = (info.Name with { Snapshot = info.Snapshot?.Name }).ToString(),
             Id = info.Id,
+            Uuid = info.Id.Length == 0 ? "" : info.Uuid.ToString(),
             Size = info.UsableSize,
             Encrypted = info.DataOffset > 0,
             ObjectSize = info.ObjectSize,
@@ -22,6 +24,12 @@ internal static class VolumeMessages
             Removing = info.IsRemoving,
             Importing = info.IsImporting,
             Snapshots = { info.Snapshots.Visible.Select(Describe) },
+            State = StateOf(info),
+            IsClone = info.Parent is { IsOwnCopy: false },
+            MirrorCopy = info.Mirror.IsCopy,
+            SeveralWriters = info.Openers.HaveSeveralWriters,
+            PoolId = info.PoolId,
+            ObjectCount = info.ObjectCount,
             Openers = { info.Openers.All.Select(Describe) },
         };
         if (info.Name.Namespace is { } inside)
@@ -35,9 +43,28 @@ internal static class VolumeMessages
             volume.SnapshotId = snapshot.Id;
         }
 
+        if (info.State is VolumeState.RollingBack(string target))
+        {
+            volume.RollingBackTo = target;
+        }
+
         return volume;
     }
 
+    /// <summary>Says why guests cannot use a volume, as in <c>being removed</c>; null if they can.</summary>
+    public static string? StateInWords(Contracts.Volume volume) =>
+        volume.State switch
+        {
+            "removing" => "being removed",
+            "moved" => "moved",
+            "copying" => "being copied",
+            "creating" => "being created",
+            "importing" => "being imported",
+            "rolling_back" => $"being rolled back to {volume.RollingBackTo}",
+            _ => null,
+        };
+
+    /// <summary>Describes a snapshot.</summary>
     public static Snapshot Describe(VolumeSnapshot snapshot) =>
         new()
         {
@@ -53,7 +80,7 @@ internal static class VolumeMessages
             },
         };
 
-    public static Opener Describe(VolumeOpener opener) =>
+    internal static Opener Describe(VolumeOpener opener) =>
         new()
         {
             Gateway = opener.Gateway,
@@ -63,5 +90,38 @@ internal static class VolumeMessages
             SnapshotId = opener.Snapshot,
             Writes = opener.Writes,
             Since = Times.Text(opener.SinceUnixMilliseconds),
+            Description = opener.Describe(),
+        };
+
+    internal static TrashEntry Describe(TrashedVolume trashed)
+    {
+        var entry = new TrashEntry
+        {
+            Name = trashed.Name.ShortName,
+            Pool = trashed.Name.Pool,
+            FullName = trashed.Name.ToString(),
+            Id = trashed.Id,
+            Removed = Times.Text(trashed.Removed),
+            RemovedUnixMs = trashed.Removed.ToUnixTimeMilliseconds(),
+            Expires = Times.Text(trashed.Expires),
+        };
+        if (trashed.Name.Namespace is { } inside)
+        {
+            entry.Namespace = inside;
+        }
+
+        return entry;
+    }
+
+    private static string StateOf(VolumeInfo info) =>
+        info switch
+        {
+            { IsRemoving: true } => "removing",
+            { MovedTo: not null } => "moved",
+            { Maker.CopyOf: not null } => "copying",
+            { Maker: not null } => "creating",
+            { IsImporting: true } => "importing",
+            { State: VolumeState.RollingBack } => "rolling_back",
+            _ => "ready",
         };
 }

@@ -1,6 +1,9 @@
+using Google.Protobuf;
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Contracts;
+using Storage.Volumes;
 
 namespace Storage.Services;
 
@@ -8,6 +11,59 @@ namespace Storage.Services;
 /// <param name="context">What it takes from the process.</param>
 public sealed class VolumeService(ServiceContext context)
 {
+    // gRPC clients take replies of up to 4 MiB by default, and each volume may have 1024 snapshots.
+    private const int MostPageBytes = 2 << 20;
+
+    private static readonly TimeSpan s_usualKeep = TimeSpan.FromDays(7);
+    private static readonly TimeSpan s_longestKeep = TimeSpan.FromDays(3650);
+
+    private VolumeStore Store => context.Store;
+
+    /// <summary>Creates an empty volume, or returns the one that the same request has created before.</summary>
+    /// <exception cref="VolumeException">A value is out of range, or the namespace is missing or full.</exception>
+    /// <exception cref="ServiceException">The name belongs to another volume than the request describes.</exception>
+    public async Task<Contracts.Volume> CreateAsync(
+        CreateVolumeRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
+        VolumeStore.RefuseSnapshot(name);
+        VolumeStore.CheckSize(request.Size);
+        VolumeMetadata.Check(request.Metadata);
+        int order = request.HasObjectOrder ? request.ObjectOrder : VolumeInfo.DefaultObjectOrder;
+        try
+        {
+            return VolumeMessages.Describe(
+                request.HasPassphrase
+                    ? await Store.Containers.CreateEncryptedAsync(
+                        name,
+                        request.Size,
+                        order,
+                        (await context.Passphrases.MakeContainerAsync(request.Passphrase, caller, cancellation)).Change,
+                        request.Metadata,
+                        cancellation
+                    )
+                    : await Store.CreateAsync(
+                        name,
+                        request.Size,
+                        order,
+                        0,
+                        VolumeState.Idle,
+                        cancellation,
+                        request.Metadata
+                    )
+            );
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !request.Exclusive)
+        {
+            var existing = new ExistingVolume(context, await Store.GetAsync(name, cancellation));
+            await existing.ExpectCreatedByAsync(request, order, caller, cancellation);
+            return VolumeMessages.Describe(existing.Info);
+        }
+    }
+
     /// <summary>Describes a volume or a snapshot. The caller needs to read its namespace.</summary>
     /// <exception cref="VolumeException">There is no such volume.</exception>
     public async Task<Contracts.Volume> GetAsync(
@@ -17,6 +73,211 @@ public sealed class VolumeService(ServiceContext context)
     )
     {
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.Read, cancellation);
-        return VolumeMessages.Describe(await context.Store.GetAsync(name, cancellation));
+        ReadableVolumes readable = await ReadableVolumes.OfAsync(context, caller, cancellation);
+        VolumeInfo info = await Store.GetAsync(name, cancellation);
+        Contracts.Volume volume = VolumeMessages.Describe(info);
+        foreach ((VolumeOpener opener, Opener shown) in info.Openers.All.Zip(volume.Openers))
+        {
+            if (await Store.Openers.GetLastSeenAsync(info, opener, cancellation) is { } seen)
+            {
+                shown.GatewayLastSeen = Times.Text(seen);
+                shown.GatewaySilent = context.Time.GetUtcNow() - seen > Store.LockTimes.Patience;
+            }
+        }
+
+        if (await readable.FindMovedAsync(Store, info, cancellation) is { } moved)
+        {
+            volume.MovedTo = moved.ToString();
+        }
+
+        if (await Store.Clones.FindParentAsync(info, cancellation) is { } parent && readable.Contains(parent.Name))
+        {
+            volume.Parent = parent.Name.ToString();
+            volume.ParentRemoved = parent.IsRemoved;
+        }
+
+        return volume;
+    }
+
+    /// <summary>Lists a page of the volumes that the caller may read in a pool or namespace.</summary>
+    /// <exception cref="VolumeException">There is no such pool.</exception>
+    public async Task<VolumeList> ListAsync(ListVolumesRequest request, Caller caller, CancellationToken cancellation)
+    {
+        string pool = ReadableVolumes.PoolOf(request.Pool);
+        List<string> prefixes;
+        if (ReadableVolumes.NamespaceOf(request.Namespace) is { } inside)
+        {
+            await context.Rights.RequireAsync(caller, pool, inside, Access.Read, cancellation);
+            prefixes = [inside + "/"];
+        }
+        else
+        {
+            prefixes = (await ReadableVolumes.RequireAnyAsync(context, caller, pool, cancellation)).PrefixesIn(pool);
+        }
+
+        int left = Pages.SizeOf(request.PageSize);
+        string after = Pages.KeyOf(request.PageToken);
+        var page = new VolumeList();
+        int bytes = 0;
+        foreach (string prefix in prefixes)
+        {
+            (IReadOnlyList<ListedVolume> volumes, string? last) = await Store.Listing.ReadPageAsync(
+                pool,
+                prefix,
+                after,
+                left,
+                cancellation
+            );
+            foreach (ListedVolume volume in volumes)
+            {
+                bytes += Add(page, volume);
+                if (bytes > MostPageBytes)
+                {
+                    last = volume.Name.Name;
+                    break;
+                }
+            }
+
+            left -= volumes.Count;
+            last ??= left == 0 && prefix != prefixes[^1] ? volumes[^1].Name.Name : null;
+            if (last is not null)
+            {
+                page.NextPageToken = Pages.TokenOf(last);
+                break;
+            }
+        }
+
+        return page;
+    }
+
+    /// <summary>Changes the size that a volume's clients can use.</summary>
+    /// <exception cref="VolumeException">There is no such volume, or the size is out of range, or the namespace is
+    /// full, or the volume would shrink while somebody has it open.</exception>
+    /// <exception cref="ServiceException">It would shrink, and the request does not allow that.</exception>
+    public async Task<Contracts.Volume> ResizeAsync(
+        ResizeVolumeRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
+        VolumeStore.RefuseSnapshot(name);
+        VolumeStore.CheckSize(request.Size);
+        VolumeInfo before = await Store.GetWholeAsync(name, cancellation);
+        long size = before.SizeFor(request.Size);
+        if (size < before.Size && !request.AllowShrink)
+        {
+            throw new ServiceException(
+                ErrorCode.Refused,
+                $"volume {name} has {Amount.Bytes(before.UsableSize)}; shrinking it to {Amount.Bytes(request.Size)} "
+                    + "loses the data beyond that. Add --allow-shrink if you mean it."
+            );
+        }
+
+        return VolumeMessages.Describe(await Store.ResizeAsync(name, size, request.AllowShrink, cancellation));
+    }
+
+    /// <summary>Renames a volume within its pool. The caller needs to write both namespaces.</summary>
+    /// <exception cref="VolumeException">There is no such volume, or somebody has it open, or the new name is taken.
+    /// </exception>
+    public async Task<Contracts.Volume> RenameAsync(
+        RenameVolumeRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName from = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
+        VolumeName to = from.ParseBeside(request.NewName);
+        await context.Rights.RequireAsync(caller, to.Pool, to.Namespace, Access.All, cancellation);
+        VolumeStore.RefuseSnapshot(from);
+        VolumeStore.RefuseSnapshot(to);
+        try
+        {
+            VolumeInfo info = await Store.GetAsync(from, cancellation);
+            if (from != to || request.MustExist)
+            {
+                await FormerNames.NoteAsync(Store, info.Place, from, cancellation);
+                await Store.RenameAsync(from, to, cancellation);
+            }
+
+            return VolumeMessages.Describe(await Store.GetAsync(to, cancellation));
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)
+        {
+            if (await FormerNames.FindAsync(Store, to, from, cancellation) is not { } renamed)
+            {
+                throw;
+            }
+
+            return VolumeMessages.Describe(renamed);
+        }
+    }
+
+    /// <summary>Puts a volume into the trash, or removes it for good.</summary>
+    /// <exception cref="VolumeException">Somebody has it open, or it is mirrored.</exception>
+    /// <exception cref="ServiceException">It has snapshots, and the request does not include them.</exception>
+    public async Task<VolumeRemovalResult> RemoveAsync(
+        RemoveVolumeRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        if (
+            await Removals.RequireAsync(context, caller, request.Volume, request.MustExist, cancellation)
+            is not { } name
+        )
+        {
+            return new VolumeRemovalResult();
+        }
+
+        TimeSpan keep = KeepOf(request);
+        try
+        {
+            TrashedVolume? trashed = await Store.Trash.TrashOrRemoveAsync(
+                name,
+                request.Now ? null : keep,
+                request.WithSnapshots,
+                caller.Progress,
+                cancellation
+            );
+            return new VolumeRemovalResult { Trashed = trashed is null ? null : VolumeMessages.Describe(trashed) };
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.HasSnapshots)
+        {
+            throw new ServiceException(ErrorCode.HasSnapshots, $"{e.Message}, or add --with-snapshots", e);
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)
+        {
+            if (!await Removals.IsGoneAsync(Store, name, cancellation))
+            {
+                throw;
+            }
+
+            return new VolumeRemovalResult();
+        }
+    }
+
+    private static TimeSpan KeepOf(RemoveVolumeRequest request) =>
+        !request.HasKeepSeconds ? s_usualKeep
+        : request.KeepSeconds >= 0 && request.KeepSeconds <= s_longestKeep.TotalSeconds
+            ? TimeSpan.FromSeconds(request.KeepSeconds)
+        : throw new ServiceException(ErrorCode.Invalid, $"keep_seconds is outside 0 to {s_longestKeep.TotalSeconds}");
+
+    // Returns the bytes by which the page has grown.
+    private static int Add(VolumeList page, ListedVolume listed)
+    {
+        if (listed.Damage is { } damage)
+        {
+            page.Damaged.Add(damage);
+            return CodedOutputStream.ComputeStringSize(damage);
+        }
+
+        // Without a header only the name is left.
+        page.Volumes.Add(
+            VolumeMessages.Describe(
+                listed.Info ?? new VolumeInfo(listed.Name, "", 0, 0, VolumeInfo.DefaultObjectOrder, 0, IsRemoving: true)
+            )
+        );
+        return page.Volumes[^1].CalculateSize();
     }
 }

@@ -21,12 +21,22 @@ internal sealed class LuksContainers(VolumeStore store)
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">As for an ordinary one. If it is interrupted, nobody can open the volume until
     /// this was repeated.</exception>
-    internal async ValueTask<VolumeInfo> CreateEncryptedAsync(
+    internal ValueTask<VolumeInfo> CreateEncryptedAsync(
         VolumeName name,
         long size,
         int objectOrder,
         LuksChange container,
         CancellationToken cancellation = default
+    ) => CreateEncryptedAsync(name, size, objectOrder, container, null, cancellation);
+
+    /// <summary>The same, with notes that are written in one step with the header.</summary>
+    internal async ValueTask<VolumeInfo> CreateEncryptedAsync(
+        VolumeName name,
+        long size,
+        int objectOrder,
+        LuksChange container,
+        IReadOnlyDictionary<string, string>? metadata,
+        CancellationToken cancellation
     )
     {
         VolumeStore.CheckSize(size);
@@ -46,7 +56,8 @@ internal sealed class LuksContainers(VolumeStore store)
             objectOrder,
             offset,
             new VolumeState.Importing(new VolumeMaker(null)),
-            cancellation
+            cancellation,
+            metadata
         );
         return await store.Import.FillAsync(
             info,

@@ -25,20 +25,34 @@ internal sealed class UsageSurvey(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-
         // If a header is damaged, or of a later release, the volume's data is shown by its id, as that of no volume.
         List<VolumeInfo> volumes = names is null
             ? [.. (await store.Listing.ReadAsync(pool, "", cancellation)).Select(one => one.Info).OfType<VolumeInfo>()]
             : await VolumeListing.EachAsync(names, name =>
                 store.GetAsync(name with { Snapshot = null }, cancellation).AsTask()
             );
+        return await MeasureAsync(pool, volumes, areAll: names is null, cancellation);
+    }
 
+    /// <summary>Finds out what volumes take whose headers were read already.</summary>
+    /// <param name="pool">The pool's name.</param>
+    /// <param name="volumes">The volumes, of this pool.</param>
+    /// <param name="areAll">They are all of the pool, and data that belongs to none of them is to be shown too.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>One for each volume, in their order; data without a volume comes last.</returns>
+    internal async ValueTask<IReadOnlyList<VolumeUsage>> MeasureAsync(
+        string pool,
+        List<VolumeInfo> volumes,
+        bool areAll,
+        CancellationToken cancellation
+    )
+    {
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         var incomplete = new List<VolumeRange>();
         Dictionary<ulong, Count> counts =
             store.Client.Map is { Level: >= FormatLevel.VolumeUsage }
-                ? await ReadCountersAsync(info, names is null ? null : volumes, incomplete, cancellation)
-            : names is null ? (await ListUsageAsync(info.Id, VolumeInfo.DataPrefix, long.MaxValue, cancellation))!
+                ? await ReadCountersAsync(info, areAll ? null : volumes, incomplete, cancellation)
+            : areAll ? (await ListUsageAsync(info.Id, VolumeInfo.DataPrefix, long.MaxValue, cancellation))!
             : await AskUsageAsync(info.Id, volumes, cancellation);
 
         var usages = new List<VolumeUsage>();
@@ -48,7 +62,7 @@ internal sealed class UsageSurvey(VolumeStore store)
             usages.Add(UsageOf(NumberOf(volume), count ?? new Count(), volume));
         }
 
-        if (names is null)
+        if (areAll)
         {
             usages.AddRange(counts.OrderBy(entry => entry.Key).Select(entry => UsageOf(entry.Key, entry.Value, null)));
         }

@@ -33,10 +33,18 @@ internal sealed class VolumeClones(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The clone.</returns>
     /// <exception cref="VolumeException">There is no such snapshot, or the clone's name is taken.</exception>
-    internal async ValueTask<VolumeInfo> CloneAsync(
+    internal ValueTask<VolumeInfo> CloneAsync(
         VolumeName parent,
         VolumeName name,
         CancellationToken cancellation = default
+    ) => CloneAsync(parent, name, null, cancellation);
+
+    /// <summary>The same, with notes that are written in one step with the header.</summary>
+    internal async ValueTask<VolumeInfo> CloneAsync(
+        VolumeName parent,
+        VolumeName name,
+        IReadOnlyDictionary<string, string>? metadata,
+        CancellationToken cancellation
     )
     {
         string wanted = VolumeStore.NeedSnapshot(parent);
@@ -72,7 +80,7 @@ internal sealed class VolumeClones(VolumeStore store)
         // The parent knows of the clone before anybody can use it. A clone that it knows and that has no header, or
         // another parent, is none.
         ulong maker = store.NewNumber();
-        await store.Creation.BeginAsync(clone, maker, cancellation);
+        await store.Creation.BeginAsync(clone, maker, cancellation, metadata);
         while (!await TryEnterAtParentAsync())
         {
             try
@@ -123,18 +131,35 @@ internal sealed class VolumeClones(VolumeStore store)
     internal async ValueTask<IReadOnlyList<(VolumeSnapshot Snapshot, VolumeName? Clone)>> ListClonesAsync(
         VolumeName name,
         CancellationToken cancellation = default
+    ) => (await ListClonesAsync(name, "", int.MaxValue, cancellation)).Clones;
+
+    /// <summary>Lists a part of the clones of a volume's snapshots.</summary>
+    /// <param name="name">The volume; with a snapshot only that one's.</param>
+    /// <param name="after">The key at which the part before has ended; empty for the first part.</param>
+    /// <param name="most">The most clones to list.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The clones, and the key at which they end if more may follow.</returns>
+    /// <exception cref="VolumeException">No such volume or snapshot.</exception>
+    internal async ValueTask<(List<(VolumeSnapshot Snapshot, VolumeName? Clone)> Clones, string? Last)> ListClonesAsync(
+        VolumeName name,
+        string after,
+        int most,
+        CancellationToken cancellation
     )
     {
         VolumeInfo info = await store.GetAsync(name, cancellation);
+        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Client.ReadOmapPageAsync(
+            info.PoolId,
+            info.HeaderObject,
+            $"list the clones of volume {info.Name}",
+            info.Snapshot is { } only ? VolumeClone.KeysOf(only.Id) : VolumeClone.AllKeys,
+            after,
+            most,
+            cancellation
+        );
         var names = new VolumeNames(store);
         var clones = new List<(VolumeSnapshot, VolumeName?)>();
-        foreach (
-            VolumeClone clone in await ReadClonesAsync(
-                info,
-                info.Snapshot is { } only ? VolumeClone.KeysOf(only.Id) : VolumeClone.AllKeys,
-                cancellation
-            )
-        )
+        foreach (VolumeClone clone in entries.Select(entry => VolumeClone.Parse(entry.Key)))
         {
             if (
                 info.Snapshots.All.FirstOrDefault(snapshot => snapshot.Id == clone.SnapshotId) is { } snapshot
@@ -145,7 +170,7 @@ internal sealed class VolumeClones(VolumeStore store)
             }
         }
 
-        return clones;
+        return (clones, more ? entries[^1].Key : null);
     }
 
     /// <summary>Finds what a clone was made of.</summary>

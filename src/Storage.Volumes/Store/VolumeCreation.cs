@@ -21,15 +21,24 @@ internal sealed class VolumeCreation(VolumeStore store)
 
     /// <summary>Creates a volume that needs nothing between its header and its name.</summary>
     /// <exception cref="VolumeException">The name is taken, or its namespace is missing or full.</exception>
-    internal async ValueTask CreateAsync(VolumeInfo info, CancellationToken cancellation)
+    internal async ValueTask CreateAsync(
+        VolumeInfo info,
+        CancellationToken cancellation,
+        IReadOnlyDictionary<string, string>? metadata = null
+    )
     {
-        await BeginAsync(info, 0, cancellation);
+        await BeginAsync(info, 0, cancellation, metadata);
         await FinishAsync(info, 0, cancellation);
     }
 
-    /// <summary>Notes the intent and writes the header.</summary>
+    /// <summary>Notes the intent and writes the header, with the user's notes if there are any.</summary>
     /// <exception cref="VolumeException">The name is taken.</exception>
-    internal async ValueTask BeginAsync(VolumeInfo info, ulong maker, CancellationToken cancellation)
+    internal async ValueTask BeginAsync(
+        VolumeInfo info,
+        ulong maker,
+        CancellationToken cancellation,
+        IReadOnlyDictionary<string, string>? metadata = null
+    )
     {
         ObjectOperation note = new ObjectOperation()
             .Add(OperationCode.CompareOmap, key: Encoding.UTF8.GetBytes(info.Name.Name))
@@ -42,7 +51,7 @@ internal sealed class VolumeCreation(VolumeStore store)
         }
 
         VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"create volume {info.Name}");
-        await store.WriteHeaderAsync(info, cancellation, maker);
+        await store.WriteHeaderAsync(info, cancellation, maker, metadata);
     }
 
     /// <summary>Enters the name. If that is refused, the volume is removed.</summary>

@@ -27,21 +27,40 @@ internal sealed class VolumeListing(VolumeStore store)
         string pool,
         string prefix,
         CancellationToken cancellation
+    ) => (await ReadPageAsync(pool, prefix, "", int.MaxValue, cancellation)).Volumes;
+
+    /// <summary>Reads the volumes that follow a name in a pool.</summary>
+    /// <param name="pool">The pool's name.</param>
+    /// <param name="prefix">How the names of interest begin: empty, or a namespace and a slash.</param>
+    /// <param name="after">Only later names are read; empty for all.</param>
+    /// <param name="most">The most volumes to read; at least 1.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volumes in the order of their names, and the last name that was read if more may follow.</returns>
+    /// <exception cref="VolumeException">There is no such pool.</exception>
+    public async ValueTask<(IReadOnlyList<ListedVolume> Volumes, string? Last)> ReadPageAsync(
+        string pool,
+        string prefix,
+        string after,
+        int most,
+        CancellationToken cancellation
     )
     {
+        // The keys of the trash, groups and namespaces begin with a dot. A slash sorts between them and all names.
+        const string BeforeAllNames = "/";
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
+        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Client.ReadOmapPageAsync(
             info.Id,
             VolumeStore.Directory,
             $"list the volumes of pool {pool}",
-            cancellation,
-            prefix
+            prefix,
+            string.CompareOrdinal(after, BeforeAllNames) < 0 ? BeforeAllNames : after,
+            most,
+            cancellation
         );
-        entries.RemoveAll(entry => entry.Key.StartsWith('.')); // the trash, groups and namespaces
         List<ListedVolume?> volumes = await EachAsync(entries, entry =>
             ReadAsync(info.Id, new VolumeName(pool, entry.Key), entry.Value, cancellation)
         );
-        return [.. volumes.OfType<ListedVolume>()];
+        return ([.. volumes.OfType<ListedVolume>()], more ? entries[^1].Key : null);
     }
 
     /// <summary>Calls a function for each item, several at a time.</summary>

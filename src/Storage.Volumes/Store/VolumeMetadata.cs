@@ -12,6 +12,7 @@ internal sealed class VolumeMetadata(VolumeStore store)
     private const int LongestMetadataKey = 128;
     private const int LongestMetadataValue = 4096;
     private const int MostNotes = 1024;
+    private const int MostChangedAtOnce = 128;
 
     /// <summary>Reads what is noted about a volume.</summary>
     /// <param name="name">The volume.</param>
@@ -24,20 +25,33 @@ internal sealed class VolumeMetadata(VolumeStore store)
     )
     {
         VolumeInfo info = await store.GetAsync(name with { Snapshot = null }, cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
+        return (await ReadPageAsync(info, "", int.MaxValue, cancellation)).Notes;
+    }
+
+    /// <summary>Reads the notes whose keys follow a key.</summary>
+    /// <returns>At most so many notes in bytewise order, and whether more may follow.</returns>
+    internal async ValueTask<(List<KeyValuePair<string, string>> Notes, bool More)> ReadPageAsync(
+        VolumeInfo info,
+        string after,
+        int most,
+        CancellationToken cancellation
+    )
+    {
+        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Client.ReadOmapPageAsync(
             info.PoolId,
             info.HeaderObject,
-            $"read the notes about volume {name}",
-            cancellation,
-            MetadataKeys
+            $"read the notes about volume {info.Name}",
+            MetadataKeys,
+            MetadataKeys + after,
+            most,
+            cancellation
         );
-        return
-        [
-            .. entries.Select(entry => new KeyValuePair<string, string>(
-                entry.Key[MetadataKeys.Length..],
-                Encoding.UTF8.GetString(entry.Value)
-            )),
-        ];
+        return (
+            entries.ConvertAll(entry =>
+                KeyValuePair.Create(entry.Key[MetadataKeys.Length..], Encoding.UTF8.GetString(entry.Value))
+            ),
+            more
+        );
     }
 
     /// <summary>Notes something about a volume.</summary>
@@ -47,44 +61,94 @@ internal sealed class VolumeMetadata(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>When it is noted.</returns>
     /// <exception cref="VolumeException">No such volume, key or value too long, or 1024 keys already.</exception>
-    internal async ValueTask SetMetadataAsync(
+    internal ValueTask SetMetadataAsync(
         VolumeName name,
         string key,
         string? value,
         CancellationToken cancellation = default
+    ) =>
+        value is null
+            ? ChangeAsync(name, new Dictionary<string, string>(), [key], cancellation)
+            : ChangeAsync(name, new Dictionary<string, string> { [key] = value }, [], cancellation);
+
+    /// <summary>Sets and removes notes in one step.</summary>
+    /// <exception cref="VolumeException">There is no such volume, or a limit would be exceeded.</exception>
+    internal async ValueTask ChangeAsync(
+        VolumeName name,
+        IReadOnlyDictionary<string, string> set,
+        IReadOnlyList<string> remove,
+        CancellationToken cancellation
     )
     {
-        int keyLength = Encoding.UTF8.GetByteCount(key),
-            valueLength = Encoding.UTF8.GetByteCount(value ?? "");
-        if (keyLength is 0 or > LongestMetadataKey || valueLength > LongestMetadataValue)
+        Check([.. set, .. remove.Select(key => KeyValuePair.Create(key, ""))]);
+        if (remove.Any(set.ContainsKey))
         {
-            throw new VolumeException(
-                VolumeProblem.Invalid,
-                $"a key of {keyLength} bytes with a value of {valueLength}: 1 to {LongestMetadataKey} and up to "
-                    + $"{LongestMetadataValue} are allowed"
-            );
+            throw new VolumeException(VolumeProblem.Invalid, "a key cannot be both set and removed");
         }
 
         VolumeInfo info = await store.GetAsync(name with { Snapshot = null }, cancellation);
         VolumeStore.RefuseMoved(info);
-        if (
-            value is not null
-            && await ListMetadataAsync(name, cancellation) is { Count: >= MostNotes } notes
-            && notes.All(note => note.Key != key)
-        )
+        if (set.Count > 0)
+        {
+            (List<KeyValuePair<string, string>> notes, _) = await ReadPageAsync(info, "", int.MaxValue, cancellation);
+            int after = notes.Select(note => note.Key).Union(set.Keys).Except(remove).Count();
+            if (after > Math.Max(MostNotes, notes.Count))
+            {
+                throw new VolumeException(
+                    VolumeProblem.Full,
+                    $"volume {name} has {notes.Count} notes; {MostNotes} are allowed: remove some first"
+                );
+            }
+        }
+
+        ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
+        AddTo(operation, set);
+        foreach (string key in remove)
+        {
+            operation.Add(OperationCode.RemoveOmap, key: Encoding.UTF8.GetBytes(MetadataKeys + key));
+        }
+
+        ResultCode result = await store.TryRunAsync(info.PoolId, info.HeaderObject, operation, cancellation);
+        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"note something about volume {name}");
+    }
+
+    /// <summary>Checks notes that are to be written in one step.</summary>
+    /// <exception cref="VolumeException">There are more than 128, or a key or value is too long.</exception>
+    internal static void Check(IReadOnlyCollection<KeyValuePair<string, string>> notes)
+    {
+        if (notes.Count > MostChangedAtOnce)
         {
             throw new VolumeException(
-                VolumeProblem.Full,
-                $"volume {name} has {notes.Count} notes; {MostNotes} are allowed: remove some first"
+                VolumeProblem.Invalid,
+                $"{notes.Count} notes at once; {MostChangedAtOnce} are allowed"
             );
         }
 
-        byte[] entry = Encoding.UTF8.GetBytes(MetadataKeys + key);
-        ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        _ = value is null
-            ? operation.Add(OperationCode.RemoveOmap, key: entry)
-            : operation.Add(OperationCode.SetOmap, key: entry, value: Encoding.UTF8.GetBytes(value));
-        ResultCode result = await store.TryRunAsync(info.PoolId, info.HeaderObject, operation, cancellation);
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"note something about volume {name}");
+        foreach ((string key, string value) in notes)
+        {
+            int keyLength = Encoding.UTF8.GetByteCount(key),
+                valueLength = Encoding.UTF8.GetByteCount(value);
+            if (keyLength is 0 or > LongestMetadataKey || valueLength > LongestMetadataValue)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Invalid,
+                    $"a key of {keyLength} bytes with a value of {valueLength}: 1 to {LongestMetadataKey} and up to "
+                        + $"{LongestMetadataValue} are allowed"
+                );
+            }
+        }
+    }
+
+    /// <summary>Adds notes that have passed <see cref="Check"/> to an operation on a header.</summary>
+    internal static void AddTo(ObjectOperation operation, IReadOnlyDictionary<string, string>? notes)
+    {
+        foreach ((string key, string value) in notes ?? Enumerable.Empty<KeyValuePair<string, string>>())
+        {
+            operation.Add(
+                OperationCode.SetOmap,
+                key: Encoding.UTF8.GetBytes(MetadataKeys + key),
+                value: Encoding.UTF8.GetBytes(value)
+            );
+        }
     }
 }

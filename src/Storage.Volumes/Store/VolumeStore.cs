@@ -86,7 +86,8 @@ public sealed partial class VolumeStore
         int objectOrder,
         long dataOffset,
         VolumeState state,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        IReadOnlyDictionary<string, string>? metadata = null
     )
     {
         CheckSize(size);
@@ -115,13 +116,18 @@ public sealed partial class VolumeStore
             State = state,
         };
         info = await Maps.WithMapAsync(info, cancellation);
-        await Creation.CreateAsync(info, cancellation);
+        await Creation.CreateAsync(info, cancellation, metadata);
         return info;
     }
 
     internal string NewId() => _random.NextInt64().ToString("x16", CultureInfo.InvariantCulture);
 
-    internal async ValueTask WriteHeaderAsync(VolumeInfo info, CancellationToken cancellation, ulong maker = 0)
+    internal async ValueTask WriteHeaderAsync(
+        VolumeInfo info,
+        CancellationToken cancellation,
+        ulong maker = 0,
+        IReadOnlyDictionary<string, string>? metadata = null
+    )
     {
         var header = new ObjectOperation()
             .Add(OperationCode.AssertMissing)
@@ -163,6 +169,7 @@ public sealed partial class VolumeStore
             header.AddAttribute(OperationCode.SetAttribute, VolumeClones.MakerAttribute, HeaderNumber.Encode(maker));
         }
 
+        VolumeMetadata.AddTo(header, metadata);
         ResultCode result = await TryRunAsync(info.PoolId, info.HeaderObject, header, cancellation, owner: maker);
         ThrowUnless(
             result == ResultCode.Ok || (result == ResultCode.Exists && await IsOursAsync(info, cancellation)),

@@ -102,22 +102,46 @@ internal sealed class VolumeTrash(VolumeStore store)
     internal async ValueTask<IReadOnlyList<TrashedVolume>> ListTrashAsync(
         string pool,
         CancellationToken cancellation = default
+    ) => [.. (await ReadPageAsync(pool, "", int.MaxValue, cancellation)).Volumes.OrderByDescending(one => one.Removed)];
+
+    /// <summary>Lists a part of a pool's trash, in the order of the ids.</summary>
+    /// <param name="pool">The pool's name.</param>
+    /// <param name="afterId">Only larger ids are listed; empty for all.</param>
+    /// <param name="most">The most volumes to list; at least 1.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volumes, and whether more may follow.</returns>
+    /// <exception cref="VolumeException">There is no such pool.</exception>
+    internal async ValueTask<(List<TrashedVolume> Volumes, bool More)> ReadPageAsync(
+        string pool,
+        string afterId,
+        int most,
+        CancellationToken cancellation
     )
     {
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
+        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Client.ReadOmapPageAsync(
             info.Id,
             VolumeStore.Directory,
             $"list the trash of pool {pool}",
-            cancellation,
-            TrashedVolume.Keys
+            TrashedVolume.Keys,
+            TrashedVolume.Keys + afterId,
+            most,
+            cancellation
         );
-        return
-        [
-            .. entries
-                .Select(entry => TrashedVolume.Decode(new VolumeName(pool, entry.Key), entry.Value)!)
-                .OrderByDescending(volume => volume.Removed),
-        ];
+        return (entries.ConvertAll(entry => TrashedVolume.Decode(new VolumeName(pool, entry.Key), entry.Value)!), more);
+    }
+
+    /// <summary>Finds the volumes of the trash that have an id, or that had a name.</summary>
+    /// <param name="wanted">The name, or the pool with the id. Only a search by name reads the whole trash.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="VolumeException">There is no such pool.</exception>
+    internal async ValueTask<IReadOnlyList<TrashedVolume>> FindAsync(VolumeName wanted, CancellationToken cancellation)
+    {
+        PoolInfo pool = await store.FindPoolAsync(wanted, cancellation);
+        var key = new VolumeName(wanted.Pool, TrashedVolume.Keys + wanted.Name);
+        return await store.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
+            ? [TrashedVolume.Decode(key, entry)!]
+            : [.. (await ListTrashAsync(wanted.Pool, cancellation)).Where(volume => volume.Name == wanted)];
     }
 
     /// <summary>Gives a volume of the trash its name back.</summary>

@@ -3,7 +3,7 @@ using System.Net.Sockets;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 
-namespace Storage.Cli.Data;
+namespace Storage.Cli.Volumes;
 
 /// <summary>A running QEMU, told of a volume's new size through its monitor (QMP).</summary>
 internal sealed class QemuMonitor : IDisposable

@@ -1,6 +1,6 @@
 using Storage.Block;
 
-namespace Storage.Cli.Data;
+namespace Storage.Cli.Volumes;
 
 /// <summary>Reads the sizes of volumes. A number without a unit is bytes here, and MiB for <c>rbd</c>.</summary>
 internal static class VolumeSizes
@@ -31,32 +31,22 @@ internal static class VolumeSizes
         return bytes;
     }
 
-    /// <summary>Refuses a new size with which a volume would lose data that the user did not mean to give up.</summary>
+    /// <summary>Whether a size is so small, and has no unit, that the user may have meant MiB.</summary>
+    public static bool MayMeanMebibytes(string text) => MayMeanMebibytes(text, Amount.ParseBytes(text));
+
+    /// <summary>Refuses a number without a unit that would shrink a volume both as bytes and as MiB, because nothing
+    /// tells then which was meant.</summary>
     /// <param name="volume">The volume as it is.</param>
     /// <param name="text">The new size as the user wrote it.</param>
-    /// <param name="allowsShrinking">Whether <c>--allow-shrink</c> was given.</param>
-    /// <exception cref="OperatorException">It would shrink without that option. Or the number has no unit, and would
-    /// shrink the volume as MiB too, so nothing tells which was meant.</exception>
-    public static void RefuseLoss(VolumeInfo volume, string text, bool allowsShrinking)
+    /// <exception cref="OperatorException">It is such a number.</exception>
+    public static void RefuseAmbiguous(Contracts.Volume volume, string text)
     {
         long bytes = Amount.ParseBytes(text);
-        if (volume.SizeFor(bytes) >= volume.Size)
-        {
-            return;
-        }
-
-        if (!allowsShrinking)
+        if (MayMeanMebibytes(text, bytes) && bytes * MiB <= volume.Size)
         {
             throw new OperatorException(
-                $"volume {volume.Name} has {Amount.Bytes(volume.UsableSize)}; shrinking it to {Amount.Bytes(bytes)} "
-                    + "loses the data beyond that. Add --allow-shrink if you mean it."
-            );
-        }
-
-        if (MayMeanMebibytes(text, bytes) && bytes * MiB <= volume.UsableSize)
-        {
-            throw new OperatorException(
-                $"volume {volume.Name} was not shrunk to {bytes} bytes: write {bytes}B if you mean that, or {bytes}MiB."
+                $"volume {volume.FullName} was not shrunk to {bytes} bytes: write {bytes}B if you mean that, or "
+                    + $"{bytes}MiB."
             );
         }
     }

@@ -1,0 +1,235 @@
+using System.CommandLine;
+using System.Globalization;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+using Storage.Services;
+using VolumeInfo = Storage.Block.VolumeInfo;
+using VolumeName = Storage.Block.VolumeName;
+
+namespace Storage.Cli.Volumes;
+
+/// <summary><c>volume create</c>, <c>rm</c>, <c>resize</c> and <c>rename</c>.</summary>
+internal static class VolumeChangeCommands
+{
+    public static Verb Create()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        var size = new Option<string>("--size", "-s")
+        {
+            Description = "Its size, as in 10G; bytes without a unit. Up to 1PiB.",
+            Required = true,
+        };
+        var order = new Option<int>("--object-order")
+        {
+            Description = "Data objects have two to this power bytes; 16 to 23.",
+            DefaultValueFactory = _ => VolumeInfo.DefaultObjectOrder,
+        };
+        var lenient = new Option<bool>("--if-not-exists")
+        {
+            Description = "An existing volume of that name and size is success.",
+        };
+        return new Verb(
+            "create",
+            "Creates an empty volume; it takes no space until it is written to.",
+            "storage volume create vm1 --size 10G",
+            "storage volume create fast/db --size 1TiB",
+            "storage volume create secret --size 10G --encrypt --key-file FILE"
+        )
+        {
+            name,
+            size,
+            order,
+            lenient,
+            PassphraseOptions.Encrypt,
+            PassphraseOptions.KeyFile,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var wanted = VolumeName.Parse(run.Get(name));
+                var request = new CreateVolumeRequest
+                {
+                    Volume = run.Get(name),
+                    Size = VolumeSizes.Parse(run.Get(size)!, ServiceCalls.Warn),
+                    ObjectOrder = run.Get(order),
+                    Exclusive = !run.Get(lenient),
+                    IfNotExists = run.Get(lenient),
+                };
+                if (PassphraseOptions.ForNewVolume(run, wanted) is { } passphrase)
+                {
+                    request.Passphrase = passphrase;
+                }
+
+                Volume volume = await run.CallAsync(
+                    (services, caller) => services.Volumes.CreateAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(volume, $"volume {volume.FullName} has {Amount.Bytes(volume.Size)}");
+            }
+        );
+    }
+
+    public static Verb Remove()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        var now = new Option<bool>("--now") { Description = "Remove it for good and free its space at once." };
+        var withSnapshots = new Option<bool>("--with-snapshots")
+        {
+            Description = "Also if it has snapshots: they go into the trash with it, or with --now for good.",
+        };
+        var keep = new Option<string>("--keep")
+        {
+            Description = "How long it stays in the trash at least; up to 3650d.",
+            DefaultValueFactory = _ => "7d",
+        };
+        return new Verb(
+            "rm",
+            "Removes a volume: it goes to the trash, from where 'volume trash restore' brings it back.",
+            "storage volume rm vm1",
+            "storage volume rm vm1 --now"
+        )
+        {
+            name,
+            now,
+            withSnapshots,
+            keep,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveVolumeRequest
+                {
+                    Volume = run.Get(name),
+                    Now = run.Get(now),
+                    WithSnapshots = run.Get(withSnapshots),
+                    MustExist = true,
+                };
+                string wanted = VolumeOutput.Shown(request.Volume);
+                if (!request.Now)
+                {
+                    request.KeepSeconds = Durations.Parse(run.Get(keep)!).TotalSeconds;
+                }
+                else if (run.Has(keep))
+                {
+                    ServiceCalls.Warn("--keep has no effect beside --now, which removes the volume for good.");
+                }
+
+                VolumeRemovalResult result = await run.CallAsync(
+                    $"removing {wanted}",
+                    (services, caller) => services.Volumes.RemoveAsync(request, caller, cancellation),
+                    cancellation
+                );
+                VolumeOutput.Say(
+                    run,
+                    result.Trashed is { } trashed
+                        ? $"volume {trashed.FullName} removed; it stays in the trash until {trashed.Expires} "
+                            + $"('storage volume trash restore {trashed.FullName}')"
+                        : $"volume {wanted} removed"
+                );
+            }
+        );
+    }
+
+    public static Verb Resize()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        var size = new Option<string>("--size", "-s")
+        {
+            Description = "The new size, as in 20G; bytes without a unit. Up to 1PiB.",
+            Required = true,
+        };
+        var shrink = new Option<bool>("--allow-shrink")
+        {
+            Description = "Let the volume become smaller; what is beyond the new end is lost.",
+        };
+        var qemu = new Option<string?>("--qemu")
+        {
+            Description =
+                "Monitor (QMP) socket of the guest that uses the volume, to tell it the new size. Its disk has to have "
+                + "a reconnect delay.",
+            HelpName = "SOCKET",
+        };
+        return new Verb(
+            "resize",
+            "Changes a volume's size. Guests see it once they have reconnected.",
+            "storage volume resize vm1 --size 20G",
+            "storage volume resize vm1 --size 20G --qemu /run/vm1.qmp"
+        )
+        {
+            name,
+            size,
+            shrink,
+            qemu,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string text = run.Get(size)!;
+                var request = new ResizeVolumeRequest
+                {
+                    Volume = run.Get(name),
+                    Size = VolumeSizes.Parse(text, ServiceCalls.Warn),
+                    AllowShrink = run.Get(shrink),
+                };
+                Volume volume = await run.CallAsync(ResizeAsync, cancellation);
+                run.Print(
+                    volume,
+                    $"volume {volume.FullName} has {Amount.Bytes(volume.Size)}"
+                        + (run.Get(qemu) is null ? NextAfterResize(volume) : ", and its guest knows")
+                );
+
+                async Task<Volume> ResizeAsync(ClusterServices services, Caller caller)
+                {
+                    if (request.AllowShrink && VolumeSizes.MayMeanMebibytes(text))
+                    {
+                        var get = new GetVolumeRequest { Volume = request.Volume };
+                        VolumeSizes.RefuseAmbiguous(await services.Volumes.GetAsync(get, caller, cancellation), text);
+                    }
+
+                    Volume resized = await services.Volumes.ResizeAsync(request, caller, cancellation);
+                    if (run.Get(qemu) is { } socket)
+                    {
+                        using QemuMonitor guest = await QemuMonitor.ConnectAsync(socket, cancellation);
+                        var reconnect = new ReconnectVolumeRequest { Volume = request.Volume };
+                        await services.Openers.ReconnectAsync(reconnect, caller, cancellation);
+                        await guest.ResizeAsync(resized.FullName, resized.Size, cancellation);
+                    }
+
+                    return resized;
+                }
+            }
+        );
+    }
+
+    public static Verb Rename()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        var target = new Argument<string>("NEW") { Description = "The new name, in the same pool." };
+        return new Verb("rename", "Renames a volume.", "storage volume rename vm1 vm1-old") { name, target }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RenameVolumeRequest
+                {
+                    Volume = run.Get(name),
+                    NewName = run.Get(target),
+                    MustExist = true,
+                };
+                Volume volume = await run.CallAsync(
+                    (services, caller) => services.Volumes.RenameAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(volume, $"volume {VolumeOutput.Shown(request.Volume)} is now {volume.FullName}");
+            }
+        );
+    }
+
+    // What is left to do for those who have the volume open; nothing if nobody has.
+    private static string NextAfterResize(Volume volume) =>
+        volume.Openers.Where(opener => opener.SnapshotId == 0).ToArray() is { Length: > 0 } openers
+            ? $"""
+
+                It is open for {VolumeOutput.Describe(openers)}.
+                To let the guest see the new size ('volume resize --qemu SOCKET' does this by itself):
+                  storage volume reconnect {volume.FullName}
+                  then, once the guest has used the disk again: block_resize in QEMU's monitor, or
+                  virsh blockresize GUEST vda {volume.Size.ToString(CultureInfo.InvariantCulture)}B
+                """
+            : "";
+}

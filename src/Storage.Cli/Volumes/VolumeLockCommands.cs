@@ -1,0 +1,77 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+
+namespace Storage.Cli.Volumes;
+
+/// <summary><c>volume lock</c>: who writes to a volume.</summary>
+internal static class VolumeLockCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "lock",
+            "The exclusive lock of a volume: one gateway writes to it at a time.",
+            Show(),
+            Break()
+        );
+
+    private static Verb Show()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        return new Verb("show", "Who holds the lock.", "storage volume lock show vm1") { name }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new GetVolumeLockRequest { Volume = run.Get(name) };
+                LockState held = await run.CallAsync(
+                    (services, caller) => services.Openers.GetLockAsync(request, caller, cancellation),
+                    cancellation
+                );
+                string volume = VolumeOutput.Shown(request.Volume);
+                run.Print(
+                    held,
+                    held.Locked
+                        ? $"volume {volume} is written to by {held.Holder}, owner {held.Owner}, since {held.Since}"
+                        : $"nobody writes to volume {volume}"
+                );
+            }
+        );
+    }
+
+    private static Verb Break()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        var confirmed = new Option<bool>("--yes-i-really-mean-it")
+        {
+            Description = "Do it: a guest that uses the volume there gets errors for what it writes.",
+        };
+        return new Verb(
+            "break",
+            "Takes the lock away from its owner, who is fenced first. A dead gateway's lock needs no such help.",
+            "storage volume lock break vm1 --yes-i-really-mean-it"
+        )
+        {
+            name,
+            confirmed,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new BreakVolumeLockRequest
+                {
+                    Volume = run.Get(name),
+                    YesIReallyMeanIt = run.Get(confirmed),
+                };
+                LockState broken = await run.CallAsync(
+                    (services, caller) => services.Openers.BreakLockAsync(request, caller, cancellation),
+                    cancellation
+                );
+                string volume = VolumeOutput.Shown(request.Volume);
+                run.Print(
+                    broken,
+                    broken.Locked
+                        ? $"{broken.Holder} is fenced (owner {broken.Owner}) and the lock of volume {volume} is free"
+                        : $"nobody writes to volume {volume}"
+                );
+            }
+        );
+    }
+}

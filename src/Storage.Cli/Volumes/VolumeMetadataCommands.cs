@@ -1,0 +1,95 @@
+using System.CommandLine;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+using Storage.Services;
+
+namespace Storage.Cli.Volumes;
+
+/// <summary><c>volume meta</c>: what users note about their volumes.</summary>
+internal static class VolumeMetadataCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "meta",
+            "Notes about a volume: keys and values of your own, such as its owner.",
+            Set(),
+            Remove(),
+            List()
+        );
+
+    private static Argument<string> Key() => new("KEY") { Description = "Up to 128 bytes." };
+
+    private static Verb Set()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        Argument<string> key = Key();
+        var value = new Argument<string>("VALUE") { Description = "Up to 4096 bytes." };
+        return new Verb("set", "Notes something.", "storage volume meta set vm1 owner alice") { name, key, value }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new ChangeVolumeMetadataRequest
+                {
+                    Volume = run.Get(name),
+                    Set = { [run.Get(key)] = run.Get(value) },
+                };
+                await run.CallAsync(
+                    (services, caller) => services.VolumeMetadata.ChangeAsync(request, caller, cancellation),
+                    cancellation
+                );
+            }
+        );
+    }
+
+    private static Verb Remove()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        Argument<string> key = Key();
+        return new Verb("rm", "Forgets something; no error if it was not noted.", "storage volume meta rm vm1 owner")
+        {
+            name,
+            key,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new ChangeVolumeMetadataRequest { Volume = run.Get(name), Remove = { run.Get(key) } };
+                await run.CallAsync(
+                    (services, caller) => services.VolumeMetadata.ChangeAsync(request, caller, cancellation),
+                    cancellation
+                );
+            }
+        );
+    }
+
+    private static Verb List()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        return new Verb("ls", "All that is noted.", "storage volume meta ls vm1") { name }.Does(
+            async (run, cancellation) =>
+            {
+                List<VolumeMetadataList> pages = await run.CallAsync(
+                    (services, caller) =>
+                        Pages.AllAsync(
+                            token =>
+                                services.VolumeMetadata.ListAsync(
+                                    new ListVolumeMetadataRequest
+                                    {
+                                        Volume = run.Get(name),
+                                        PageSize = Pages.Largest,
+                                        PageToken = token,
+                                    },
+                                    caller,
+                                    cancellation
+                                ),
+                            page => page.NextPageToken
+                        ),
+                    cancellation
+                );
+                KeyValuePair<string, string>[] notes = [.. pages.SelectMany(page => page.Metadata)];
+                Table table = Terminal.Table("KEY", "VALUE");
+                Array.ForEach(notes, note => table.Row(note.Key, note.Value));
+                run.Print(notes, console => console.Write(table));
+            }
+        );
+    }
+}

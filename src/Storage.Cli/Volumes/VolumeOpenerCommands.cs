@@ -1,0 +1,73 @@
+using System.CommandLine;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+
+namespace Storage.Cli.Volumes;
+
+/// <summary><c>volume reconnect</c> and <c>volume disconnect</c>.</summary>
+internal static class VolumeOpenerCommands
+{
+    public static Verb Reconnect()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        return new Verb(
+            "reconnect",
+            "Lets a volume's clients reconnect, so that they see its new size. For guests whose disk has a reconnect "
+                + "delay: others lose it.",
+            "storage volume reconnect vm1"
+        )
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new ReconnectVolumeRequest { Volume = run.Get(name) };
+                OpenerList asked = await run.CallAsync(
+                    (services, caller) => services.Openers.ReconnectAsync(request, caller, cancellation),
+                    cancellation
+                );
+                string volume = VolumeOutput.Shown(request.Volume);
+                run.Print(asked.Openers, console =>
+                    console.WriteLine(
+                        asked.Openers.Count == 0
+                            ? $"nobody has volume {volume} open"
+                            : $"volume {volume}: reconnected {VolumeOutput.Describe(asked.Openers)}"
+                    )
+                );
+            }
+        );
+    }
+
+    public static Verb Disconnect()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        return new Verb(
+            "disconnect",
+            "Forgets guests that are not connected and will not come back, so that their volume can be removed. "
+                + "Those that are connected stay.",
+            "storage volume disconnect vm1"
+        )
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new DisconnectVolumeRequest { Volume = run.Get(name) };
+                OpenerList forgotten = await run.CallAsync(
+                    (services, caller) => services.Openers.DisconnectAsync(request, caller, cancellation),
+                    cancellation
+                );
+                string volume = VolumeOutput.Shown(request.Volume);
+                run.Print(forgotten.Openers, console =>
+                    console.WriteLine(
+                        forgotten.Openers.Count == 0
+                            ? $"volume {volume} is open for nobody who is not connected; 'storage volume info "
+                                + $"{volume}' shows who has it open"
+                            : $"volume {volume}: forgot {VolumeOutput.Describe(forgotten.Openers)}"
+                    )
+                );
+            }
+        );
+    }
+}

@@ -1,0 +1,142 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+using Storage.Services;
+using VolumeName = Storage.Block.VolumeName;
+
+namespace Storage.Cli.Volumes;
+
+/// <summary><c>volume ls</c> and <c>volume info</c>.</summary>
+internal static class VolumeQueryCommands
+{
+    public static Verb List()
+    {
+        var pool = new Argument<string>("POOL")
+        {
+            Description = "The pool, or POOL/NAMESPACE.",
+            DefaultValueFactory = _ => VolumeName.DefaultPool,
+        };
+        return new Verb("ls", "The volumes of a pool.", "storage volume ls", "storage volume ls fast --json")
+        {
+            pool,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string[] place = run.Get(pool).Split('/', 2);
+                List<VolumeList> pages = await run.CallAsync(
+                    (services, caller) =>
+                        Pages.AllAsync(
+                            token =>
+                                services.Volumes.ListAsync(
+                                    new ListVolumesRequest
+                                    {
+                                        Pool = place[0],
+                                        Namespace = place.ElementAtOrDefault(1) ?? "",
+                                        PageSize = Pages.Largest,
+                                        PageToken = token,
+                                    },
+                                    caller,
+                                    cancellation
+                                ),
+                            page => page.NextPageToken
+                        ),
+                    cancellation
+                );
+                string[] damaged = [.. pages.SelectMany(page => page.Damaged)];
+                Array.ForEach(damaged, ServiceCalls.Warn);
+                Volume[] volumes = [.. pages.SelectMany(page => page.Volumes)];
+                run.Print(volumes, console => Show(volumes).Print(console));
+                if (damaged.Length > 0)
+                {
+                    throw new OperatorException(
+                        $"{damaged.Length} volumes are not listed: their headers cannot be read."
+                    );
+                }
+            }
+        );
+    }
+
+    public static Verb Info()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        return new Verb("info", "What is known of a volume.", "storage volume info demo") { name }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new GetVolumeRequest { Volume = run.Get(name) };
+                Volume volume = await run.CallAsync(
+                    (services, caller) => services.Volumes.GetAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(volume, string.Join('\n', Describe(volume)));
+            }
+        );
+    }
+
+    private static LongTable Show(Volume[] volumes)
+    {
+        var table = new LongTable("NAME", ">SIZE", ">OBJECT", "CREATED", "ID", ">CLIENTS");
+        foreach (Volume volume in volumes)
+        {
+            table.Row(
+                volume.FullName + (VolumeMessages.StateInWords(volume) is { } state ? $" ({state})" : ""),
+                Amount.Bytes(volume.Size),
+                Amount.Bytes(volume.ObjectSize),
+                volume.Created,
+                volume.Id,
+                volume.Openers.Sum(opener => opener.ClientCount)
+            );
+        }
+
+        return table;
+    }
+
+    private static IEnumerable<string> Describe(Volume volume)
+    {
+        yield return $"volume {volume.FullName}:";
+        yield return $"  size:         {Amount.Bytes(volume.Size)} ({volume.Size} bytes)"
+            + (volume.Encrypted ? ", encrypted" : "");
+        yield return $"  object size:  {Amount.Bytes(volume.ObjectSize)}, at most {Amount.Count(volume.ObjectCount)} "
+            + "objects";
+        yield return $"  pool:         {volume.Pool} (id {volume.PoolId})";
+        yield return $"  id:           {volume.Id} (data objects volume_data.{volume.Id}.*)";
+        yield return $"  uuid:         {volume.Uuid}";
+        yield return $"  created:      {volume.Created}";
+        if (volume.HasParent)
+        {
+            yield return $"  clone of:     {volume.Parent}{(volume.ParentRemoved ? " (removed)" : "")}";
+        }
+
+        string? state =
+            volume.HasMovedTo ? $"moved to:     {volume.MovedTo}"
+            : volume is { MirrorCopy: true, Removing: false } ? "a mirror's copy"
+            : VolumeMessages.StateInWords(volume);
+        if (state is not null)
+        {
+            yield return $"  {state}";
+        }
+
+        IEnumerable<string> snapshots = volume.Snapshots.Select(one => one.Name + VolumeOutput.SnapshotNote(one.State));
+        yield return $"  snapshots:    {string.Join(", ", snapshots.DefaultIfEmpty("none"))}";
+        IEnumerable<string> openers = volume.Openers.Select(opener => Describe(opener, volume));
+        yield return $"  open for:     {string.Join("\n                ", openers.DefaultIfEmpty("nobody"))}";
+        if (volume.SeveralWriters)
+        {
+            yield return "  warning: several guests write to it by turns; a file system that is not made for sharing "
+                + "gets damaged";
+        }
+    }
+
+    private static string Describe(Opener opener, Volume volume)
+    {
+        string what =
+            volume.Snapshots.FirstOrDefault(snapshot => snapshot.Id == opener.SnapshotId) is { } shown
+                ? $", snapshot {shown.Name}"
+            : opener.Writes ? ", writing"
+            : "";
+        string gateway =
+            opener.GatewayLastSeen is null ? "; the gateway has ended"
+            : opener.GatewaySilent ? $"; the gateway is silent since {opener.GatewayLastSeen}"
+            : "";
+        return $"{opener.Description}{what}, since {opener.Since}{gateway}";
+    }
+}

@@ -1,0 +1,116 @@
+using System.CommandLine;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Cli.Jobs;
+using Storage.Contracts;
+using Storage.Services;
+
+namespace Storage.Cli.Volumes;
+
+/// <summary><c>volume snapshot</c>: what volumes were at points in time.</summary>
+internal static class VolumeSnapshotCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "snapshot",
+            "Snapshots of volumes, written VOLUME@SNAPSHOT; the NBD gateway exports them read-only.",
+            Create(),
+            List(),
+            Remove(),
+            VolumeJobCommands.RollBack()
+        );
+
+    private static Argument<string> Name() =>
+        new("VOLUME@SNAPSHOT")
+        {
+            Description = "NAME@SNAPSHOT, or POOL/NAME@SNAPSHOT for another pool than 'volumes'.",
+        };
+
+    private static Verb Create()
+    {
+        Argument<string> name = Name();
+        return new Verb(
+            "create",
+            "Takes a snapshot. What was written before is in it, what is written after is not; nobody has to stop "
+                + "writing.",
+            "storage volume snapshot create vm1@monday"
+        )
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new CreateSnapshotRequest { Snapshot = run.Get(name), Exclusive = true };
+                Volume snapshot = await run.CallAsync(
+                    (services, caller) => services.Snapshots.CreateAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(snapshot, $"snapshot {run.Get(name)} taken");
+            }
+        );
+    }
+
+    private static Verb List()
+    {
+        var name = new Argument<string>("VOLUME") { Description = "The volume." };
+        return new Verb("ls", "The snapshots of a volume.", "storage volume snapshot ls vm1") { name }.Does(
+            async (run, cancellation) =>
+            {
+                List<SnapshotList> pages = await run.CallAsync(
+                    (services, caller) =>
+                        Pages.AllAsync(
+                            token =>
+                                services.Snapshots.ListAsync(
+                                    new ListSnapshotsRequest
+                                    {
+                                        Volume = run.Get(name),
+                                        PageSize = Pages.Largest,
+                                        PageToken = token,
+                                    },
+                                    caller,
+                                    cancellation
+                                ),
+                            page => page.NextPageToken
+                        ),
+                    cancellation
+                );
+                Snapshot[] snapshots = [.. pages.SelectMany(page => page.Snapshots)];
+                Table table = Terminal.Table("NAME", ">SIZE", "TAKEN", ">ID");
+                foreach (Snapshot snapshot in snapshots)
+                {
+                    table.Row(
+                        snapshot.Name + VolumeOutput.SnapshotNote(snapshot.State),
+                        Amount.Bytes(snapshot.Size),
+                        snapshot.Created,
+                        snapshot.Id
+                    );
+                }
+
+                run.Print(snapshots, console => console.Write(table));
+            }
+        );
+    }
+
+    private static Verb Remove()
+    {
+        Argument<string> name = Name();
+        return new Verb(
+            "rm",
+            "Removes a snapshot; its space comes back in the background.",
+            "storage volume snapshot rm vm1@monday"
+        )
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveSnapshotRequest { Snapshot = run.Get(name), MustExist = true };
+                await run.CallAsync(
+                    (services, caller) => services.Snapshots.RemoveAsync(request, caller, cancellation),
+                    cancellation
+                );
+                VolumeOutput.Say(run, $"snapshot {run.Get(name)} removed");
+            }
+        );
+    }
+}

@@ -1,0 +1,39 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Lets the removal of what is gone succeed.</summary>
+internal static class Removals
+{
+    /// <summary>Requires the right to write a volume.</summary>
+    /// <returns>Its name; null if the request names it by an identifier that no volume has, and may do so.</returns>
+    public static async ValueTask<VolumeName?> RequireAsync(
+        ServiceContext context,
+        Caller caller,
+        string volume,
+        bool mustExist,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            return await context.Rights.RequireAsync(caller, volume, Access.All, cancellation);
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !mustExist)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Whether the directory has no such name. A removal that has failed with "not found" may have missed
+    /// something else than the volume itself.</summary>
+    public static async ValueTask<bool> IsGoneAsync(
+        VolumeStore store,
+        VolumeName name,
+        CancellationToken cancellation
+    ) =>
+        await store.FindPoolAsync(name, cancellation).OrNullAsync() is not { } pool
+        || await store.TryFindEntryAsync(pool.Id, name, cancellation) is null;
+}
