@@ -43,6 +43,9 @@ internal sealed class ClientSession : IAsyncDisposable
     /// <summary>Keeps its identity valid; null for a command that has none.</summary>
     public IdentityKeeper? Keeper { get; private init; }
 
+    // Null for a command that has none.
+    private IdentityFolder? Identity { get; init; }
+
     /// <summary>Whom a command proves to be; null if it has no identity.</summary>
     public Principal? Principal { get; private init; }
 
@@ -72,6 +75,7 @@ internal sealed class ClientSession : IAsyncDisposable
             .ConfigureAwait(false);
         var session = new ClientSession(thread, inner, ownsThread: true)
         {
+            Identity = identity,
             Keeper = identity is null ? null : cluster.KeeperOf(identity),
             Principal = identity?.Current?.Own.Principal,
         };
@@ -103,6 +107,7 @@ internal sealed class ClientSession : IAsyncDisposable
         var session = new ClientSession(thread, inner, context.Shared is null)
         {
             Faults = faults,
+            Identity = context.Home.Identity,
             Keeper = context.NewKeeper(() => inner.Map),
         };
         session.Keeper.Start();
@@ -120,7 +125,7 @@ internal sealed class ClientSession : IAsyncDisposable
             cluster.Fsid,
             new TcpTransportOptions { Identity = context.Home.Identity }
         ));
-        return new ClientSession(thread, inner, ownsThread: true);
+        return new ClientSession(thread, inner, ownsThread: true) { Identity = context.Home.Identity };
     }
 
     /// <summary>Makes the services of this client; they are used on its loop.</summary>
@@ -148,6 +153,7 @@ internal sealed class ClientSession : IAsyncDisposable
                 Admin = admin,
                 Name = name,
                 Keys = keys,
+                RootCertificate = () => Identity?.Current?.Trust.Root ?? [],
             }
         );
 

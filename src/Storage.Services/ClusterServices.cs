@@ -47,4 +47,34 @@ public sealed class ClusterServices(ServiceContext context)
     public S3RemoteService S3Remotes => field ??= new(S3);
 
     private S3Context S3 => field ??= new(context);
+
+    /// <summary>Groups of volumes, and their snapshots.</summary>
+    public GroupService Groups => field ??= new(context);
+
+    /// <summary>The passphrases of encrypted volumes.</summary>
+    public VolumeKeyService Keys => field ??= new(context);
+
+    /// <summary>Namespaces and their quotas.</summary>
+    public NamespaceService Namespaces => field ??= new(context);
+
+    /// <summary>Limits and guarantees.</summary>
+    public QosService Qos => field ??= new(context);
+
+    /// <summary>The caches that volumes have in their gateways.</summary>
+    public CacheService Caches => field ??= new(context);
+
+    /// <summary>The clusters with which this one mirrors volumes.</summary>
+    public PeerService Peers => field ??= new(context);
+
+    /// <summary>Begins and ends mirrors, and fails them over.</summary>
+    public MirroringService Mirrors => field ??= new(context);
+
+    /// <summary>Tells how old the copies at other sites are.</summary>
+    public MirrorReportService MirrorReports => field ??= new(context);
+
+    /// <summary>Single objects of a pool; only commands use this.</summary>
+    public ObjectService Objects => field ??= new(context);
+
+    /// <summary>Tells since when all copies of something are known to be equal; only commands use this.</summary>
+    public ProofService Proofs => field ??= new(context);
 }

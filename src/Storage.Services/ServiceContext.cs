@@ -27,6 +27,9 @@ public sealed class ServiceContext
     /// <summary>Runs slow computations, such as Argon2, off the loop.</summary>
     public CpuWorker Cpu { get; init; } = CpuWorker.ThreadPool;
 
+    /// <summary>Gives the certificate of the cluster's authority; empty if the process has no identity.</summary>
+    public Func<byte[]> RootCertificate { get; init; } = static () => [];
+
     /// <summary>The client on the loop.</summary>
     public IObjectClient Client => Store.Client;
 

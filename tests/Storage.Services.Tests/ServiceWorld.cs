@@ -15,6 +15,7 @@ internal static class ServiceWorld
             {
                 Store = store,
                 SharedClient = store.Client,
+                Cpu = Gateway.CpuWorker.Inline,
                 Admin = () => throw new InvalidOperationException("this cluster has no admin API"),
                 Name = $"process {store.Client.ClientId}",
             }

@@ -13,6 +13,21 @@ internal static class ServiceCalls
         CancellationToken cancellation
     ) => run.CallAsync(null, call, cancellation);
 
+    /// <summary>The same for a function without a result.</summary>
+    public static Task DoAsync(
+        this Invocation run,
+        Func<ClusterServices, Caller, Task> call,
+        CancellationToken cancellation
+    ) =>
+        run.CallAsync(
+            async (services, caller) =>
+            {
+                await call(services, caller);
+                return true;
+            },
+            cancellation
+        );
+
     /// <summary>The same for long work, whose progress a terminal shows behind a label such as <c>removing vm1</c>.
     /// </summary>
     public static async Task<T> CallAsync<T>(

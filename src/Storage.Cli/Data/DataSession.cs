@@ -1,7 +1,6 @@
 using Storage.Cli.Commands;
 using Storage.Client;
 using Storage.Cluster;
-using Storage.Monitor.Core;
 
 namespace Storage.Cli.Data;
 
@@ -40,37 +39,6 @@ internal static class DataSession
         }
     }
 #pragma warning restore CA1068
-
-    /// <summary>The id of a pool.</summary>
-    /// <exception cref="OperatorException">There is none of that name.</exception>
-    public static async ValueTask<long> PoolIdAsync(IObjectClient client, string name, CancellationToken cancellation)
-    {
-        ClusterMap map = await client.WaitForMapAsync(Epoch.None, cancellation).ConfigureAwait(false);
-        if (map.FindPool(name) is { } pool)
-        {
-            return pool.Id;
-        }
-
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        patience.CancelAfter(s_patience);
-        try
-        {
-            map = await client.ConfirmMapAsync(patience.Token).ConfigureAwait(false);
-        }
-        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
-        {
-            throw new OperatorException(
-                $"the map knows no pool '{name}', but the monitors have no quorum to tell whether that map is the "
-                    + "newest; see 'storage mon status'."
-            );
-        }
-
-        string hint = NearestName.Hint(name, map.Pools.Select(known => known.Name));
-        return map.FindPool(name)?.Id
-            ?? throw new OperatorException(
-                $"no pool '{name}'{(hint.Length > 0 ? hint : "; if it was renamed, 'storage pool ls' shows it.")}"
-            );
-    }
 
     /// <summary>Opens a client that has a map.</summary>
     public static async Task<ClientSession> OpenAsync(Invocation run, CancellationToken cancellation)

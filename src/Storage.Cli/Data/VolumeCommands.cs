@@ -37,7 +37,7 @@ internal static class VolumeCommands
             VolumeLimitCommands.Build(),
             VolumeCacheCommand.Build(),
             VolumeTopCommand.Build(),
-            VolumeKeyCommands.Build(),
+            Cli.Volumes.VolumeKeyCommands.Build(),
             VolumeGroupCommands.Build(),
             VolumeTrashCommands.Build(),
             VolumeNamespaceCommands.Build(),

@@ -1,15 +1,8 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
-using Microsoft.Extensions.Logging.Abstractions;
 using Spectre.Console;
-using Storage.Block;
 using Storage.Cli.Commands;
-using Storage.Cli.Data;
-using Storage.Cluster;
-using Storage.Rpc.Admin;
-using Storage.S3.Users;
-using Storage.Volumes;
-using PoolInfo = Storage.Cluster.PoolInfo;
+using Storage.Contracts;
+using Storage.Services;
 
 namespace Storage.Cli.Monitoring;
 
@@ -24,19 +17,15 @@ internal static class ProveCommands
         StorageCommand.Group(
             "prove",
             "Since when all copies are known to be equal, and what is not known. Exit code 1 if something is not.",
-            Of("volume", "vm1", "The PGs that may hold a volume, its snapshots and its parents.", GroupsOfVolumeAsync),
-            Of("bucket", "photos", "The PGs that may hold a bucket: those of all pools of S3.", GroupsOfBucketAsync),
-            Of("pool", "volumes", "The PGs of a pool.", GroupsOfPoolAsync),
+            Of(ProofSubject.Volume, "vm1", "The PGs that may hold a volume, its snapshots and its parents."),
+            Of(ProofSubject.Bucket, "photos", "The PGs that may hold a bucket: those of all pools of S3."),
+            Of(ProofSubject.Pool, "volumes", "The PGs of a pool."),
             Receipts()
         );
 
-    private static Verb Of(
-        string kind,
-        string example,
-        string description,
-        Func<Invocation, string, CancellationToken, Task<HashSet<string>>> find
-    )
+    private static Verb Of(ProofSubject subject, string example, string description)
     {
+        string kind = subject.ToString().ToLowerInvariant();
         var name = new Argument<string>(kind.ToUpperInvariant()) { Description = $"The {kind}." };
         return new Verb(kind, description, $"storage prove {kind} {example}", $"storage prove {kind} {example} --now")
         {
@@ -45,59 +34,40 @@ internal static class ProveCommands
         }.Does(
             async (run, cancellation) =>
             {
-                var groups = new GroupProofs(run.Admin, await find(run, run.Get(name), cancellation));
-                if (run.Get(s_now))
-                {
-                    using var progress = new Data.Progress("comparing copies");
-                    await groups.RenewAsync(progress.Report, cancellation);
-                }
-
-                return Print(run, $"{kind} {run.Get(name)}", await groups.ListAsync(cancellation));
+                ProofReport report = await run.CallAsync(
+                    run.Get(s_now) ? "comparing copies" : null,
+                    (services, caller) =>
+                        services.Proofs.ProveAsync(subject, run.Get(name), run.Get(s_now), caller, cancellation),
+                    cancellation
+                );
+                run.Print(report, _ =>
+                    Console.Out.WriteLine(string.Join('\n', LinesOf($"{kind} {run.Get(name)}", report)))
+                );
+                return report.Verified ? 0 : Verb.Failure;
             }
         );
     }
 
-    private static int Print(Invocation run, string subject, PgInfo[] groups)
+    private static IEnumerable<string> LinesOf(string subject, ProofReport report)
     {
-        var sum = new ProofSummary();
-        Array.ForEach(groups, group => sum.Add(group.Proof));
-        PgInfo[] unknown = [.. groups.Where(group => group.Proof.Unknown.Length > 0)];
-        int copies = groups.Select(group => group.Acting.Count).DefaultIfEmpty().Min();
-        JsonNode json = JsonNode.Parse(MessageJson.Write(sum))!;
-        json["verified"] = unknown.Length == 0;
-        json["copies"] = copies;
-        json["unknown"] = new JsonArray([
-            .. unknown.Select(group => new JsonObject
-            {
-                ["pgid"] = group.Pgid,
-                ["state"] = group.State,
-                ["why"] = group.Proof.Unknown,
-                ["last_unix_ms"] = group.Proof.TimeUnixMs,
-            }),
-        ]);
-        run.Print(
-            json,
-            string.Join(
-                '\n',
-                [
-                    $"{subject}: {sum.Describe(Amount.LocalTime)}",
-                    $"  {sum.VerifiedPgs} of {groups.Length} pgs were equal on "
-                        + $"{(unknown.Length == 0 ? copies : "all")} copies",
-                    .. unknown
-                        .Take(MostListed)
-                        .Select(group =>
-                            $"  pg {group.Pgid} is {group.State}: {group.Proof.Unknown}"
-                            + (
-                                group.Proof.TimeUnixMs == 0
-                                    ? ""
-                                    : $"; last verified {Amount.LocalTime(group.Proof.TimeUnixMs)}"
-                            )
-                        ),
-                    "  not known: what disks have done to data since then, and to what was written later",
-                ]
-            )
-        );
-        return unknown.Length == 0 ? 0 : Verb.Failure;
+        var sum = new Rpc.Admin.ProofSummary
+        {
+            VerifiedPgs = report.VerifiedPgs,
+            UnknownPgs = { report.UnknownPgs },
+            SinceUnixMs = report.SinceUnixMs,
+            TimeUnixMs = report.TimeUnixMs,
+            Epoch = report.Epoch,
+        };
+        yield return $"{subject}: {sum.Describe(Amount.LocalTime)}";
+        yield return $"  {report.VerifiedPgs} of {(long)report.VerifiedPgs + report.Unknown.Count} pgs were equal on "
+            + $"{(report.Verified ? report.Copies : "all")} copies";
+        foreach (UnverifiedPg pg in report.Unknown.Take(MostListed))
+        {
+            yield return $"  pg {pg.Pgid} is {pg.State}: {pg.Why}"
+                + (pg.LastUnixMs == 0 ? "" : $"; last verified {Amount.LocalTime(pg.LastUnixMs)}");
+        }
+
+        yield return "  not known: what disks have done to data since then, and to what was written later";
     }
 
     private static Verb Receipts()
@@ -113,109 +83,33 @@ internal static class ProveCommands
         }.Does(
             async (run, cancellation) =>
             {
-                PgQueryReply reply = await run.Admin.PgQueryAsync(
-                    new PgQueryRequest { Pgid = run.Get(group) },
-                    cancellationToken: cancellation
+                IReadOnlyList<PgReceipt> receipts = await run.CallAsync(
+                    (services, caller) => services.Proofs.ListReceiptsAsync(run.Get(group), caller, cancellation),
+                    cancellation
                 );
-                JsonArray receipts = JsonNode.Parse(reply.Json)!["receipts"]?.AsArray() ?? [];
-                Table table = Terminal.Table(
-                    ">NUMBER",
-                    "TIME",
-                    ">EPOCH",
-                    "AFTER",
-                    ">OBJECTS",
-                    ">BYTES",
-                    ">EQUAL ON",
-                    "HASH"
-                );
-                foreach (JsonNode one in receipts.OfType<JsonNode>())
-                {
-                    table.Row(
-                        one["number"]!,
-                        Amount.LocalTime((long)one["time_unix_ms"]!),
-                        one["epoch"]!,
-                        one["cause"]!,
-                        one["objects"]!,
-                        Amount.Bytes((long)one["bytes"]!),
-                        one["copies"]!,
-                        ((string)one["hash"]!)[..16] + ((bool)one["gap"]! ? " does not follow the one before" : "")
-                    );
-                }
-
-                run.Print(receipts, table);
-                return receipts.Any(one => (bool)one!["gap"]!) ? Verb.Failure : 0;
+                run.Print(receipts, console => console.Write(TableOf(receipts)));
+                return receipts.Any(one => one.Gap) ? Verb.Failure : 0;
             }
         );
     }
 
-    private static Task<HashSet<string>> GroupsOfVolumeAsync(
-        Invocation run,
-        string text,
-        CancellationToken cancellation
-    ) => VolumeCommands.RunOnLoopAsync(run, cancellation, async store =>
-        {
-            var all = new HashSet<string>();
-            for (
-                VolumeInfo? volume = await store.GetAsync(
-                    (await store.OpenAsync(VolumeName.Parse(text), null, cancellation)).Info.Name with
-                    {
-                        Snapshot = null,
-                    },
-                    cancellation
-                );
-                volume is not null;
-                volume = volume.Parent is { } parent
-                        ? await store.ReadHeaderAsync(parent.PoolId, volume.Name, parent.VolumeId, cancellation)
-                        : null
-            )
-            {
-                all.UnionWith(GroupsOf(volume, store.Client.Map!.FindPool(volume.PoolId)!));
-            }
-
-            return all;
-        });
-
-    private static IEnumerable<string> GroupsOf(VolumeInfo volume, PoolInfo pool)
+    private static Table TableOf(IReadOnlyList<PgReceipt> receipts)
     {
-        long largest = volume.Snapshots.All.Select(snapshot => snapshot.Size).Append(volume.Size).Max();
-        return Enumerable
-            .Sequence(0, largest >> volume.ObjectOrder, 1)
-            .Select(volume.DataObject)
-            .Concat([volume.HeaderObject, ObjectMap.NameOf(volume.Id), VolumeStore.Directory])
-            .Select(name => ClusterMap.GroupOf(pool, Placement.HashName(name)))
-            .Distinct()
-            .Take(pool.PgCount)
-            .Select(group => group.ToString());
-    }
-
-    private static async Task<HashSet<string>> GroupsOfBucketAsync(
-        Invocation run,
-        string name,
-        CancellationToken cancellation
-    )
-    {
-        var all = new HashSet<string>();
-        await DataSession.RunAsync(run, cancellation, async client =>
+        Table table = Terminal.Table(">NUMBER", "TIME", ">EPOCH", "AFTER", ">OBJECTS", ">BYTES", ">EQUAL ON", "HASH");
+        foreach (PgReceipt one in receipts)
         {
-            var buckets = new OperatorBuckets(client, TimeProvider.System, NullLogger.Instance);
-            await buckets.FindAsync(name, cancellation);
-            all.UnionWith(
-                buckets.Pools.SelectMany(pool =>
-                    Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString())
-                )
+            table.Row(
+                one.Number,
+                Amount.LocalTime(one.TimeUnixMs),
+                one.Epoch,
+                one.Cause,
+                one.Objects,
+                Amount.Bytes(one.Bytes),
+                one.Copies,
+                one.Hash[..16] + (one.Gap ? " does not follow the one before" : "")
             );
-        });
-        return all;
-    }
+        }
 
-    private static async Task<HashSet<string>> GroupsOfPoolAsync(
-        Invocation run,
-        string name,
-        CancellationToken cancellation
-    ) =>
-        [
-            .. (
-                await run.Admin.PgListAsync(new PgListRequest { Pool = name }, cancellationToken: cancellation)
-            ).Pgs.Select(group => group.Pgid),
-        ];
+        return table;
+    }
 }

@@ -1,13 +1,11 @@
 using System.CommandLine;
-using System.Text.Json;
-using System.Text.Json.Nodes;
-using Microsoft.Extensions.Logging.Abstractions;
+using System.Globalization;
+using Google.Protobuf.Reflection;
 using Spectre.Console;
 using Storage.Cli.Buckets;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
-using Storage.Client;
-using Storage.Daemons.Monitors;
+using Storage.Contracts;
 using Storage.Monitoring;
 
 namespace Storage.Cli.Monitoring;
@@ -22,7 +20,7 @@ internal static class UsageCommand
             Description = "What a row is. A tenant, or owner, is a user of S3, a pool's namespace, or a pool.",
             DefaultValueFactory = _ => "tenant",
         };
-        by.AcceptOnlyFromAmong("tenant", "owner", UsageKey.Volume, UsageKey.Bucket, "hour");
+        by.AcceptOnlyFromAmong("tenant", "owner", "volume", "bucket", "hour");
         var csv = new Option<bool>("--csv") { Description = "Print CSV, with a line of names." };
         return new Verb(
             "usage",
@@ -35,7 +33,7 @@ internal static class UsageCommand
             S3UsageCommand.Month,
             csv,
         }.Does(
-            (run, cancellation) =>
+            async (run, cancellation) =>
             {
                 if (run.Json && run.Get(csv))
                 {
@@ -43,94 +41,72 @@ internal static class UsageCommand
                 }
 
                 DateOnly month = S3UsageCommand.MonthOf(run);
-                var from = new DateTimeOffset(month.Year, month.Month, 1, 0, 0, 0, default);
-                return DataSession.RunAsync(run, cancellation, async client =>
+                BillGrouping grouping =
+                    run.Get(by) == "owner"
+                        ? BillGrouping.Tenant
+                        : Enum.Parse<BillGrouping>(run.Get(by)!, ignoreCase: true);
+                List<BillRow> rows = [];
+                await DataSession.RunAsync(run, cancellation, async client =>
                 {
                     using var progress = new Data.Progress("reading");
-                    var sums = new Dictionary<UsageKey, UsageRecord>();
-                    long hour = 0;
-                    await foreach (
-                        UsageRecord record in new ClusterData(client, NullLogger.Instance).Usage.ReadAsync(
-                            from,
-                            from.AddMonths(1),
-                            DateTimeOffset.UtcNow,
-                            cancellation
-                        )
-                    )
-                    {
-                        if (RowOf(record.Key, run.Get(by)!) is { } row)
-                        {
-                            sums[row] = sums.GetValueOrDefault(row)?.Plus(record) ?? record;
-                        }
-
-                        if (hour != (hour = record.Key.Hour))
-                        {
-                            progress.Report((UsageKey.StartOf(hour) - from) / (from.AddMonths(1) - from));
-                        }
-                    }
-
-                    progress.Dispose();
-                    string[] hidden = run.Get(by) switch
-                    {
-                        "hour" => [],
-                        "tenant" or "owner" => ["hour", "name"],
-                        _ => ["hour"],
-                    };
-                    Print(
-                        run,
-                        [.. sums.OrderBy(sum => (sum.Key.Hour, sum.Key.Owner, sum.Key.Name)).Select(sum => sum.Value)],
-                        hidden,
-                        run.Get(csv)
-                    );
+                    rows = await UsageBill.MakeAsync(client, month, grouping, progress.Report, cancellation);
                 });
+                Print(run, rows, ColumnsOf(grouping), run.Get(csv));
             }
         );
     }
 
-    private static UsageKey? RowOf(UsageKey key, string by) =>
-        by switch
-        {
-            "hour" => key,
-            "tenant" or "owner" => key with { Hour = 0, Name = "" },
-            _ => key.Kind == by ? key with { Hour = 0 } : null,
-        };
+    private static FieldDescriptor[] ColumnsOf(BillGrouping grouping) =>
+        [
+            .. BillRow
+                .Descriptor.Fields.InDeclarationOrder()
+                .Where(field =>
+                    field.FieldNumber switch
+                    {
+                        BillRow.HourFieldNumber => grouping == BillGrouping.Hour,
+                        BillRow.NameFieldNumber => grouping != BillGrouping.Tenant,
+                        _ => true,
+                    }
+                ),
+        ];
 
-    private static void Print(Invocation run, UsageRecord[] records, string[] hidden, bool asCsv)
+    private static void Print(Invocation run, List<BillRow> rows, FieldDescriptor[] columns, bool asCsv)
     {
-        JsonObject[] rows = [.. records.Select(Shown)];
-        JsonObject columns = Shown(new UsageRecord(default, default));
         if (asCsv)
         {
-            Console.Out.WriteLine(string.Join(',', columns.Select(column => column.Key)));
-            Array.ForEach(rows, row =>
-                Console.Out.WriteLine(string.Join(',', row.Select(cell => CsvOf(cell.Value!.ToString()))))
+            Console.Out.WriteLine(string.Join(',', columns.Select(column => column.Name)));
+            rows.ForEach(row =>
+                Console.Out.WriteLine(string.Join(',', columns.Select(column => CsvOf(ExactOf(column, row)))))
             );
             return;
         }
 
-        Table table = Terminal.Table([
-            .. columns.Select(column =>
-                (column.Value?.GetValueKind() == JsonValueKind.Number ? ">" : "")
-                + column.Key.Replace('_', ' ').ToUpperInvariant()
-            ),
-        ]);
-        Array.ForEach(run.Json ? [] : rows, row => table.Row([.. row.Select(cell => TextOf(cell.Key, cell.Value!))]));
-        run.Print(new JsonArray(rows), table);
-
-        JsonObject Shown(UsageRecord record)
+        run.Print(rows, console =>
         {
-            JsonObject json = record.ToJson();
-            Array.ForEach(hidden, name => json.Remove(name));
-            return json;
-        }
+            Table table = Terminal.Table([
+                .. columns.Select(column =>
+                    (column.FieldType == FieldType.String ? "" : ">") + column.Name.Replace('_', ' ').ToUpperInvariant()
+                ),
+            ]);
+            rows.ForEach(row => table.Row([.. columns.Select(column => TextOf(column, row))]));
+            console.Write(table);
+        });
     }
 
-    private static string TextOf(string column, JsonNode value) =>
-        column.Split('_') switch
+    private static string TextOf(FieldDescriptor column, BillRow row) =>
+        column.Accessor.GetValue(row) switch
         {
-            ["bytes", _] => Amount.Bytes((long)value),
-            [.., "hours"] => $"{(decimal)value:0.000}",
-            _ => value.ToString(),
+            long bytes when column.Name.StartsWith("bytes_", StringComparison.Ordinal) => Amount.Bytes(bytes),
+            double hours => hours.ToString("0.000", CultureInfo.InvariantCulture),
+            _ => ExactOf(column, row),
+        };
+
+    // Never with an exponent, which not every program reads.
+    private static string ExactOf(FieldDescriptor column, BillRow row) =>
+        column.Accessor.GetValue(row) switch
+        {
+            double hours => hours.ToString("0.#########", CultureInfo.InvariantCulture),
+            var value => FormattableString.Invariant($"{value}"),
         };
 
     // A spreadsheet would take some names for formulas.

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
 using Storage.Cli.Commands;
-using Storage.Cli.Data;
+using Storage.Cli.Volumes;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Nodes;
@@ -43,11 +43,9 @@ internal static class RecoveryCommands
         }.Does(
             async (run, cancellation) =>
             {
-                byte[] passphrase = VolumeKeyCommands.ReadPassphrase(
-                    run.Get(s_key),
-                    "passphrase for the export",
-                    twice: true
-                );
+                byte[] passphrase = PassphraseOptions
+                    .Read(run.Get(s_key), "passphrase for the export", twice: true)
+                    .ToByteArray();
                 using AdminClient admin = run.Cluster.ConnectAdmin(onlyTls: true);
                 StateExport state = await StateExport.ReadAsync(admin, cancellation);
                 string path = Path.GetFullPath(run.Get(s_file));
@@ -86,7 +84,7 @@ internal static class RecoveryCommands
                     byte[] file = ReadSmall(run.Get(s_file));
                     StateExport state = StateExport.Open(
                         file,
-                        VolumeKeyCommands.ReadPassphrase(run.Get(s_key), "passphrase of the export")
+                        PassphraseOptions.Read(run.Get(s_key), "passphrase of the export").ToByteArray()
                     );
                     return RebuildAsync(run, state.Authority, state.Map, cancellation);
                 }

@@ -1,26 +1,24 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
-using Storage.Block;
 using Storage.Cli.Commands;
-using Storage.Cli.Data;
-using Storage.Mirror;
-using Storage.MirrorTransport;
+using Storage.Contracts;
 using Storage.Services;
-using Storage.Volumes;
 
 namespace Storage.Cli.Sites;
 
 /// <summary><c>storage mirror</c>.</summary>
 internal static class MirrorCommands
 {
-    private const int AtOnce = 16;
-
     private static readonly Argument<string> s_name = new("NAME")
     {
         Description = "A group, a volume, or a pool: the first of these that has the name. POOL/ is always the pool.",
     };
 
-    private delegate Task<string> Change(Invocation run, MirrorSite site, MirrorAdmin admin, MirrorRecord mirror);
+    private delegate Task<MirrorResults> Change(
+        Invocation run,
+        MirroringService mirrors,
+        Caller caller,
+        CancellationToken cancellation
+    );
 
     public static Command Build() =>
         StorageCommand.Group(
@@ -37,23 +35,6 @@ internal static class MirrorCommands
             Resync(),
             Test()
         );
-
-    /// <summary>The mirror of that name, or all of that pool; says which.</summary>
-    public static (MirrorRecord[] Mirrors, string? Pool) Choose(
-        MirrorSite site,
-        ICollection<MirrorRecord> all,
-        string text
-    )
-    {
-        string pool = text.TrimEnd('/'),
-            name = VolumeName.Parse(pool).ToString();
-        return pool == text && all.FirstOrDefault(one => one.Name == name) is { } named ? ([named], null)
-            : pool == text && all.FirstOrDefault(one => one.Members.Contains(name)) is { } group
-                ? throw new OperatorException($"volume {name} is mirrored with its group: name {group.Name}.")
-            : site.Client.Map!.FindPool(pool) is not null
-                ? ([.. all.Where(one => VolumeName.Parse(one.Name).Pool == pool)], pool)
-            : throw new OperatorException($"no mirror {name}; 'storage mirror status' lists them.");
-    }
 
     private static Verb Enable()
     {
@@ -80,86 +61,33 @@ internal static class MirrorCommands
             to,
             only,
         }.Does(
-            (run, cancellation) =>
-                MirrorSession.RunAsync(
-                    run,
-                    async site =>
-                    {
-                        TimeSpan interval = Durations.Parse(
-                            run.Get(every)!,
-                            TimeSpan.FromSeconds(1),
-                            TimeSpan.FromDays(30)
-                        );
-                        MirrorPeer peer = await MirrorSession.FindPeerAsync(site, run.Get(to), cancellation);
-                        var plan = new MirrorPlan(
-                            peer.Sends
-                                ? peer.Site.Fsid
-                                : throw new OperatorException(
-                                    $"this cluster only receives from {peer.Site.Name}: import a token for "
-                                        + "both directions."
-                                ),
-                            interval,
-                            run.Get(promise) is { } text
-                                ? Durations.Parse(text, interval)
-                                : TimeSpan.FromSeconds(Math.Max(30, 2 * interval.TotalSeconds))
-                        );
-                        string kind = await EnableAsync(site, run.Get(s_name), run.Get(only), plan, cancellation);
-                        run.Print(
-                            new JsonObject
-                            {
-                                ["name"] = run.Get(s_name),
-                                ["kind"] = kind,
-                                ["peer"] = peer.Site.Name,
-                            },
-                            $"{kind} {run.Get(s_name)} is mirrored to {peer.Site.Name} every "
-                                + $"{Durations.Rough(interval)}; "
-                                + "'storage mirror status' shows the copy"
-                        );
-                    },
+            async (run, cancellation) =>
+            {
+                TimeSpan interval = Durations.Parse(run.Get(every)!, TimeSpan.FromSeconds(1), TimeSpan.FromDays(30));
+                var request = new EnableMirrorRequest
+                {
+                    Name = run.Get(s_name),
+                    EverySeconds = interval.TotalSeconds,
+                    PromiseSeconds = run.Get(promise) is { } text ? Durations.Parse(text, interval).TotalSeconds : 0,
+                    Volume = run.Get(only),
+                };
+                if (run.Get(to) is { } peer)
+                {
+                    request.Peer = peer;
+                }
+
+                EnableMirrorReply reply = await run.CallAsync(
+                    (services, caller) => services.Mirrors.EnableAsync(request, caller, cancellation),
                     cancellation
-                )
+                );
+                run.Print(reply, _ =>
+                    Console.Out.WriteLine(
+                        $"{reply.Kind} {reply.Name} is mirrored to {reply.Peer} every {Durations.Rough(interval)}; "
+                            + "'storage mirror status' shows the copy"
+                    )
+                );
+            }
         );
-    }
-
-    private static async Task<string> EnableAsync(
-        MirrorSite site,
-        string text,
-        bool onlyVolume,
-        MirrorPlan plan,
-        CancellationToken cancellation
-    )
-    {
-        string pool = text.TrimEnd('/');
-        VolumeName name = VolumeName.Parse(pool) is { Snapshot: null } whole
-            ? whole
-            : throw new OperatorException($"{text} is a snapshot: name its volume.");
-        var admin = new MirrorAdmin(site, cancellation);
-        bool isGroup =
-            !onlyVolume && await site.Volumes.Groups.GetGroupAsync(name, cancellation).OrNullAsync() is not null;
-        if (pool == text && (isGroup || await site.Volumes.GetAsync(name, cancellation).OrNullAsync() is not null))
-        {
-            await admin.EnableAsync(name.ToString(), isGroup, plan);
-            return isGroup ? "group" : "volume";
-        }
-
-        if (onlyVolume || site.Client.Map!.FindPool(pool) is not { } found || !VolumeName.MayHoldVolumes(found))
-        {
-            throw new OperatorException($"there is no group, volume or pool of volumes {pool}.");
-        }
-
-        // Mirrors with a plan of their own keep it.
-        MirrorPlan? before = await site.Pools.FindAsync(pool, cancellation);
-        foreach (
-            MirrorRecord mirror in Choose(site, (await site.Mirrors.ListAsync(cancellation)).Values, pool + "/")
-                .Mirrors.Where(one => one.Role == MirrorRole.Primary && one.Plan == before)
-        )
-        {
-            await admin.EnableAsync(mirror.Name, mirror.IsGroup, plan);
-        }
-
-        await site.Pools.PutAsync(pool, plan, cancellation);
-        await PoolMirrors.EnableAsync(site, pool, plan, cancellation);
-        return "pool";
     }
 
     private static Verb Disable()
@@ -174,12 +102,17 @@ internal static class MirrorCommands
             {
                 force,
             },
-            async (run, site, admin, mirror) =>
-            {
-                await admin.DisableAsync(mirror.Name, run.Get(force));
-                return "is not mirrored any more";
-            },
-            endsPool: true
+            (run, mirrors, caller, cancellation) =>
+                mirrors.DisableAsync(
+                    new()
+                    {
+                        Name = run.Get(s_name),
+                        Force = run.Get(force),
+                        MustExist = true,
+                    },
+                    caller,
+                    cancellation
+                )
         );
     }
 
@@ -190,11 +123,8 @@ internal static class MirrorCommands
                 isPaused ? "Stops transfers. The copy grows old meanwhile." : "Goes on after 'pause' at this site.",
                 $"storage mirror {verb} db"
             ),
-            async (_, _, admin, mirror) =>
-            {
-                await admin.PauseAsync(mirror.Name, isPaused);
-                return isPaused ? "is paused" : "goes on";
-            }
+            (run, mirrors, caller, cancellation) =>
+                mirrors.PauseAsync(new() { Name = run.Get(s_name), Resume = !isPaused }, caller, cancellation)
         );
 
     private static Verb Promote()
@@ -213,22 +143,8 @@ internal static class MirrorCommands
             {
                 force,
             },
-            async (run, site, admin, mirror) =>
-            {
-                try
-                {
-                    return await admin.PromoteAsync(mirror.Name, run.Get(force)) is not { } moment
-                            ? "is primary already"
-                        : run.Get(force)
-                            ? $"is primary, as it was at {Amount.LocalTime(moment.Taken.ToUnixTimeMilliseconds())} "
-                                + $"({Durations.Rough(site.Time.GetUtcNow() - moment.Taken)} ago)"
-                        : "is primary; nothing was lost";
-                }
-                catch (PeerUnreachableException e)
-                {
-                    throw new OperatorException($"{e.Message}. If that site is lost, use --force.", e);
-                }
-            }
+            (run, mirrors, caller, cancellation) =>
+                mirrors.PromoteAsync(new() { Name = run.Get(s_name), Force = run.Get(force) }, caller, cancellation)
         );
     }
 
@@ -239,11 +155,8 @@ internal static class MirrorCommands
                 "Closes the volumes for clients, so that the peer can be promoted. Stop their guests first.",
                 "storage mirror demote db"
             ),
-            async (_, _, admin, mirror) =>
-            {
-                await admin.DemoteAsync(mirror.Name);
-                return "is secondary";
-            }
+            (run, mirrors, caller, cancellation) =>
+                mirrors.DemoteAsync(new() { Name = run.Get(s_name) }, caller, cancellation)
         );
 
     private static Verb Resync() =>
@@ -253,10 +166,8 @@ internal static class MirrorCommands
                 "After a forced failover: lets the demoted site follow the other. Only changes are copied.",
                 "storage mirror resync db"
             ),
-            async (_, _, admin, mirror) =>
-                await admin.ResyncAsync(mirror.Name) is { } kept
-                    ? $"follows the peer again; what this site had is in each volume's snapshot {kept}"
-                    : "follows the peer already"
+            (run, mirrors, caller, cancellation) =>
+                mirrors.ResyncAsync(new() { Name = run.Get(s_name) }, caller, cancellation)
         );
 
     private static Verb Test()
@@ -272,101 +183,41 @@ internal static class MirrorCommands
             {
                 end,
             },
-            async (run, _, admin, mirror) =>
-                run.Get(end)
-                    ? $"has no rehearsal any more; {(await admin.EndTestAsync(mirror)).Count} clones removed"
-                    : $"can be tried on {string.Join(", ", await admin.TestAsync(mirror.Name))}"
+            (run, mirrors, caller, cancellation) =>
+                mirrors.TestFailoverAsync(new() { Name = run.Get(s_name), End = run.Get(end) }, caller, cancellation)
         );
     }
 
-    // One that fails does not hold up the others.
-    private static Verb ForEach(Verb verb, Change change, bool endsPool = false)
+    private static Verb ForEach(Verb verb, Change change)
     {
         verb.Add(s_name);
         return verb.Does(
-            (run, cancellation) =>
-                MirrorSession.RunAsync(
+            async (run, cancellation) =>
+                Print(
                     run,
-                    async site =>
-                    {
-                        (MirrorRecord[] mirrors, string? pool) = Choose(
-                            site,
-                            (await site.Mirrors.ListAsync(cancellation)).Values,
-                            run.Get(s_name)
-                        );
-                        await (
-                            endsPool && pool is not null
-                                ? site.Pools.PutAsync(pool, null, cancellation)
-                                : Task.CompletedTask
-                        );
-                        var results = new List<(string Name, bool IsDone, string Text)>();
-                        using (var progress = new Progress(verb.Name))
-                        {
-                            var admin = new MirrorAdmin(
-                                site with
-                                {
-                                    Progress = share => progress.Report((results.Count + share) / mirrors.Length),
-                                },
-                                cancellation
-                            );
-                            var places = new Places(AtOnce);
-                            await Task.WhenAll(
-                                mirrors.Select(mirror =>
-                                    places.RunAsync(async () =>
-                                        results.Add(await TryAsync(mirror.Name, change(run, site, admin, mirror)))
-                                    )
-                                )
-                            );
-                        }
-
-                        Print(run, results);
-                    },
-                    cancellation
+                    await run.CallAsync(
+                        verb.Name,
+                        (services, caller) => change(run, services.Mirrors, caller, cancellation),
+                        cancellation
+                    )
                 )
         );
     }
 
-    private static async Task<(string, bool, string)> TryAsync(string name, Task<string> change)
+    private static void Print(Invocation run, MirrorResults reply)
     {
-        try
+        string[] done = [.. reply.Results.Where(one => one.Done).Select(one => $"{one.Name} {one.Message}")];
+        string[] failed = [.. reply.Results.Where(one => !one.Done).Select(one => $"{one.Name}: {one.Message}")];
+        if (run.Json || done.Length > 0 || failed.Length == 0)
         {
-            return (name, true, await change);
-        }
-        catch (Exception e) when (Failures.Describe(e) is { } text)
-        {
-            return (name, false, text);
-        }
-    }
-
-    private static void Print(Invocation run, List<(string Name, bool IsDone, string Text)> results)
-    {
-        results.Sort();
-        if (run.Json || results.Count == 0 || results.Exists(one => one.IsDone))
-        {
-            run.Print(
-                new JsonArray([
-                    .. results.Select(one => new JsonObject
-                    {
-                        ["name"] = one.Name,
-                        ["done"] = one.IsDone,
-                        ["message"] = one.Text,
-                    }),
-                ]),
-                string.Join(
-                    '\n',
-                    results
-                        .Where(one => one.IsDone)
-                        .Select(one => $"{one.Name} {one.Text}")
-                        .DefaultIfEmpty("the pool has no mirrors")
-                )
+            run.Print(reply.Results, _ =>
+                Console.Out.WriteLine(string.Join('\n', done.DefaultIfEmpty("the pool has no mirrors")))
             );
         }
 
-        if (results.Exists(one => !one.IsDone))
+        if (failed.Length > 0)
         {
-            throw new OperatorException(
-                string.Join('\n', results.Where(one => !one.IsDone).Select(one => $"{one.Name}: {one.Text}"))
-            );
+            throw new OperatorException(string.Join('\n', failed));
         }
     }
 }

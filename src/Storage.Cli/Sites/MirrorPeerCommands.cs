@@ -1,19 +1,15 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Cluster;
-using Storage.Coding;
-using Storage.Mirror;
+using Storage.Contracts;
 using Storage.MirrorTransport;
+using Storage.Services;
 
 namespace Storage.Cli.Sites;
 
 /// <summary><c>storage mirror peer</c>.</summary>
 internal static class MirrorPeerCommands
 {
-    private const long LowestLimit = 64 << 10;
-
     private static readonly Argument<string> s_peer = new("PEER") { Description = "Its name." };
     private static readonly Option<string?> s_name = new("--site-name")
     {
@@ -50,21 +46,15 @@ internal static class MirrorPeerCommands
             s_addresses,
             s_insecure,
         }.Does(
-            (run, cancellation) =>
-                MirrorSession.RunAsync(
-                    run,
-                    async site =>
-                    {
-                        string token = await new Pairing(site, cancellation).InviteAsync(
-                            Own(run, site),
-                            run.Get(s_direction) != "rx-only",
-                            run.Get(s_direction) != "tx-only"
-                        );
-                        run.Print(new JsonObject { ["token"] = token }, token);
-                    },
-                    cancellation,
-                    prepares: true
-                )
+            async (run, cancellation) =>
+            {
+                var request = new CreatePeerTokenRequest { Site = OwnSiteOf(run) };
+                CreatePeerTokenReply reply = await run.CallAsync(
+                    (services, caller) => services.Peers.CreateTokenAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(reply, _ => Console.Out.WriteLine(reply.Token));
+            }
         );
 
     private static Verb Import()
@@ -85,31 +75,25 @@ internal static class MirrorPeerCommands
             s_addresses,
             s_insecure,
         }.Does(
-            (run, cancellation) =>
+            async (run, cancellation) =>
             {
                 string given = run.Get(token);
-                MirrorPeer maker = PeerToken.Parse(
-                    given.TrimStart().StartsWith(PeerToken.Prefix, StringComparison.Ordinal) && !File.Exists(given)
-                        ? given
-                        : UserText.Decode(UserText.ReadFileOrInput(given, 1 << 20))
-                );
-                Guard(run, maker.Site);
-                return MirrorSession.RunAsync(
+                var request = new ImportPeerRequest
+                {
+                    Token =
+                        given.TrimStart().StartsWith(PeerToken.Prefix, StringComparison.Ordinal) && !File.Exists(given)
+                            ? given
+                            : UserText.Decode(UserText.ReadFileOrInput(given, 1 << 20)),
+                    Site = OwnSiteOf(run),
+                };
+                Print(
                     run,
-                    async site =>
-                        Print(
-                            run,
-                            [
-                                await new Pairing(site, cancellation).ImportAsync(
-                                    maker,
-                                    Own(run, site),
-                                    run.Get(s_direction) != "rx-only",
-                                    run.Get(s_direction) != "tx-only"
-                                ),
-                            ]
+                    [
+                        await run.CallAsync(
+                            (services, caller) => services.Peers.ImportAsync(request, caller, cancellation),
+                            cancellation
                         ),
-                    cancellation,
-                    prepares: true
+                    ]
                 );
             }
         );
@@ -117,13 +101,24 @@ internal static class MirrorPeerCommands
 
     private static Verb List() =>
         new Verb("ls", "All peers.", "storage mirror peer ls").Does(
-            (run, cancellation) =>
-                MirrorSession.LookAsync(
-                    run,
-                    async site =>
-                        Print(run, site is null ? [] : [.. (await site.Peers.ListAsync(cancellation)).Values]),
+            async (run, cancellation) =>
+            {
+                List<ListPeersReply> pages = await run.CallAsync(
+                    (services, caller) =>
+                        Pages.AllAsync(
+                            token =>
+                                services.Peers.ListAsync(
+                                    new() { PageSize = Pages.Largest, PageToken = token },
+                                    caller,
+                                    cancellation
+                                ),
+                            page => page.NextPageToken
+                        ),
                     cancellation
-                )
+                );
+                List<Peer> all = [.. pages.SelectMany(page => page.Peers)];
+                Print(run, all);
+            }
         );
 
     private static Verb Set()
@@ -142,25 +137,25 @@ internal static class MirrorPeerCommands
             s_peer,
             limit,
         }.Does(
-            (run, cancellation) =>
-                MirrorSession.RunAsync(
+            async (run, cancellation) =>
+            {
+                var request = new SetPeerRequest
+                {
+                    Peer = run.Get(s_peer),
+                    LimitBytesPerSecond = run.Get(limit) is "none" or "0"
+                        ? 0
+                        : Amount.ParseBytes(run.Get(limit)!.Replace("/s", "", StringComparison.Ordinal)),
+                };
+                Print(
                     run,
-                    async site =>
-                    {
-                        long bytes = run.Get(limit) is "none" or "0"
-                            ? 0
-                            : Amount.ParseBytes(run.Get(limit)!.Replace("/s", "", StringComparison.Ordinal));
-                        MirrorPeer peer = await MirrorSession.FindPeerAsync(site, run.Get(s_peer), cancellation) with
-                        {
-                            Limit = bytes is 0 or >= LowestLimit
-                                ? bytes
-                                : throw new OperatorException("a limit is at least 64KiB a second."),
-                        };
-                        await site.Peers.PutAsync(peer.Site.Fsid.ToString(), peer, cancellation);
-                        Print(run, [peer]);
-                    },
-                    cancellation
-                )
+                    [
+                        await run.CallAsync(
+                            (services, caller) => services.Peers.SetAsync(request, caller, cancellation),
+                            cancellation
+                        ),
+                    ]
+                );
+            }
         );
     }
 
@@ -169,77 +164,47 @@ internal static class MirrorPeerCommands
         {
             s_peer,
         }.Does(
-            (run, cancellation) =>
-                MirrorSession.RunAsync(
-                    run,
-                    async site =>
-                    {
-                        SiteContact peer = (
-                            await MirrorSession.FindPeerAsync(site, run.Get(s_peer), cancellation)
-                        ).Site;
-                        await site.Peers.PutAsync(peer.Fsid.ToString(), null, cancellation);
-                        run.Print(new JsonObject { ["removed"] = peer.Name }, $"{peer.Name} is no peer any more");
-                    },
+            async (run, cancellation) =>
+            {
+                var request = new RemovePeerRequest { Peer = run.Get(s_peer), MustExist = true };
+                RemovePeerReply reply = await run.CallAsync(
+                    (services, caller) => services.Peers.RemoveAsync(request, caller, cancellation),
                     cancellation
-                )
+                );
+                run.Print(reply, $"{reply.Removed} is no peer any more");
+            }
         );
 
-    private static SiteContact Own(Invocation run, MirrorSite site)
+    private static OwnSite OwnSiteOf(Invocation run)
     {
-        string[] given = run.Get(s_addresses) ?? [];
-        return Guard(
-            run,
-            new SiteContact(
-                site.Fsid,
-                run.Get(s_name) ?? site.Fsid.ToString()[..8],
-                run.Cluster.OpenIdentity()?.Current?.Trust.Root ?? [],
-                given.Length > 0 ? given : Pairing.AddressesIn(site.Client.Map!),
-                given.Length > 0
-            )
-        );
+        var site = new OwnSite
+        {
+            Direction = run.Get(s_direction),
+            Addresses = { run.Get(s_addresses) ?? [] },
+            InsecureNetwork = run.Get(s_insecure),
+        };
+        if (run.Get(s_name) is { } name)
+        {
+            site.SiteName = name;
+        }
+
+        return site;
     }
 
-    private static SiteContact Guard(Invocation run, SiteContact contact) =>
-        contact.Root.Length > 0
-        || run.Get(s_insecure)
-        || contact.Addresses.Select(AddressRules.Parse).All(AddressRules.IsLoopback)
-            ? contact
-            : throw new OperatorException(
-                $"cluster {contact.Fsid} has no identities, so data would travel in plain text: run "
-                    + "'storage cluster secure' there, or give --insecure-network."
-            );
-
-    private static void Print(Invocation run, MirrorPeer[] peers)
+    private static void Print(Invocation run, List<Peer> peers)
     {
         Table table = Terminal.Table("PEER", "DIRECTION", "LIMIT", "TLS", "ADDRESSES");
-        var json = new JsonArray();
-        foreach ((SiteContact site, _, bool sends, bool receives, long limit) in peers)
+        foreach (Peer peer in peers)
         {
-            string direction =
-                !sends ? "rx-only"
-                : receives ? "rx-tx"
-                : "tx-only";
             table.Row(
-                site.Name,
-                direction,
-                limit == 0 ? "none" : Amount.Bytes(limit) + "/s",
-                site.Root.Length > 0 ? "yes" : "no",
-                string.Join(' ', site.Addresses)
-            );
-            json.Add(
-                (JsonNode)
-                    new JsonObject
-                    {
-                        ["name"] = site.Name,
-                        ["fsid"] = site.Fsid,
-                        ["direction"] = direction,
-                        ["limit_bytes_per_second"] = limit,
-                        ["tls"] = site.Root.Length > 0,
-                        ["addresses"] = new JsonArray([.. site.Addresses]),
-                    }
+                peer.Name,
+                peer.Direction,
+                peer.LimitBytesPerSecond == 0 ? "none" : Amount.Bytes(peer.LimitBytesPerSecond) + "/s",
+                peer.Tls ? "yes" : "no",
+                string.Join(' ', peer.Addresses)
             );
         }
 
-        run.Print(json, table);
+        run.Print(peers, console => console.Write(table));
     }
 }

@@ -10,6 +10,9 @@ namespace Storage.Volumes;
 /// <param name="area">What stands before its data.</param>
 internal sealed class KeySlots(VolumeInfo volume, byte[] area)
 {
+    /// <summary>The volume's name.</summary>
+    public VolumeName Name => volume.Name;
+
     /// <summary>The container's header.</summary>
     public LuksHeader Header { get; } = LuksHeader.Read(area);
 
@@ -19,6 +22,9 @@ internal sealed class KeySlots(VolumeInfo volume, byte[] area)
     /// <summary>Finds the data's key.</summary>
     /// <exception cref="VolumeException">The passphrase opens no slot.</exception>
     public byte[] Unlock(byte[] passphrase) => Open(passphrase, most: 1).Key;
+
+    /// <summary>Finds the first slot that a passphrase opens; null if it opens none.</summary>
+    public int? Find(ReadOnlySpan<byte> passphrase) => Header.FindSlot(passphrase, area);
 
     /// <summary>Prepares to add a passphrase.</summary>
     /// <param name="known">A passphrase of the volume.</param>

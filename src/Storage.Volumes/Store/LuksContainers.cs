@@ -76,12 +76,17 @@ internal sealed class LuksContainers(VolumeStore store)
     /// <summary>Declares that a volume holds a LUKS2 container, which was copied there: from then on clients see what
     /// is in it.</summary>
     /// <param name="name">Its name.</param>
+    /// <param name="check">Sees the volume and the container before anything changes, and refuses by throwing.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">No such volume, or somebody has it open, or it is known as encrypted
     /// already.</exception>
     /// <exception cref="LuksException">It holds no container that can be used.</exception>
-    internal async ValueTask<VolumeInfo> AdoptContainerAsync(VolumeName name, CancellationToken cancellation = default)
+    internal async ValueTask<VolumeInfo> AdoptContainerAsync(
+        VolumeName name,
+        Func<VolumeInfo, LuksHeader, ValueTask>? check = null,
+        CancellationToken cancellation = default
+    )
     {
         VolumeStore.RefuseSnapshot(name);
         await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
@@ -100,6 +105,7 @@ internal sealed class LuksContainers(VolumeStore store)
                 await store.RefreshAsync(volume, cancellation);
                 LuksHeader header = LuksHeader.Read(await ReadContainerAsync(volume, cancellation));
                 await ExpectContainerAsync(volume, header, cancellation);
+                await (check?.Invoke(volume.Info, header) ?? ValueTask.CompletedTask);
                 foreach (VolumeSnapshot snapshot in volume.Info.Snapshots.Visible)
                 {
                     await DataObjects.KeepLockAsync(volume, cancellation);

@@ -12,12 +12,18 @@ namespace Storage.Volumes;
 /// </summary>
 internal sealed class VolumeGroups(VolumeStore store)
 {
+    /// <summary>The most volumes of a group.</summary>
+    internal const int MostMembers = 256;
+
     private const int GatheringAttempts = 5;
 
     // Of a group's record, in bytes: an operation carries it twice, to compare and to replace.
     private const int LongestRecord = 1 << 20;
-    private const int MostMembers = 256;
     private static readonly TimeSpan s_firstLook = TimeSpan.FromMilliseconds(5);
+
+    /// <summary>Sees each volume that a call has found, before the call uses it. It refuses the call by throwing.
+    /// </summary>
+    internal Action<VolumeInfo>? CheckVolume { get; init; }
 
     /// <summary>Makes a group.</summary>
     /// <param name="name">Its name; groups and volumes may have the same.</param>
@@ -103,6 +109,28 @@ internal sealed class VolumeGroups(VolumeStore store)
         }
 
         return found;
+    }
+
+    /// <summary>Finds the volumes' snapshots that belong to a group's snapshot and still exist.</summary>
+    internal async ValueTask<IReadOnlyList<(VolumeInfo Volume, VolumeSnapshot Part)>> ReadPartsAsync(
+        VolumeGroupSnapshot snapshot,
+        CancellationToken cancellation
+    )
+    {
+        var names = new VolumeNames(store);
+        var parts = new List<(VolumeInfo, VolumeSnapshot)>();
+        foreach ((VolumeGroupMember member, ulong id) in snapshot.Parts)
+        {
+            if (
+                await FindMemberAsync(names, member, cancellation) is { } volume
+                && volume.Snapshots.All.FirstOrDefault(one => one.Id == id && !one.IsKept) is { } part
+            )
+            {
+                parts.Add((volume, part));
+            }
+        }
+
+        return parts;
     }
 
     /// <summary>Takes volumes into a group, or out of it. Snapshots that it has stay as they are.</summary>
@@ -272,6 +300,11 @@ internal sealed class VolumeGroups(VolumeStore store)
         string wanted = VolumeStore.NeedSnapshot(name);
         VolumeGroupSnapshot known = (await GetGroupAsync(name, cancellation)).Find(wanted)
             ?? throw NoGroupSnapshot(name);
+        if (CheckVolume is not null)
+        {
+            await ReadPartsAsync(known, cancellation); // so that a refusal comes before the first part is removed
+        }
+
         await RemovePartsAsync(name, known, cancellation);
     }
 
@@ -596,7 +629,8 @@ internal sealed class VolumeGroups(VolumeStore store)
         }
     }
 
-    private async ValueTask<VolumeGroupMember[]> FindMembersAsync(
+    /// <summary>Finds volumes as groups know them, each once. A moved volume is found by its old name too.</summary>
+    internal async ValueTask<VolumeGroupMember[]> FindMembersAsync(
         IReadOnlyList<VolumeName> volumes,
         CancellationToken cancellation
     )
@@ -611,13 +645,15 @@ internal sealed class VolumeGroups(VolumeStore store)
                 info = await store.GetAsync(await store.Moved.FindNameAsync(info, place, cancellation), cancellation);
             }
 
+            CheckVolume?.Invoke(info);
             members[i] = MemberOf(info);
         }
 
         return [.. members.Distinct()];
     }
 
-    private static VolumeGroupMember MemberOf(VolumeInfo volume) => new(volume.PoolId, volume.Id);
+    /// <summary>A volume as groups know it.</summary>
+    internal static VolumeGroupMember MemberOf(VolumeInfo volume) => new(volume.PoolId, volume.Id);
 
     // Null if it was removed, or is in the trash. A volume that was moved is followed to where it has a name.
     private async ValueTask<VolumeInfo?> FindMemberAsync(
@@ -636,7 +672,7 @@ internal sealed class VolumeGroups(VolumeStore store)
 
             if (await names.FindAsync(place.PoolId, place.Id, cancellation) is not { } found)
             {
-                return info; // in the middle of a move, which refuses snapshots: the volume is not left out silently
+                break; // in the middle of a move, which refuses snapshots: the volume is not left out silently
             }
 
             if (found.IsFormer)
@@ -645,6 +681,11 @@ internal sealed class VolumeGroups(VolumeStore store)
             }
 
             info = header with { Name = found.Name };
+        }
+
+        if (info is not null)
+        {
+            CheckVolume?.Invoke(info);
         }
 
         return info;
@@ -717,6 +758,7 @@ internal sealed class VolumeGroups(VolumeStore store)
         return true;
     }
 
-    private static VolumeException NoGroupSnapshot(VolumeName name) =>
+    /// <summary>The refusal for a snapshot that a group does not have.</summary>
+    internal static VolumeException NoGroupSnapshot(VolumeName name) =>
         new(VolumeProblem.NotFound, $"no snapshot {name.Snapshot} of group {name with { Snapshot = null }}");
 }

@@ -116,12 +116,17 @@ internal sealed class VolumeNamespaces(VolumeStore store)
             )
         )
         {
-            var found = VolumeNamespace.Decode(pool, key, value);
-            IReadOnlyList<VolumeInfo> volumes = await ReadMembersAsync(found, cancellation);
-            usages.Add(new NamespaceUsage(found, volumes.Count, Sum(volumes.Select(volume => volume.UsableSize))));
+            usages.Add(await MeasureAsync(VolumeNamespace.Decode(pool, key, value), cancellation));
         }
 
         return usages;
+    }
+
+    /// <summary>Counts a namespace's volumes and adds up their sizes. This reads each volume's header.</summary>
+    internal async ValueTask<NamespaceUsage> MeasureAsync(VolumeNamespace of, CancellationToken cancellation)
+    {
+        IReadOnlyList<VolumeInfo> volumes = await ReadMembersAsync(of, cancellation);
+        return new NamespaceUsage(of, volumes.Count, Sum(volumes.Select(volume => volume.UsableSize)));
     }
 
     /// <summary>Adds to a step that brings a volume into a namespace what keeps the namespace's limits.</summary>

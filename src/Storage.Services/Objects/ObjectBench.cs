@@ -3,7 +3,7 @@ using Storage.Client;
 using Storage.Messaging;
 using Storage.Reactor;
 
-namespace Storage.Cli.Data;
+namespace Storage.Services;
 
 /// <summary>What a benchmark of a pool does.</summary>
 /// <param name="Write">Overwrites blocks; else it reads them.</param>
@@ -11,15 +11,41 @@ namespace Storage.Cli.Data;
 /// <param name="ObjectSize">Bytes of an object.</param>
 /// <param name="BlockSize">Bytes of an operation; divides the object's size.</param>
 /// <param name="Objects">How many objects are used.</param>
-/// <param name="Duration">Length of the measured part.</param>
-internal readonly record struct ObjectBenchLoad(
+/// <param name="Seconds">Length of the measured part.</param>
+public readonly record struct ObjectBenchLoad(
     bool Write,
     int Depth,
-    int ObjectSize,
-    int BlockSize,
+    long ObjectSize,
+    long BlockSize,
     int Objects,
-    TimeSpan Duration
-);
+    int Seconds
+)
+{
+    /// <summary>Refuses numbers that are out of range.</summary>
+    internal void Check()
+    {
+        CheckRange(Depth, 4096, "--depth");
+        CheckRange(ObjectSize, ObjectService.PieceBytes, "--object-size");
+        CheckRange(BlockSize, ObjectService.PieceBytes, "--block-size");
+        CheckRange(Objects, 1_000_000, "--objects");
+        CheckRange(Seconds, 86400, "--seconds");
+        if (ObjectSize % BlockSize != 0)
+        {
+            throw new ServiceException(
+                ErrorCode.Invalid,
+                $"--block-size {BlockSize} does not divide --object-size {ObjectSize}."
+            );
+        }
+    }
+
+    private static void CheckRange(long value, long most, string option)
+    {
+        if (value < 1 || value > most)
+        {
+            throw new ServiceException(ErrorCode.Invalid, $"{option} is {value}; it may be 1 to {most}.");
+        }
+    }
+}
 
 /// <summary>
 /// Loads a pool with operations at random places of objects of its own, straight from an object client on the client's
@@ -31,7 +57,7 @@ internal sealed class ObjectBench(IObjectClient client, long pool, ObjectBenchLo
     [
         .. Enumerable.Range(0, load.Objects).Select(i => $"bench-{client.ClientId:x}-{i}"),
     ];
-    private readonly PageBuffer _payload = BufferPool.Shared.Rent(load.ObjectSize);
+    private readonly PageBuffer _payload = BufferPool.Shared.Rent((int)load.ObjectSize);
     private readonly Random _random = new(1);
     private int _next;
 
@@ -73,18 +99,18 @@ internal sealed class ObjectBench(IObjectClient client, long pool, ObjectBenchLo
     private async Task WorkAsync(long start)
     {
         var operation = new ObjectOperation();
-        int blocks = load.ObjectSize / load.BlockSize;
-        while (Stopwatch.GetElapsedTime(start) < load.Duration)
+        int blocks = (int)(load.ObjectSize / load.BlockSize);
+        while (Stopwatch.GetElapsedTime(start).TotalSeconds < load.Seconds)
         {
             cancellation.ThrowIfCancellationRequested();
-            long offset = (long)_random.Next(blocks) * load.BlockSize;
+            long offset = _random.Next(blocks) * load.BlockSize;
             if (load.Write)
             {
-                operation.AddData(OperationCode.Write, offset, _payload.Slice(0, load.BlockSize));
+                operation.AddData(OperationCode.Write, offset, _payload.Slice(0, (int)load.BlockSize));
             }
             else
             {
-                operation.Add(OperationCode.Read, offset, load.BlockSize);
+                operation.Add(OperationCode.Read, offset, (int)load.BlockSize);
             }
 
             long began = Stopwatch.GetTimestamp();
@@ -114,7 +140,7 @@ internal sealed class ObjectBench(IObjectClient client, long pool, ObjectBenchLo
     private Task FillAsync(int index, ObjectOperation operation) =>
         ExecuteAsync(
             index,
-            operation.AddData(OperationCode.WriteFull, 0, _payload.Slice(0, load.ObjectSize)),
+            operation.AddData(OperationCode.WriteFull, 0, _payload.Slice(0, (int)load.ObjectSize)),
             cancellation
         );
 

@@ -3,16 +3,16 @@ using Grpc.Core;
 using Storage.Cluster;
 using Storage.Rpc.Admin;
 
-namespace Storage.Cli.Monitoring;
+namespace Storage.Services;
 
 /// <summary>The receipts of some PGs, and how to get new ones.</summary>
-internal sealed class GroupProofs(AdminClient admin, HashSet<string> groups)
+internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
 {
     private const int AtOnce = 64;
-    private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(500);
 
     // Reports of primaries take a moment, and a repair that has begun shows as damage.
-    private const int LooksAtTrouble = 10;
+    private const int PollsOfTrouble = 10;
 
     public async Task<PgInfo[]> ListAsync(CancellationToken cancellation) =>
         [
@@ -45,7 +45,7 @@ internal sealed class GroupProofs(AdminClient admin, HashSet<string> groups)
             ];
             if (next.Length == 0)
             {
-                throw new OperatorException("the pool was removed meanwhile.");
+                throw new ServiceException(ErrorCode.NotFound, "the pool was removed meanwhile.");
             }
 
             foreach (PgInfo group in next)
@@ -57,18 +57,18 @@ internal sealed class GroupProofs(AdminClient admin, HashSet<string> groups)
             }
 
             progress(1 - ((double)open.Count / groups.Count));
-            await Task.Delay(s_look, cancellation);
+            await Task.Delay(s_pollInterval, cancellation);
         }
     }
 
-    private static OperatorException TooOld() =>
-        new("receipts begin when the upgrade is over: run 'storage upgrade finish'.");
+    private static ServiceException TooOld() =>
+        new(ErrorCode.Refused, "receipts begin when the upgrade is over: run 'storage upgrade finish'.");
 
     private async Task<bool> IsOverAsync(PgInfo group, Renewal renewal, CancellationToken cancellation)
     {
         if (!group.State.StartsWith("active+clean", StringComparison.Ordinal))
         {
-            return ++renewal.Troubled > LooksAtTrouble;
+            return ++renewal.Troubled > PollsOfTrouble;
         }
 
         try
@@ -87,7 +87,7 @@ internal sealed class GroupProofs(AdminClient admin, HashSet<string> groups)
 
             if (renewal.WasOrdered && group.ScrubErrors > 0)
             {
-                return ++renewal.Troubled > LooksAtTrouble;
+                return ++renewal.Troubled > PollsOfTrouble;
             }
 
             if (renewal.WasOrdered && group.Proof.Unknown.Length == 0 && group.Proof.SinceUnixMs != renewal.Before)
@@ -105,7 +105,7 @@ internal sealed class GroupProofs(AdminClient admin, HashSet<string> groups)
         }
         catch (RpcException e)
             when (e.StatusCode is StatusCode.FailedPrecondition or StatusCode.Unavailable
-                && ++renewal.Troubled <= LooksAtTrouble
+                && ++renewal.Troubled <= PollsOfTrouble
             )
         {
             return false; // its primary changes

@@ -1,0 +1,209 @@
+using System.CommandLine;
+using System.Globalization;
+using Spectre.Console;
+using Storage.Block;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+using Storage.Services;
+
+namespace Storage.Cli.Volumes;
+
+/// <summary><c>volume namespace</c>: parts of a pool, each with names and limits of its own.</summary>
+internal static class VolumeNamespaceCommands
+{
+    private const string Unlimited = "none";
+
+    private static readonly Option<string?> s_size = new("--max-size")
+    {
+        Description = $"What its volumes may have together, by their sizes; '{Unlimited}' for no limit.",
+        HelpName = "SIZE",
+    };
+
+    private static readonly Option<string?> s_volumes = new("--max-volumes")
+    {
+        Description = $"How many volumes it may have; '{Unlimited}' for no limit.",
+        HelpName = "N",
+    };
+
+    public static Command Build() =>
+        StorageCommand.Group(
+            "namespace",
+            "Namespaces: parts of a pool with volumes' names and limits of their own.",
+            Create(),
+            Set(),
+            List(),
+            Remove()
+        );
+
+    private static Argument<string> Name() =>
+        new("NAMESPACE") { Description = "POOL/NAMESPACE, or NAMESPACE in the pool 'volumes'." };
+
+    private static Verb Create()
+    {
+        Argument<string> name = Name();
+        return new Verb(
+            "create",
+            "Makes a namespace.",
+            "storage volume namespace create fast/shop --max-size 500GiB --max-volumes 20",
+            "storage volume create fast/shop/db --size 10GiB"
+        )
+        {
+            name,
+            s_size,
+            s_volumes,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new CreateNamespaceRequest
+                {
+                    Namespace = run.Get(name),
+                    MaxSize = SizeOf(run) ?? NamespaceService.NoLimit,
+                    MaxVolumes = VolumesOf(run) ?? NamespaceService.NoLimit,
+                    Exclusive = true,
+                };
+                Print(
+                    run,
+                    [
+                        await run.CallAsync(
+                            (services, caller) => services.Namespaces.CreateAsync(request, caller, cancellation),
+                            cancellation
+                        ),
+                    ]
+                );
+            }
+        );
+    }
+
+    private static Verb Set()
+    {
+        Argument<string> name = Name();
+        return new Verb(
+            "set",
+            "Changes a namespace's limits. Volumes that are beyond them stay.",
+            "storage volume namespace set fast/shop --max-size 1TiB"
+        )
+        {
+            name,
+            s_size,
+            s_volumes,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new SetNamespaceRequest { Namespace = run.Get(name) };
+                if (SizeOf(run) is { } size)
+                {
+                    request.MaxSize = size;
+                }
+
+                if (VolumesOf(run) is { } volumes)
+                {
+                    request.MaxVolumes = volumes;
+                }
+
+                Print(
+                    run,
+                    [
+                        await run.CallAsync(
+                            (services, caller) => services.Namespaces.SetAsync(request, caller, cancellation),
+                            cancellation
+                        ),
+                    ]
+                );
+            }
+        );
+    }
+
+    private static Verb List()
+    {
+        var pool = new Argument<string>("POOL")
+        {
+            Description = "The pool.",
+            DefaultValueFactory = _ => VolumeName.DefaultPool,
+        };
+        return new Verb("ls", "A pool's namespaces, and how full they are.", "storage volume namespace ls fast")
+        {
+            pool,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                List<ListNamespacesReply> pages = await run.CallAsync(
+                    (services, caller) =>
+                        Pages.AllAsync(
+                            token =>
+                                services.Namespaces.ListAsync(
+                                    new()
+                                    {
+                                        Pool = run.Get(pool),
+                                        PageSize = Pages.Largest,
+                                        PageToken = token,
+                                    },
+                                    caller,
+                                    cancellation
+                                ),
+                            page => page.NextPageToken
+                        ),
+                    cancellation
+                );
+                List<Namespace> all = [.. pages.SelectMany(page => page.Namespaces)];
+                Print(run, all);
+            }
+        );
+    }
+
+    private static Verb Remove()
+    {
+        Argument<string> name = Name();
+        return new Verb("rm", "Removes a namespace without volumes.", "storage volume namespace rm fast/shop")
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveNamespaceRequest { Namespace = run.Get(name), MustExist = true };
+                await run.CallAsync(
+                    (services, caller) => services.Namespaces.RemoveAsync(request, caller, cancellation),
+                    cancellation
+                );
+                if (!run.Json)
+                {
+                    var removed = VolumeName.Parse(request.Namespace); // a volume's name has the same form
+                    run.Out.WriteLine($"namespace {removed.Pool}/{removed.Name} removed");
+                }
+            }
+        );
+    }
+
+    private static long? SizeOf(Invocation run) =>
+        run.Get(s_size) switch
+        {
+            null => null,
+            Unlimited => NamespaceService.NoLimit,
+            string text => Amount.ParseBytes(text),
+        };
+
+    private static long? VolumesOf(Invocation run) =>
+        run.Get(s_volumes) switch
+        {
+            null => null,
+            Unlimited => NamespaceService.NoLimit,
+            string text when uint.TryParse(text, out uint count) => count,
+            string text => throw new OperatorException($"'{text}' is no number of volumes."),
+        };
+
+    private static void Print(Invocation run, List<Namespace> namespaces)
+    {
+        Table table = Terminal.Table("NAMESPACE", ">VOLUMES", ">OF", ">SIZE", ">OF");
+        foreach (Namespace one in namespaces)
+        {
+            table.Row(
+                $"{one.Pool}/{one.Name}",
+                one.Volumes,
+                one.MaxVolumes?.ToString(CultureInfo.InvariantCulture) ?? "-",
+                Amount.Bytes(one.Size),
+                one.MaxSize is { } most ? Amount.Bytes(most) : "-"
+            );
+        }
+
+        run.Print(namespaces, console => console.Write(table));
+    }
+}

@@ -1,0 +1,157 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Namespaces and their quotas. Every change needs the right to write the whole pool, because a tenant must
+/// not set its own quota.</summary>
+/// <param name="context">What it takes from the process.</param>
+public sealed class NamespaceService(ServiceContext context)
+{
+    /// <summary>The value of a quota's field that stands for no limit.</summary>
+    public const long NoLimit = -1;
+
+    private VolumeNamespaces Namespaces => context.Store.Namespaces;
+
+    /// <summary>Makes a namespace, or returns the one that has this name and this quota.</summary>
+    /// <exception cref="VolumeException">There is no such pool, or the namespace has another quota.</exception>
+    public async Task<Namespace> CreateAsync(
+        CreateNamespaceRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        (string pool, string name) = await RequirePoolAsync(request.Namespace, caller, cancellation);
+        var wanted = new VolumeNamespace(
+            pool,
+            name,
+            request.HasMaxSize ? LimitOf(request.MaxSize, "max_size") : null,
+            request.HasMaxVolumes ? LimitOf(request.MaxVolumes, "max_volumes") : null
+        );
+        try
+        {
+            await Namespaces.CreateNamespaceAsync(wanted, cancellation);
+            return Describe(new NamespaceUsage(wanted, 0, 0));
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !request.Exclusive)
+        {
+            VolumeNamespace there = await Namespaces.GetNamespaceAsync(pool, name, cancellation);
+            return (there.MostBytes, there.MostVolumes) == (wanted.MostBytes, wanted.MostVolumes)
+                ? await DescribeAsync(there, cancellation)
+                : throw new VolumeException(VolumeProblem.Exists, $"namespace {there} exists with another quota");
+        }
+    }
+
+    /// <summary>Describes a namespace. Its tenant may ask this too.</summary>
+    /// <exception cref="VolumeException">There is no such namespace.</exception>
+    public async Task<Namespace> GetAsync(GetNamespaceRequest request, Caller caller, CancellationToken cancellation)
+    {
+        (string pool, string name) = NamespaceNames.Parse(request.Namespace);
+        await context.Rights.RequireAsync(caller, pool, name, Access.Read, cancellation);
+        return await DescribeAsync(await Namespaces.GetNamespaceAsync(pool, name, cancellation), cancellation);
+    }
+
+    /// <summary>Lists a page of a pool's namespaces.</summary>
+    /// <exception cref="VolumeException">There is no such pool.</exception>
+    public async Task<ListNamespacesReply> ListAsync(
+        ListNamespacesRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        string pool = ReadableVolumes.PoolOf(request.Pool);
+        await context.Rights.RequireAsync(caller, pool, null, Access.Read, cancellation);
+        (List<KeyValuePair<string, byte[]>> entries, string next) = await DirectoryPages.ReadAsync(
+            context.Store,
+            pool,
+            VolumeNamespace.Keys,
+            request.PageSize,
+            request.PageToken,
+            cancellation
+        );
+        var reply = new ListNamespacesReply { NextPageToken = next };
+        foreach ((string key, byte[] value) in entries)
+        {
+            reply.Namespaces.Add(await DescribeAsync(VolumeNamespace.Decode(pool, key, value), cancellation));
+        }
+
+        return reply;
+    }
+
+    /// <summary>Changes a namespace's quota. Volumes that are beyond it stay.</summary>
+    /// <exception cref="VolumeException">There is no such namespace.</exception>
+    public async Task<Namespace> SetAsync(SetNamespaceRequest request, Caller caller, CancellationToken cancellation)
+    {
+        (string pool, string name) = await RequirePoolAsync(request.Namespace, caller, cancellation);
+        VolumeNamespace after = await Namespaces.ChangeNamespaceAsync(
+            pool,
+            name,
+            before =>
+                before with
+                {
+                    MostBytes = request.HasMaxSize ? LimitOf(request.MaxSize, "max_size") : before.MostBytes,
+                    MostVolumes = request.HasMaxVolumes
+                        ? LimitOf(request.MaxVolumes, "max_volumes")
+                        : before.MostVolumes,
+                },
+            cancellation
+        );
+        return await DescribeAsync(after, cancellation);
+    }
+
+    /// <summary>Removes a namespace.</summary>
+    /// <exception cref="VolumeException">It has volumes.</exception>
+    public async Task<RemoveNamespaceReply> RemoveAsync(
+        RemoveNamespaceRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        (string pool, string name) = await RequirePoolAsync(request.Namespace, caller, cancellation);
+        try
+        {
+            await Namespaces.RemoveNamespaceAsync(pool, name, cancellation);
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)
+        {
+            // It is gone, as the caller wants.
+        }
+
+        return new RemoveNamespaceReply();
+    }
+
+    private static long? LimitOf(long value, string field) =>
+        value switch
+        {
+            NoLimit => null,
+            >= 0 => value,
+            _ => throw new ServiceException(ErrorCode.Invalid, $"{field} is 0 or more, or -1 for no limit"),
+        };
+
+    private static Namespace Describe(NamespaceUsage usage) =>
+        new()
+        {
+            Name = usage.Namespace.Name,
+            Pool = usage.Namespace.Pool,
+            Volumes = usage.Volumes,
+            Size = usage.Bytes,
+            MaxVolumes = usage.Namespace.MostVolumes,
+            MaxSize = usage.Namespace.MostBytes,
+        };
+
+    private async Task<Namespace> DescribeAsync(VolumeNamespace found, CancellationToken cancellation) =>
+        Describe(await Namespaces.MeasureAsync(found, cancellation));
+
+    private async Task<(string Pool, string Name)> RequirePoolAsync(
+        string text,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        (string pool, string name) = NamespaceNames.Parse(text);
+        await context.Rights.RequireAsync(caller, pool, null, Access.All, cancellation);
+        return (pool, name);
+    }
+}

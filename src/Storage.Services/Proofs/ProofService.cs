@@ -1,0 +1,154 @@
+using Google.Protobuf;
+using Microsoft.Extensions.Logging.Abstractions;
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.Rpc.Admin;
+using Storage.S3.Users;
+using Storage.Volumes;
+using PoolInfo = Storage.Cluster.PoolInfo;
+
+namespace Storage.Services;
+
+/// <summary>What a proof is about.</summary>
+public enum ProofSubject
+{
+    /// <summary>The PGs that may hold a volume, its snapshots and its parents.</summary>
+    Volume,
+
+    /// <summary>The PGs that may hold a bucket, which are those of all pools of S3.</summary>
+    Bucket,
+
+    /// <summary>The PGs of a pool.</summary>
+    Pool,
+}
+
+/// <summary>Tells since when all copies of something are known to be equal. Only operators may call it.</summary>
+/// <param name="context">What it takes from the process.</param>
+public sealed class ProofService(ServiceContext context)
+{
+    private static readonly JsonParser s_parser = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
+
+    /// <summary>Sums up the receipts of the PGs that may hold something.</summary>
+    /// <param name="subject">What kind of thing it is.</param>
+    /// <param name="name">Its name.</param>
+    /// <param name="renews">Have all copies read and compared first.</param>
+    /// <param name="caller">Who asks.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task<ProofReport> ProveAsync(
+        ProofSubject subject,
+        string name,
+        bool renews,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        await context.Rights.RequireOperatorAsync(caller, cancellation);
+        var proofs = new PgProofs(
+            context.Admin(),
+            subject switch
+            {
+                ProofSubject.Volume => await FindPgsOfVolumeAsync(name, cancellation),
+                ProofSubject.Bucket => await Task.Run(() => FindPgsOfBucketAsync(name, cancellation), cancellation),
+                _ => await FindPgsOfPoolAsync(name, cancellation),
+            }
+        );
+        if (renews)
+        {
+            await proofs.RenewAsync(caller.Progress, cancellation);
+        }
+
+        return Describe(await proofs.ListAsync(cancellation));
+    }
+
+    /// <summary>Asks a PG's primary for its newest receipts, oldest first.</summary>
+    public async Task<IReadOnlyList<PgReceipt>> ListReceiptsAsync(
+        string pg,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        await context.Rights.RequireOperatorAsync(caller, cancellation);
+        PgQueryReply reply = await context
+            .Admin()
+            .PgQueryAsync(new PgQueryRequest { Pgid = pg }, cancellationToken: cancellation);
+        return s_parser.Parse<PgReceipts>(reply.Json).Receipts;
+    }
+
+    private static ProofReport Describe(PgInfo[] pgs)
+    {
+        var sum = new ProofSummary();
+        Array.ForEach(pgs, pg => sum.Add(pg.Proof));
+        return new ProofReport
+        {
+            VerifiedPgs = sum.VerifiedPgs,
+            UnknownPgs = { sum.UnknownPgs },
+            SinceUnixMs = sum.SinceUnixMs,
+            TimeUnixMs = sum.TimeUnixMs,
+            Epoch = sum.Epoch,
+            Verified = sum.UnknownPgs.Count == 0,
+            Copies = pgs.Select(pg => pg.Acting.Count).DefaultIfEmpty().Min(),
+            Unknown =
+            {
+                pgs.Where(pg => pg.Proof.Unknown.Length > 0)
+                    .Select(pg => new UnverifiedPg
+                    {
+                        Pgid = pg.Pgid,
+                        State = pg.State,
+                        Why = pg.Proof.Unknown,
+                        LastUnixMs = pg.Proof.TimeUnixMs,
+                    }),
+            },
+        };
+    }
+
+    private static IEnumerable<string> PgsOf(VolumeInfo volume, PoolInfo pool)
+    {
+        long largest = volume.Snapshots.All.Select(snapshot => snapshot.Size).Append(volume.Size).Max();
+        return Enumerable
+            .Sequence(0, largest >> volume.ObjectOrder, 1)
+            .Select(volume.DataObject)
+            .Concat([volume.HeaderObject, ObjectMap.NameOf(volume.Id), VolumeStore.Directory])
+            .Select(name => ClusterMap.GroupOf(pool, Placement.HashName(name)))
+            .Distinct()
+            .Take(pool.PgCount)
+            .Select(pg => pg.ToString());
+    }
+
+    private async Task<HashSet<string>> FindPgsOfVolumeAsync(string text, CancellationToken cancellation)
+    {
+        VolumeStore store = context.Store;
+        VolumeName name = (await store.OpenAsync(VolumeName.Parse(text), null, cancellation)).Info.Name;
+        VolumeInfo? volume = await store.GetAsync(name with { Snapshot = null }, cancellation);
+        var all = new HashSet<string>();
+        while (volume is not null)
+        {
+            all.UnionWith(PgsOf(volume, store.Client.Map!.FindPool(volume.PoolId)!));
+            volume = volume.Parent is { } parent
+                ? await store.ReadHeaderAsync(parent.PoolId, volume.Name, parent.VolumeId, cancellation)
+                : null;
+        }
+
+        return all;
+    }
+
+    private async Task<HashSet<string>> FindPgsOfBucketAsync(string name, CancellationToken cancellation)
+    {
+        var buckets = new OperatorBuckets(context.SharedClient, TimeProvider.System, NullLogger.Instance);
+        await buckets.FindAsync(name, cancellation);
+        return
+        [
+            .. buckets.Pools.SelectMany(pool =>
+                Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString())
+            ),
+        ];
+    }
+
+    private async Task<HashSet<string>> FindPgsOfPoolAsync(string name, CancellationToken cancellation)
+    {
+        PgListReply reply = await context
+            .Admin()
+            .PgListAsync(new PgListRequest { Pool = name }, cancellationToken: cancellation);
+        return [.. reply.Pgs.Select(pg => pg.Pgid)];
+    }
+}

@@ -1,0 +1,131 @@
+using System.Text.Json.Nodes;
+using Google.Protobuf;
+using Storage.Block;
+using Storage.Contracts;
+using Storage.Gateway;
+using Storage.Luks;
+using Storage.Tests.Kit.Block;
+using Storage.Volumes;
+using Xunit;
+using static Storage.Services.Tests.TenantCallers;
+
+namespace Storage.Services.Tests;
+
+public sealed class VolumeKeyServiceTests
+{
+    private const string Disk = "fast/shop/disk";
+
+    private static readonly LuksKeyCost s_cheap = LuksKeyCost.Read(
+        JsonNode.Parse("""{"type":"pbkdf2","hash":"sha256","iterations":1,"salt":"c2FsdA=="}""")!
+    );
+    private static readonly ByteString s_old = ByteString.CopyFromUtf8("old");
+    private static readonly ByteString s_new = ByteString.CopyFromUtf8("new");
+
+    private readonly VolumeWorld _world = new();
+
+    private VolumeKeyService Keys => field ??= _world.NewServices().Keys;
+
+    [Fact]
+    public void ARepeatedReplacementLeavesOneSlot() =>
+        _world.Run(async () =>
+        {
+            Caller tenant = await CreateAsync(s_cheap);
+            var rotate = new AddKeyRequest
+            {
+                Volume = Disk,
+                Passphrase = s_old,
+                NewPassphrase = s_new,
+                Replace = true,
+            };
+            KeyChange first = await Keys.AddAsync(rotate, tenant, default);
+            Assert.Equal((1, 0), (first.AddedSlot, Assert.Single(first.RemovedSlots)));
+            Assert.Equal(1, (await Keys.AddAsync(rotate, tenant, default)).AddedSlot);
+            Assert.Empty((await Keys.RemoveAsync(new() { Volume = Disk, Slot = 0 }, tenant, default)).RemovedSlots);
+            await FailsAsync(ErrorCode.Invalid, Keys.RemoveAsync(new() { Volume = Disk }, tenant, default));
+            Assert.Equal([1], (await Keys.ListAsync(new() { Volume = Disk }, tenant, default)).Slots);
+        });
+
+    [Fact]
+    public void ASlotThatCostsTooMuchIsNotTriedButCanBeRemoved() =>
+        _world.Run(async () =>
+        {
+            Caller tenant = await CreateAsync(s_cheap, new CostlySlot());
+            var add = new AddKeyRequest
+            {
+                Volume = Disk,
+                Passphrase = s_old,
+                NewPassphrase = s_old,
+            };
+            Assert.Contains("2048 MiB", await FailsAsync(ErrorCode.Refused, Keys.AddAsync(add, tenant, default)));
+            await Keys.RemoveAsync(new() { Volume = Disk, Slot = 1 }, tenant, default);
+            Assert.Equal(0, (await Keys.AddAsync(add, tenant, default)).AddedSlot);
+        });
+
+    [Fact]
+    public void TheOldNameOfAMovedVolumeGivesNoRightsToItsKeys() =>
+        _world.Run(async () =>
+        {
+            Caller tenant = await CreateAsync(s_cheap);
+            await _world.Store.Mover.MoveAsync(VolumeName.Parse(Disk), VolumeName.Parse("slow/disk"));
+            await FailsAsync(ErrorCode.NotPermitted, Keys.ListAsync(new() { Volume = Disk }, tenant, default));
+            await FailsAsync(
+                ErrorCode.NotPermitted,
+                Keys.RemoveAsync(new() { Volume = Disk, Slot = 0 }, tenant, default)
+            );
+            Assert.Equal([0], (await Keys.ListAsync(new() { Volume = Disk }, Caller.Self, default)).Slots);
+        });
+
+    [Fact]
+    public void ACallerWithManyRequestsHoldsUpNobodyElse() =>
+        _world.Run(async () =>
+        {
+            var passphrases = new Passphrases(CpuWorker.Inline);
+            Caller busy = _world.AddCaller("busy", "volumes rw");
+            var end = new TaskCompletionSource<int>();
+            Task<int>[] waiting =
+            [
+                .. Enumerable
+                    .Range(0, Passphrases.MostWaiting)
+                    .Select(_ => passphrases.InTurnAsync(busy, () => end.Task)),
+            ];
+
+            await FailsAsync(ErrorCode.Busy, passphrases.MakeContainerAsync(s_new, busy, default));
+            Assert.Equal(1, await passphrases.InTurnAsync(Caller.Self, () => Task.FromResult(1)));
+            end.SetResult(2);
+            await Task.WhenAll(waiting);
+            Assert.Equal(3, await passphrases.InTurnAsync(busy, () => Task.FromResult(3)));
+        });
+
+    // Each slot opens with the old passphrase.
+    private async Task<Caller> CreateAsync(LuksKeyCost first, LuksKeyCost? second = null)
+    {
+        Caller tenant = await _world.AddTenantAsync("shop");
+        var name = VolumeName.Parse(Disk);
+        LuksChange container = LuksHeader.Create(LuksHeader.NewKey(), s_old.Span, first);
+        await _world.Store.Containers.CreateEncryptedAsync(name, 1 << 20, VolumeInfo.DefaultObjectOrder, container);
+        if (second is not null)
+        {
+            KeySlots slots = await _world.Store.Passphrases.ReadAsync(name, second);
+            await _world.Store.Passphrases.ApplyAsync(
+                slots.PrepareAddition(s_old.ToByteArray(), s_old.ToByteArray, replaces: false)
+            );
+        }
+
+        return tenant;
+    }
+
+    // Claims 2 GiB in the header, and takes nothing to make.
+    private sealed record CostlySlot : LuksKeyCost
+    {
+        public override LuksEffort Effort => default;
+
+        public override LuksKeyCost Renewed() => this;
+
+        public override void Derive(ReadOnlySpan<byte> passphrase, Span<byte> key) => s_cheap.Derive(passphrase, key);
+
+        public override JsonObject Write() =>
+            JsonNode
+                .Parse("""{"type":"argon2id","time":1,"memory":2097152,"cpus":1,"salt":"c2FsdHNhbHQ="}""")!
+                .AsObject();
+    }
+}
