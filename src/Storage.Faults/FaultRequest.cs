@@ -72,6 +72,26 @@ internal sealed record FaultRequest
             _ => TimeSpan.Zero,
         };
 
+    /// <summary>Refuses numbers that are out of range.</summary>
+    /// <exception cref="OperatorException">The duration or the count is.</exception>
+    public void Validate()
+    {
+        if (Duration <= TimeSpan.Zero && DefaultDuration(Kind) > TimeSpan.Zero)
+        {
+            throw new OperatorException("--for 0: a fault lasts some time; write for example --for 5s.");
+        }
+
+        if (Duration > LongestDuration)
+        {
+            throw new OperatorException($"a fault lasts at most {Durations.Exact(LongestDuration)}.");
+        }
+
+        if (Count is < 1 or > 100_000)
+        {
+            throw new OperatorException($"--count {Count}: 1 to 100000 are possible.");
+        }
+    }
+
     /// <summary>For people.</summary>
     public string Describe()
     {

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -111,7 +112,7 @@ internal static class BalancerCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"balancer is {name}"));
+                run.Print(reply, ChangeText.Of(reply, $"balancer is {name}"));
             }
         );
 }

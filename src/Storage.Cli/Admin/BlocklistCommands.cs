@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -81,7 +82,7 @@ internal static class BlocklistCommands
                 ChangeReply reply = await run
                     .Admin.BlocklistAddAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"{run.Get(client)} is fenced"));
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(client)} is fenced"));
             }
         );
     }
@@ -104,7 +105,7 @@ internal static class BlocklistCommands
                 ChangeReply reply = await run
                     .Admin.BlocklistRemoveAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"{run.Get(client)} is fenced no longer"));
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(client)} is fenced no longer"));
             }
         );
     }

@@ -1,8 +1,9 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Monitor.Core;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -80,7 +81,7 @@ internal static class ConfigCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"{run.Get(section)}/{run.Get(key)} = {run.Get(value)}"));
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(section)}/{run.Get(key)} = {run.Get(value)}"));
             }
         );
     }
@@ -106,7 +107,7 @@ internal static class ConfigCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"{run.Get(section)}/{run.Get(key)} removed"));
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(section)}/{run.Get(key)} removed"));
             }
         );
     }
@@ -164,35 +165,26 @@ internal static class ConfigCommands
                                     KnownSettings.Judge("global", name) ?? $"{name} is a note of an operator's."
                                 ),
                         ];
+                ExplainedSetting[] rows =
+                [
+                    .. settings.Select(setting => new ExplainedSetting
+                    {
+                        Key = setting.Name,
+                        Who = setting.Reader,
+                        Applies = setting.IsLive ? "live" : "after restart",
+                        Default = setting.Default,
+                        Unit = setting.Unit,
+                        Range = setting.Range,
+                        Meaning = setting.Meaning,
+                    }),
+                ];
                 Table table = Terminal.Table("KEY", "WHO", "~APPLIES", "DEFAULT", "~UNIT", "~RANGE", "~MEANING");
-                var json = new JsonArray();
-                foreach (Setting setting in settings)
+                foreach (ExplainedSetting row in rows)
                 {
-                    string applies = setting.IsLive ? "live" : "after restart";
-                    table.Row(
-                        setting.Name,
-                        setting.Reader,
-                        applies,
-                        setting.Default,
-                        setting.Unit,
-                        setting.Range,
-                        setting.Meaning
-                    );
-                    json.Add(
-                        new JsonObject
-                        {
-                            ["key"] = setting.Name,
-                            ["who"] = setting.Reader,
-                            ["applies"] = applies,
-                            ["default"] = setting.Default,
-                            ["unit"] = setting.Unit,
-                            ["range"] = setting.Range,
-                            ["meaning"] = setting.Meaning,
-                        }
-                    );
+                    table.Row(row.Key, row.Who, row.Applies, row.Default, row.Unit, row.Range, row.Meaning);
                 }
 
-                run.Print(json, table);
+                run.Print(rows, console => console.Write(table));
                 return Task.CompletedTask;
             }
         );

@@ -4,6 +4,7 @@ using Storage.Cli.Offline;
 using Storage.Coding;
 using Storage.Crush;
 using Storage.Crush.Testing;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -101,7 +102,7 @@ internal static class CrushCommands
                 ChangeReply reply = await run
                     .Admin.CrushSetAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, "CRUSH map replaced"));
+                run.Print(reply, ChangeText.Of(reply, "CRUSH map replaced"));
             }
         );
     }

@@ -2,6 +2,7 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cluster;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -77,7 +78,7 @@ internal static class GatewayCommands
                     new GatewayRemoveRequest { Name = run.Get(name) },
                     cancellationToken: cancellation
                 );
-                run.Print(reply, Changes.Line(reply, $"gateway {run.Get(name)} is forgotten"));
+                run.Print(reply, ChangeText.Of(reply, $"gateway {run.Get(name)} is forgotten"));
             }
         );
     }

@@ -5,6 +5,7 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
 using Storage.Cli.Nodes;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -76,15 +77,6 @@ internal static class OsdCommands
             OsdMkfs.Build(),
             OsdRunVerb.Run()
         );
-
-    /// <summary>Reads <c>3</c> or <c>osd.3</c>.</summary>
-    public static int ParseOsd(string text)
-    {
-        ReadOnlySpan<char> number = text.StartsWith("osd.", StringComparison.Ordinal) ? text.AsSpan(4) : text;
-        return int.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out int id)
-            ? id
-            : throw new OperatorException($"'{text}' is no OSD; write 3 or osd.3.");
-    }
 
     private static Argument<string> OsdArgument() => new("OSD") { Description = "An OSD, as 3 or osd.3." };
 
@@ -246,16 +238,9 @@ internal static class OsdCommands
             async (run, cancellation) =>
             {
                 var request = new OsdIdsRequest { Confirmed = run.Get(Changes.Sure) };
-                request.Osds.AddRange(run.Get(osds).Select(ParseOsd));
+                request.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
                 OsdIdsReply reply = await call(run.Admin, request, cancellation).ConfigureAwait(false);
-                run.Print(
-                    reply,
-                    reply.Message.Length > 0 ? reply.Message
-                        : reply.Changed.Count > 0
-                            ? $"{string.Join(", ", reply.Changed.Select(id => $"osd.{id}"))} marked {name} (epoch "
-                                + $"{reply.Epoch})"
-                        : $"already {name}"
-                );
+                run.Print(reply, ChangeText.OfMarking(reply, name));
             }
         );
     }
@@ -280,11 +265,11 @@ internal static class OsdCommands
             {
                 ChangeReply reply = await run
                     .Admin.OsdLostAsync(
-                        new OsdLostRequest { Osd = ParseOsd(run.Get(osd)), Confirmed = run.Get(sure) },
+                        new OsdLostRequest { Osd = OsdName.Parse(run.Get(osd)), Confirmed = run.Get(sure) },
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, "marked lost"));
+                run.Print(reply, ChangeText.Of(reply, "marked lost"));
             }
         );
     }
@@ -309,7 +294,7 @@ internal static class OsdCommands
                     .Admin.OsdReweightAsync(
                         new OsdReweightRequest
                         {
-                            Osd = ParseOsd(run.Get(osd)),
+                            Osd = OsdName.Parse(run.Get(osd)),
                             Weight = Amount.ParseNumber(run.Get(weight)),
                             CrushWeight = crush,
                             Confirmed = run.Get(Changes.Sure),
@@ -317,7 +302,7 @@ internal static class OsdCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, "reweighted"));
+                run.Print(reply, ChangeText.Of(reply, "reweighted"));
             }
         );
     }
@@ -334,20 +319,15 @@ internal static class OsdCommands
             {
                 ChangeReply reply = await call(run.Admin, new OsdFlagRequest { Flag = run.Get(flag) }, cancellation)
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"{run.Get(flag)} is {name}"));
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(flag)} is {name}"));
             }
         );
     }
 }
 
-/// <summary>How changes of the map are reported.</summary>
+/// <summary>What commands that change the map share.</summary>
 internal static class Changes
 {
     public static Option<bool> Sure { get; } =
         new("--yes-i-really-mean-it") { Description = "Do it also if pools cannot place all their copies then." };
-
-    public static string Line(ChangeReply reply, string done) =>
-        reply.Message.Length > 0 ? reply.Message
-        : reply.Changed ? $"{done} (epoch {reply.Epoch})"
-        : $"unchanged (epoch {reply.Epoch})";
 }

@@ -3,6 +3,7 @@ using System.Globalization;
 using Grpc.Core;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -39,7 +40,7 @@ internal static class OsdMaintenance
             async (run, cancellation) =>
             {
                 OsdIdsReply reply = await run.Admin.OsdIdentifyAsync(
-                    new OsdIdsRequest { Osds = { OsdCommands.ParseOsd(run.Get(osd)) } },
+                    new OsdIdsRequest { Osds = { OsdName.Parse(run.Get(osd)) } },
                     cancellationToken: cancellation
                 );
                 run.Print(reply, reply.Message);
@@ -69,11 +70,11 @@ internal static class OsdMaintenance
             {
                 ChangeReply reply = await run
                     .Admin.OsdPurgeAsync(
-                        new OsdPurgeRequest { Osd = OsdCommands.ParseOsd(run.Get(osd)), Confirmed = run.Get(sure) },
+                        new OsdPurgeRequest { Osd = OsdName.Parse(run.Get(osd)), Confirmed = run.Get(sure) },
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, "purged"));
+                run.Print(reply, ChangeText.Of(reply, "purged"));
             }
         );
     }
@@ -97,7 +98,7 @@ internal static class OsdMaintenance
             async (run, cancellation) =>
             {
                 var request = new OsdIdsRequest();
-                request.Osds.AddRange(run.Get(osds).Select(OsdCommands.ParseOsd));
+                request.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
                 OsdSafetyReply reply = await call(run.Admin, request, cancellation).ConfigureAwait(false);
                 run.Print(reply, console =>
                 {
@@ -225,7 +226,7 @@ internal static class OsdMaintenance
                 }
 
                 var set = new CrushSetClass { DeviceClass = run.Get(name) };
-                set.Osds.AddRange(run.Get(osds).Select(OsdCommands.ParseOsd));
+                set.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
                 return EditAsync(run, new CrushEditRequest { SetClass = set }, cancellation);
             }
         );
@@ -246,7 +247,7 @@ internal static class OsdMaintenance
             (run, cancellation) =>
             {
                 var set = new CrushSetClass();
-                set.Osds.AddRange(run.Get(osds).Select(OsdCommands.ParseOsd));
+                set.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
                 return EditAsync(run, new CrushEditRequest { SetClass = set }, cancellation);
             }
         );

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -39,7 +40,7 @@ internal static class OsdPerf
                 }
 
                 var request = new OsdIdsRequest();
-                request.Osds.AddRange(run.Get(osds).Select(OsdCommands.ParseOsd));
+                request.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
                 OsdMetricsReply reply = await run
                     .Admin.OsdMetricsAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -49,12 +50,12 @@ internal static class PgCommands
                 var request = new PgListRequest { Pool = run.Get(pool) ?? "", State = run.Get(state) ?? "" };
                 if (run.Get(osd) is { } member)
                 {
-                    request.Osd = OsdCommands.ParseOsd(member);
+                    request.Osd = OsdName.Parse(member);
                 }
 
                 if (run.Get(primary) is { } first)
                 {
-                    request.Primary = OsdCommands.ParseOsd(first);
+                    request.Primary = OsdName.Parse(first);
                 }
 
                 PgListReply reply = await run

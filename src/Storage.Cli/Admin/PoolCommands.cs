@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -255,7 +256,7 @@ internal static class PoolCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"pool {run.Get(name)} removed"));
+                run.Print(reply, ChangeText.Of(reply, $"pool {run.Get(name)} removed"));
             }
         );
     }
@@ -309,7 +310,7 @@ internal static class PoolCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"pool {run.Get(name)}: {run.Get(key)} = {run.Get(value)}"));
+                run.Print(reply, ChangeText.Of(reply, $"pool {run.Get(name)}: {run.Get(key)} = {run.Get(value)}"));
             }
         );
     }

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Cluster;
+using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -42,7 +42,7 @@ internal static class ScrubCommands
                 var request = new PgScrubRequest { Kind = ScrubKind.Repair };
                 if (run.Get(trust) is { } osd)
                 {
-                    request.TrustedOsd = OsdCommands.ParseOsd(osd);
+                    request.TrustedOsd = OsdName.Parse(osd);
                 }
 
                 return OrderAsync(run, run.Get(targets), request, cancellation);
@@ -76,7 +76,7 @@ internal static class ScrubCommands
                 }
                 else
                 {
-                    request.Osds.Add(run.Get(osds).Select(OsdCommands.ParseOsd));
+                    request.Osds.Add(run.Get(osds).Select(OsdName.Parse));
                 }
 
                 Print(
@@ -198,7 +198,7 @@ internal static class ScrubCommands
             async (run, cancellation) =>
             {
                 var request = new OsdIdsRequest();
-                request.Osds.AddRange(run.Get(osds).Select(OsdCommands.ParseOsd));
+                request.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
                 OsdIdsReply reply = await run
                     .Admin.OsdClearErrorsAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);
@@ -220,7 +220,6 @@ internal static class ScrubCommands
         return [$"{verb} 2.1f", $"{verb} volumes", $"{verb} osd.3", $"{verb} all"];
     }
 
-    // What can be a PG or an OSD is one; a pool that is called so has a verb of its own (pool scrub).
     private static async Task OrderAsync(
         Invocation run,
         string[] targets,
@@ -228,57 +227,7 @@ internal static class ScrubCommands
         CancellationToken cancellation
     )
     {
-        var pools = new List<string>();
-        foreach (string target in targets)
-        {
-            if (target == "all")
-            {
-                request.All = true;
-            }
-            else if (PgId.TryParse(target, out _))
-            {
-                request.Pgids.Add(target);
-            }
-            else if (target.StartsWith("osd.", StringComparison.Ordinal))
-            {
-                request.Osds.Add(OsdCommands.ParseOsd(target));
-            }
-            else
-            {
-                pools.Add(target);
-            }
-        }
-
-        // A request names one pool. All names are looked at before anything is ordered.
-        if (pools.Count > 0)
-        {
-            PoolListReply known = await run
-                .Admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation)
-                .ConfigureAwait(false);
-            if (pools.Find(name => known.Pools.All(pool => pool.Name != name)) is { } missing)
-            {
-                throw new OperatorException(
-                    $"'{missing}' is no PG (as in 2.1f), no pool, no OSD (as in osd.3) and not 'all'."
-                );
-            }
-        }
-
-        request.Pool = pools.FirstOrDefault() ?? "";
-        PgScrubReply reply = await run
-            .Admin.PgScrubAsync(request, cancellationToken: cancellation)
-            .ConfigureAwait(false);
-        foreach (string pool in pools.Skip(1))
-        {
-            PgScrubReply more = await run
-                .Admin.PgScrubAsync(
-                    new PgScrubRequest { Kind = request.Kind, Pool = pool },
-                    cancellationToken: cancellation
-                )
-                .ConfigureAwait(false);
-            reply.Instructed.Add(more.Instructed.Except(reply.Instructed));
-            reply.Failures.Add(more.Failures.Except(reply.Failures));
-        }
-
+        PgScrubReply reply = await ScrubOrders.OrderAsync(run.Admin, targets, request, cancellation);
         Print(run, reply, request.Kind);
     }
 

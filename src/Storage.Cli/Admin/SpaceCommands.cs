@@ -1,5 +1,6 @@
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -11,90 +12,92 @@ internal static class SpaceCommands
         new Verb("df", "Space of the cluster and of each pool.", "storage df", "storage df --json").Does(
             async (run, cancellation) =>
             {
-                StatusReply status = await run
-                    .Admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation)
-                    .ConfigureAwait(false);
-                PoolListReply pools = await run
-                    .Admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation)
-                    .ConfigureAwait(false);
-                UsageSummary usage = status.Usage ?? new UsageSummary();
-                if (run.Json)
-                {
-                    Console.Out.WriteLine(ToJson(usage, pools));
-                    return;
-                }
-
-                Table cluster = Terminal.Table("CLUSTER", ">SIZE", ">AVAIL", ">USED", ">%USED", ">STORED");
-                cluster.Row(
-                    "all OSDs",
-                    Amount.Bytes(usage.TotalBytes),
-                    Amount.Bytes(usage.AvailableBytes),
-                    Amount.Bytes(usage.UsedBytes),
-                    Amount.Percent(usage.UsedBytes, usage.TotalBytes),
-                    Amount.Bytes(usage.StoredBytes)
+                StatusReply status = await run.Admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+                PoolListReply pools = await run.Admin.PoolListAsync(
+                    new PoolListRequest(),
+                    cancellationToken: cancellation
                 );
-                run.Out.Write(cluster);
-                run.Out.WriteLine();
-                Table table = Terminal.Table(
-                    "POOL",
-                    ">ID",
-                    ">SIZE",
-                    ">PGS",
-                    ">OBJECTS",
-                    ">STORED",
-                    ">USED",
-                    ">%USED",
-                    ">AVAIL",
-                    ">QUOTA"
-                );
-                foreach (PoolInfo pool in pools.Pools)
-                {
-                    table.Row(
-                        pool.Name,
-                        pool.Id,
-                        pool.Size,
-                        pool.PgNum,
-                        Amount.Count(pool.Objects),
-                        Amount.Bytes(pool.StoredBytes),
-                        Amount.Bytes(pool.UsedBytes),
-                        Amount.Percent(pool.StoredBytes, pool.StoredBytes + pool.AvailableBytes),
-                        Amount.Bytes(pool.AvailableBytes),
-                        pool.QuotaBytes == 0 ? "-" : Amount.Bytes(pool.QuotaBytes)
-                    );
-                }
-
-                run.Out.Write(table);
-                run.Out.WriteLine(
-                    "STORED is what clients wrote, one copy; USED counts all copies; AVAIL is what clients can still "
-                        + "write."
-                );
+                SpaceReport report = ReportOf(status.Usage ?? new UsageSummary(), pools);
+                run.Print(report, console => Show(console, report));
             }
         );
 
-    /// <summary>The figures of <c>status</c> and <c>pool ls</c>, under their names.</summary>
-    public static string ToJson(UsageSummary usage, PoolListReply pools) =>
-        MessageJson.Write(writer =>
+    private static void Show(IAnsiConsole console, SpaceReport report)
+    {
+        SpaceReport.Types.Cluster usage = report.Usage;
+        Table cluster = Terminal.Table("CLUSTER", ">SIZE", ">AVAIL", ">USED", ">%USED", ">STORED");
+        cluster.Row(
+            "all OSDs",
+            Amount.Bytes(usage.TotalBytes),
+            Amount.Bytes(usage.AvailableBytes),
+            Amount.Bytes(usage.UsedBytes),
+            Amount.Percent(usage.UsedBytes, usage.TotalBytes),
+            Amount.Bytes(usage.StoredBytes)
+        );
+        console.Write(cluster);
+        console.WriteLine();
+        Table table = Terminal.Table(
+            "POOL",
+            ">ID",
+            ">SIZE",
+            ">PGS",
+            ">OBJECTS",
+            ">STORED",
+            ">USED",
+            ">%USED",
+            ">AVAIL",
+            ">QUOTA"
+        );
+        foreach (SpaceReport.Types.Pool pool in report.Pools)
         {
-            writer.WriteStartObject();
-            writer.WriteNumber("epoch", pools.Epoch);
-            writer.WritePropertyName("usage");
-            MessageJson.WriteMessage(writer, usage);
-            writer.WriteStartArray("pools");
-            foreach (PoolInfo pool in pools.Pools)
-            {
-                writer.WriteStartObject();
-                writer.WriteNumber("id", pool.Id);
-                writer.WriteString("name", pool.Name);
-                writer.WriteNumber("objects", pool.Objects);
-                writer.WriteNumber("stored_bytes", pool.StoredBytes);
-                writer.WriteNumber("used_bytes", pool.UsedBytes);
-                writer.WriteNumber("available_bytes", pool.AvailableBytes);
-                writer.WriteNumber("quota_bytes", pool.QuotaBytes);
-                writer.WriteNumber("quota_objects", pool.QuotaObjects);
-                writer.WriteEndObject();
-            }
+            table.Row(
+                pool.Name,
+                pool.Id,
+                pool.Size,
+                pool.PgNum,
+                Amount.Count(pool.Objects),
+                Amount.Bytes(pool.StoredBytes),
+                Amount.Bytes(pool.UsedBytes),
+                Amount.Percent(pool.StoredBytes, pool.StoredBytes + pool.AvailableBytes),
+                Amount.Bytes(pool.AvailableBytes),
+                pool.QuotaBytes == 0 ? "-" : Amount.Bytes(pool.QuotaBytes)
+            );
+        }
 
-            writer.WriteEndArray();
-            writer.WriteEndObject();
-        });
+        console.Write(table);
+        console.WriteLine(
+            "STORED is what clients wrote, one copy; USED counts all copies; AVAIL is what clients can still "
+                + "write."
+        );
+    }
+
+    private static SpaceReport ReportOf(UsageSummary usage, PoolListReply pools) =>
+        new()
+        {
+            Epoch = pools.Epoch,
+            Usage = new SpaceReport.Types.Cluster
+            {
+                Objects = usage.Objects,
+                StoredBytes = usage.StoredBytes,
+                UsedBytes = usage.UsedBytes,
+                TotalBytes = usage.TotalBytes,
+                AvailableBytes = usage.AvailableBytes,
+            },
+            Pools =
+            {
+                pools.Pools.Select(pool => new SpaceReport.Types.Pool
+                {
+                    Id = pool.Id,
+                    Name = pool.Name,
+                    Objects = pool.Objects,
+                    StoredBytes = pool.StoredBytes,
+                    UsedBytes = pool.UsedBytes,
+                    AvailableBytes = pool.AvailableBytes,
+                    QuotaBytes = pool.QuotaBytes,
+                    QuotaObjects = pool.QuotaObjects,
+                    Size = pool.Size,
+                    PgNum = pool.PgNum,
+                }),
+            },
+        };
 }

@@ -165,7 +165,7 @@ internal static class StatusCommands
                     .ConfigureAwait(false);
                 run.Print(
                     reply,
-                    Changes.Line(reply, $"{run.Get(code)} muted{(seconds == 0 ? "" : " for " + run.Get(duration))}")
+                    ChangeText.Of(reply, $"{run.Get(code)} muted{(seconds == 0 ? "" : " for " + run.Get(duration))}")
                 );
             }
         );
@@ -183,7 +183,7 @@ internal static class StatusCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, Changes.Line(reply, $"{run.Get(code)} unmuted"));
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(code)} unmuted"));
             }
         );
     }

@@ -78,8 +78,16 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
         }
     }
 
-    /// <summary>Prints a line, or with --json the object.</summary>
-    public void Print(IMessage reply, string line) => Print(reply, console => console.WriteLine(line));
+    /// <summary>Prints a text, or with --json the object. It is not wrapped, so a token can be copied.</summary>
+    public void Print(IMessage reply, string text) => Console.Out.WriteLine(Json ? MessageJson.Write(reply) : text);
+
+    /// <summary>Prints a text, or with --json the results as an array.</summary>
+    public void Print(IEnumerable<IMessage> results, string text) =>
+        Console.Out.WriteLine(Json ? MessageJson.Write(results) : text);
+
+    /// <summary>Prints a text, or with --json an array of strings.</summary>
+    public void PrintStrings(IEnumerable<string> strings, string text) =>
+        Console.Out.WriteLine(Json ? MessageJson.Write(strings) : text);
 
     /// <summary>Prints some lines, or with --json the value.</summary>
     public void Print(JsonNode json, string text) =>

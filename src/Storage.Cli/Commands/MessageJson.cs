@@ -55,6 +55,19 @@ internal static class MessageJson
             writer.WriteEndObject();
         });
 
+    /// <summary>An array of strings.</summary>
+    public static string Write(IEnumerable<string> strings) =>
+        Write(writer =>
+        {
+            writer.WriteStartArray();
+            foreach (string text in strings)
+            {
+                writer.WriteStringValue(text);
+            }
+
+            writer.WriteEndArray();
+        });
+
     /// <summary>Indented JSON made by a function.</summary>
     public static string Write(Action<Utf8JsonWriter> write)
     {

@@ -1,17 +1,11 @@
 using System.CommandLine;
-using System.Globalization;
-using Grpc.Core;
 using Storage.Cli.Commands;
 using Storage.Cluster;
-using Storage.Hosting.Folders;
-using Storage.ObjectStore.Device;
-using Storage.ObjectStore.Disk;
-using Storage.Rpc.Admin;
+using Storage.Nodes.Osds;
 
 namespace Storage.Cli.Daemons;
 
-/// <summary><c>osd mkfs</c>: a store on a disk or in a file, and its OSD in the map. Either both are there afterwards,
-/// or neither.</summary>
+/// <summary><c>osd mkfs</c>.</summary>
 internal static class OsdMkfs
 {
     public static Verb Build()
@@ -76,136 +70,22 @@ internal static class OsdMkfs
                     run.Get(listen)!,
                     DaemonOptions.InsecureNetwork(run) || file.HasIdentity
                 );
-                if (DaemonFile.Exists(folder))
+                var creation = new OsdCreation(file, folder, address, run.Get(host)!, run.Get(deviceClass)!)
                 {
-                    throw new OperatorException(
-                        $"{folder} holds a daemon already. Name another folder, or remove this one if that daemon is "
-                            + "gone for good."
-                    );
-                }
-
-                long bytes = SizeOf(folder, run.Get(size) is { } text ? Amount.ParseBytes(text) : null);
-                OsdFolder.RequireSize(bytes);
-                var uuid = Guid.NewGuid();
-                var request = new OsdCreateRequest
-                {
-                    Uuid = uuid.ToString(),
-                    CrushWeight = run.Get(weight) is { } given ? Amount.ParseNumber(given) : OsdFolder.WeightOf(bytes),
-                    DeviceClass = run.Get(deviceClass),
+                    Bytes = run.Get(size) is { } text ? Amount.ParseBytes(text) : null,
+                    Weight = run.Get(weight) is { } given ? Amount.ParseNumber(given) : null,
+                    WantedId = run.Get(id),
+                    Overwrite = run.Get(overwrite),
                 };
-                request.Location.Add("root", "default");
-                request.Location.Add("host", run.Get(host));
-                if (run.Get(id) is { } wanted)
-                {
-                    request.Osd = wanted;
-                }
-
-                using var admin = file.ConnectAdmin();
-                // Nothing is made where no monitor answers.
-                await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation).ConfigureAwait(false);
-                Format(folder, bytes, uuid, run.Get(overwrite));
-                int osd = await RegisterAsync(
-                        admin,
-                        request,
-                        folder,
-                        new DaemonFile
-                        {
-                            Role = "osd",
-                            Fsid = file.Fsid,
-                            Listen = address.ToString(),
-                            Monitors = [.. file.Monitors.Select(monitor => monitor.Address)],
-                        },
-                        cancellation
-                    )
-                    .ConfigureAwait(false);
-                await Console
-                    .Error.WriteLineAsync(
-                        $"osd.{osd} made in {folder}, {Amount.Bytes(bytes)}; start it with: storage osd run --data "
-                            + $"{folder}"
-                    )
-                    .ConfigureAwait(false);
+                (int osd, long bytes) = await creation.RunAsync(
+                    line => Console.Error.WriteLine($"storage: {line}"),
+                    cancellation
+                );
+                await Console.Error.WriteLineAsync(
+                    $"osd.{osd} made in {folder}, {Amount.Bytes(bytes)}; start it with: storage osd run --data "
+                        + $"{folder}"
+                );
             }
         );
-    }
-
-    private static long SizeOf(string folder, long? wanted)
-    {
-        string block = Path.Combine(folder, DiskObjectStore.BlockFileName);
-        if (!File.Exists(block) || BlockDevices.SizeOfRawDevice(block) is not { } device)
-        {
-            return wanted ?? OsdFolder.DefaultSize;
-        }
-
-        return wanted is null || wanted <= device
-            ? wanted ?? device
-            : throw new OperatorException(
-                $"{block} has {Amount.Bytes(device)}; --size asks for {Amount.Bytes(wanted.Value)}."
-            );
-    }
-
-    private static void Format(string folder, long bytes, Guid uuid, bool overwrite)
-    {
-        try
-        {
-            OsdFolder.FormatStore(folder, bytes, uuid, overwrite);
-        }
-        catch (DiskNotEmptyException e)
-        {
-            throw new OperatorException($"{e.Message}. If that is as it should be, repeat this with --overwrite.", e);
-        }
-    }
-
-    private static async Task<int> RegisterAsync(
-        AdminClient admin,
-        OsdCreateRequest request,
-        string folder,
-        DaemonFile file,
-        CancellationToken cancellation
-    )
-    {
-        int? created = null;
-        try
-        {
-            OsdCreateReply reply = await admin
-                .OsdCreateAsync(request, cancellationToken: cancellation)
-                .ConfigureAwait(false);
-            created = reply.Osd;
-            await OsdFolder
-                .GiveAsync(folder, Guid.Parse(request.Uuid, CultureInfo.InvariantCulture), file with { Id = reply.Osd })
-                .ConfigureAwait(false);
-            return reply.Osd;
-        }
-        catch
-        {
-            DiskObjectStore.Unformat(folder);
-            if (created is { } osd)
-            {
-                await TakeBackAsync(admin, osd).ConfigureAwait(false);
-            }
-
-            throw;
-        }
-    }
-
-    private static async Task TakeBackAsync(AdminClient admin, int osd)
-    {
-        try
-        {
-            await admin
-                .OsdPurgeAsync(
-                    new OsdPurgeRequest { Osd = osd, Confirmed = true },
-                    cancellationToken: CancellationToken.None
-                )
-                .ConfigureAwait(false);
-        }
-        catch (RpcException e)
-        {
-            await Console
-                .Error.WriteLineAsync(
-                    $"storage: osd.{osd} stays in the map without a disk ({e.Status.Detail}); take it out with: "
-                        + $"storage osd purge {osd}"
-                )
-                .ConfigureAwait(false);
-        }
     }
 }

@@ -1,9 +1,7 @@
 using System.CommandLine;
-using System.Globalization;
-using System.Text.Json;
-using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Faults;
+using Storage.Faults.Results;
 
 namespace Storage.Cli.Faults;
 
@@ -11,9 +9,6 @@ namespace Storage.Cli.Faults;
 /// verdict.</summary>
 internal static class FaultCommands
 {
-    /// <summary>How much longer a fault may last than asked for before the healer steps in.</summary>
-    private static readonly TimeSpan s_noGrace = TimeSpan.Zero;
-
     public static Command Build() =>
         StorageCommand.Group(
             "fault",
@@ -60,15 +55,10 @@ internal static class FaultCommands
 
     private static Option<int?> Seed() => new("--seed") { Description = "Makes random choices repeatable." };
 
-    private static TimeSpan Duration(Invocation run, Option<string?> option, FaultKind kind)
-    {
-        TimeSpan duration = run.Get(option) is { } text
+    private static TimeSpan Duration(Invocation run, Option<string?> option, FaultKind kind) =>
+        run.Get(option) is { } text
             ? Durations.Parse(text, most: FaultRequest.LongestDuration)
             : FaultRequest.DefaultDuration(kind);
-        return duration > TimeSpan.Zero
-            ? duration
-            : throw new OperatorException("--for 0: a fault lasts some time; write for example --for 5s.");
-    }
 
     private static Verb Daemons(FaultKind kind, string description, params string[] examples)
     {
@@ -79,12 +69,11 @@ internal static class FaultCommands
             (run, cancellation) =>
                 InjectAsync(
                     run,
-                    run.Get(targets),
                     seed,
-                    names => new FaultRequest
+                    new FaultRequest
                     {
                         Kind = kind,
-                        Targets = names,
+                        Targets = run.Get(targets),
                         Duration = Duration(run, duration, kind),
                     },
                     cancellation
@@ -109,9 +98,8 @@ internal static class FaultCommands
             (run, cancellation) =>
                 InjectAsync(
                     run,
-                    run.Get(targets),
                     seed,
-                    names => new FaultRequest { Kind = FaultKind.Restart, Targets = names },
+                    new FaultRequest { Kind = FaultKind.Restart, Targets = run.Get(targets) },
                     cancellation
                 )
         );
@@ -133,12 +121,11 @@ internal static class FaultCommands
             (run, cancellation) =>
                 InjectAsync(
                     run,
-                    [run.Get(osd)],
                     null,
-                    names => new FaultRequest
+                    new FaultRequest
                     {
                         Kind = FaultKind.DiskFull,
-                        Targets = names,
+                        Targets = [run.Get(osd)],
                         Duration = Duration(run, duration, FaultKind.DiskFull),
                     },
                     cancellation
@@ -168,22 +155,15 @@ internal static class FaultCommands
         }.Does(
             (run, cancellation) =>
             {
-                int wanted = run.Get(count);
-                if (wanted is < 1 or > 100_000)
-                {
-                    throw new OperatorException($"--count {wanted}: 1 to 100000 are possible.");
-                }
-
                 int drawn = run.Get(seed) ?? Environment.ProcessId;
                 return InjectAsync(
                     run,
-                    [run.Get(osd)],
                     seed,
-                    names => new FaultRequest
+                    new FaultRequest
                     {
                         Kind = FaultKind.BitFlip,
-                        Targets = names,
-                        Count = wanted,
+                        Targets = [run.Get(osd)],
+                        Count = run.Get(count),
                         Seed = drawn,
                     },
                     cancellation
@@ -215,12 +195,11 @@ internal static class FaultCommands
             (run, cancellation) =>
                 InjectAsync(
                     run,
-                    [run.Get(osd)],
                     null,
-                    names => new FaultRequest
+                    new FaultRequest
                     {
                         Kind = FaultKind.SlowDisk,
-                        Targets = names,
+                        Targets = [run.Get(osd)],
                         Delay = Durations.Parse(run.Get(delay)!, most: FaultRequest.LongestDuration),
                         Duration = Duration(run, duration, FaultKind.SlowDisk),
                     },
@@ -254,12 +233,11 @@ internal static class FaultCommands
             (run, cancellation) =>
                 InjectAsync(
                     run,
-                    [run.Get(osd)],
                     null,
-                    names => new FaultRequest
+                    new FaultRequest
                     {
                         Kind = FaultKind.DiskError,
-                        Targets = names,
+                        Targets = [run.Get(osd)],
                         Operation = run.Get(kind)!,
                         Duration = Duration(run, duration, FaultKind.DiskError),
                     },
@@ -308,31 +286,19 @@ internal static class FaultCommands
                     );
                 }
 
-                FaultTargets targets = TargetsOf(run, seed);
-                IReadOnlyList<string> one = await targets
-                    .ResolveAsync(run.Get(from), [], cancellation)
-                    .ConfigureAwait(false);
-                IReadOnlyList<string> peers = other is null
-                    ? []
-                    : [.. (await targets.ResolveAsync(other, one, cancellation).ConfigureAwait(false)).Except(one)];
-                if (other is not null && peers.Count == 0)
-                {
-                    throw new OperatorException($"{run.Get(from)} and {other} are the same.");
-                }
-
                 await InjectAsync(
-                        run,
-                        new FaultRequest
-                        {
-                            Kind = FaultKind.Cut,
-                            Targets = one,
-                            Peers = peers,
-                            OneWay = run.Get(oneWay),
-                            Duration = Duration(run, duration, FaultKind.Cut),
-                        },
-                        cancellation
-                    )
-                    .ConfigureAwait(false);
+                    run,
+                    seed,
+                    new FaultRequest
+                    {
+                        Kind = FaultKind.Cut,
+                        Targets = [run.Get(from)],
+                        Peers = other is null ? [] : [other],
+                        OneWay = run.Get(oneWay),
+                        Duration = Duration(run, duration, FaultKind.Cut),
+                    },
+                    cancellation
+                );
             }
         );
     }
@@ -355,112 +321,27 @@ internal static class FaultCommands
         }.Does(
             async (run, cancellation) =>
             {
-                var injector = new FaultInjector(run.Cluster);
-                IReadOnlyList<string> undone;
-                if (run.Get(id) is { Length: > 0 } one)
-                {
-                    // The healer asks for what may be healed already: no error.
-                    ActiveFault? fault = injector.Active.FirstOrDefault(active => active.Id == one);
-                    undone = fault is null ? [] : [$"healed: {fault.What}"];
-                    if (fault is not null)
-                    {
-                        await injector.HealAsync(fault, cancellation).ConfigureAwait(false);
-                    }
-                }
-                else
-                {
-                    undone = await injector.HealAllAsync(cancellation).ConfigureAwait(false);
-                }
-
-                if (run.Json)
-                {
-                    Console.Out.WriteLine(
-                        MessageJson.Write(writer =>
-                        {
-                            writer.WriteStartArray();
-                            foreach (string line in undone)
-                            {
-                                writer.WriteStringValue(line);
-                            }
-
-                            writer.WriteEndArray();
-                        })
-                    );
-                    return;
-                }
-
-                run.Out.WriteLine(undone.Count == 0 ? "nothing to heal" : string.Join('\n', undone));
+                IReadOnlyList<string> undone = await new FaultControl(run.Cluster).HealAsync(run.Get(id), cancellation);
+                run.PrintStrings(undone, undone.Count == 0 ? "nothing to heal" : string.Join('\n', undone));
             }
         );
     }
 
-    private static FaultTargets TargetsOf(Invocation run, Option<int?>? seed) =>
-        new(
-            run.Cluster,
-            run.Admin,
-            seed is not null && run.Get(seed) is { } number ? new Random(number) : new Random()
-        );
-
     private static async Task InjectAsync(
         Invocation run,
-        string[] selectors,
         Option<int?>? seed,
-        Func<IReadOnlyList<string>, FaultRequest> request,
+        FaultRequest request,
         CancellationToken cancellation
     )
     {
-        FaultTargets targets = TargetsOf(run, seed);
-        var names = new List<string>();
-        foreach (string selector in selectors)
-        {
-            names.AddRange(
-                (await targets.ResolveAsync(selector, names, cancellation).ConfigureAwait(false)).Where(name =>
-                    !names.Contains(name)
-                )
-            );
-        }
-
-        await InjectAsync(run, request(names), cancellation).ConfigureAwait(false);
-    }
-
-    private static async Task InjectAsync(Invocation run, FaultRequest request, CancellationToken cancellation)
-    {
-        if (
-            request.Kind is FaultKind.DiskFull or FaultKind.BitFlip or FaultKind.SlowDisk or FaultKind.DiskError
-            && request.Targets.FirstOrDefault(name => !name.StartsWith("osd.", StringComparison.Ordinal)) is { } wrong
-        )
-        {
-            throw new OperatorException($"{wrong} has no disk that holds objects; name an OSD.");
-        }
-
-        ActiveFault? fault = await new FaultInjector(run.Cluster)
-            .InjectAsync(request, s_noGrace, cancellation)
-            .ConfigureAwait(false);
-        if (run.Json)
-        {
-            Console.Out.WriteLine(
-                MessageJson.Write(writer =>
-                {
-                    writer.WriteStartObject();
-                    writer.WriteString("id", fault?.Id);
-                    writer.WriteString("fault", FaultRequest.NameOf(request.Kind));
-                    writer.WriteString("what", request.Describe());
-                    FaultListing.WriteNames(writer, "targets", request.Targets);
-                    writer.WriteNumber("for_ms", (long)request.Duration.TotalMilliseconds);
-                    writer.WriteEndObject();
-                })
-            );
-            return;
-        }
-
-        run.Out.WriteLine(
-            fault is null
-                ? $"done: {request.Describe()}"
-                : string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"{request.Describe()}: {fault.Id}, heals in {Durations.Exact(request.Duration)} ('storage fault "
-                        + $"heal' does it now)"
-                )
+        Random random = seed is not null && run.Get(seed) is { } number ? new Random(number) : new Random();
+        InjectedFault fault = await new FaultControl(run.Cluster).InjectAsync(request, run.Admin, random, cancellation);
+        string time = Durations.Exact(request.Duration);
+        run.Print(
+            fault,
+            fault.Id is null
+                ? $"done: {fault.What}"
+                : $"{fault.What}: {fault.Id}, heals in {time} ('storage fault heal' does it now)"
         );
     }
 }

@@ -1,10 +1,8 @@
-using System.Globalization;
-using System.Text.Json;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Faults;
+using Storage.Faults.Results;
 using Storage.Faults.Scenarios;
-using Storage.Hosting.Faults;
 
 namespace Storage.Cli.Faults;
 
@@ -20,36 +18,25 @@ internal static class FaultListing
         ).Does(
             (run, _) =>
             {
-                IReadOnlyList<Scenario> scenarios = ScenarioCatalog.All();
-                if (run.Json)
-                {
-                    Console.Out.WriteLine(
-                        MessageJson.Write(writer =>
+                ListedScenario[] scenarios =
+                [
+                    .. ScenarioCatalog
+                        .All()
+                        .Select(scenario => new ListedScenario
                         {
-                            writer.WriteStartArray();
-                            foreach (Scenario scenario in scenarios)
-                            {
-                                writer.WriteStartObject();
-                                writer.WriteString("name", scenario.Name);
-                                writer.WriteString("description", scenario.Description);
-                                writer.WriteNumber("duration_ms", (long)scenario.Length.TotalMilliseconds);
-                                writer.WriteString("file", scenario.File);
-                                writer.WriteEndObject();
-                            }
-
-                            writer.WriteEndArray();
-                        })
-                    );
-                    return Task.CompletedTask;
-                }
-
+                            Name = scenario.Name,
+                            Description = scenario.Description,
+                            DurationMs = (long)scenario.Length.TotalMilliseconds,
+                            File = scenario.File,
+                        }),
+                ];
                 Table table = Terminal.Table("SCENARIO", ">FAULTS FOR", "WHAT HAPPENS");
-                foreach (Scenario scenario in scenarios)
+                foreach (ListedScenario scenario in scenarios)
                 {
-                    table.Row(scenario.Name, Durations.Exact(scenario.Length), scenario.Description);
+                    table.Row(scenario.Name, TimeOf(scenario.DurationMs), scenario.Description);
                 }
 
-                run.Out.Write(table);
+                run.Print(scenarios, console => console.Write(table));
                 return Task.CompletedTask;
             }
         );
@@ -63,101 +50,35 @@ internal static class FaultListing
         ).Does(
             async (run, cancellation) =>
             {
-                var injector = new FaultInjector(run.Cluster);
-                long now = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
-                IReadOnlyList<ActiveFault> active = injector.Active;
-                IReadOnlyList<(string Daemon, FaultInForce Fault)> within = await injector
-                    .InForceAsync(cancellation)
-                    .ConfigureAwait(false);
-
-                // What has ended by itself within the daemons is over, whatever the note says.
-                active =
-                [
-                    .. active.Where(fault =>
-                        fault.UntilUnixMs > now
-                        || fault.Healer != 0
-                        || within.Any(one => one.Fault.Name.StartsWith(fault.Id, StringComparison.Ordinal))
-                    ),
-                ];
-                if (run.Json)
-                {
-                    Console.Out.WriteLine(
-                        MessageJson.Write(writer =>
-                        {
-                            writer.WriteStartObject();
-                            writer.WriteStartArray("faults");
-                            foreach (ActiveFault fault in active)
-                            {
-                                writer.WriteStartObject();
-                                writer.WriteString("id", fault.Id);
-                                writer.WriteString("fault", FaultRequest.NameOf(fault.Kind));
-                                writer.WriteString("what", fault.What);
-                                WriteNames(writer, "targets", fault.Targets);
-                                writer.WriteNumber("started_unix_ms", fault.StartedUnixMs);
-                                writer.WriteNumber("remaining_ms", Math.Max(0, fault.UntilUnixMs - now));
-                                writer.WriteEndObject();
-                            }
-
-                            writer.WriteEndArray();
-                            writer.WriteStartArray("within_daemons");
-                            foreach ((string daemon, FaultInForce fault) in within)
-                            {
-                                writer.WriteStartObject();
-                                writer.WriteString("daemon", daemon);
-                                writer.WriteString("name", fault.Name);
-                                writer.WriteString("what", fault.What);
-                                writer.WriteNumber("remaining_ms", fault.RemainingMs);
-                                writer.WriteEndObject();
-                            }
-
-                            writer.WriteEndArray();
-                            writer.WriteEndObject();
-                        })
-                    );
-                    return;
-                }
-
-                if (active.Count == 0 && within.Count == 0)
-                {
-                    run.Out.WriteLine("no faults");
-                    return;
-                }
-
-                Table table = Terminal.Table("FAULT", ">HEALS IN", "WHAT");
-                foreach (ActiveFault fault in active)
-                {
-                    table.Row(
-                        fault.Id,
-                        Durations.Exact(TimeSpan.FromMilliseconds(Math.Max(0, fault.UntilUnixMs - now))),
-                        fault.What
-                    );
-                }
-
-                foreach (
-                    (string daemon, FaultInForce fault) in within.Where(one =>
-                        !active.Any(fault => one.Fault.Name.StartsWith(fault.Id, StringComparison.Ordinal))
-                    )
-                )
-                {
-                    table.Row(
-                        fault.Name,
-                        Durations.Exact(TimeSpan.FromMilliseconds(fault.RemainingMs)),
-                        string.Create(CultureInfo.InvariantCulture, $"{daemon}: {fault.What}")
-                    );
-                }
-
-                run.Out.Write(table);
+                FaultStatus status = await new FaultControl(run.Cluster).ListAsync(cancellation);
+                run.Print(status, console => Show(console, status));
             }
         );
 
-    public static void WriteNames(Utf8JsonWriter writer, string property, IEnumerable<string> names)
+    private static void Show(IAnsiConsole console, FaultStatus status)
     {
-        writer.WriteStartArray(property);
-        foreach (string name in names)
+        if (status.Faults.Count == 0 && status.WithinDaemons.Count == 0)
         {
-            writer.WriteStringValue(name);
+            console.WriteLine("no faults");
+            return;
         }
 
-        writer.WriteEndArray();
+        Table table = Terminal.Table("FAULT", ">HEALS IN", "WHAT");
+        foreach (ListedFault fault in status.Faults)
+        {
+            table.Row(fault.Id, TimeOf(fault.RemainingMs), fault.What);
+        }
+
+        foreach (DaemonFault part in status.WithinDaemons)
+        {
+            if (!status.Faults.Any(fault => part.Name.StartsWith(fault.Id, StringComparison.Ordinal)))
+            {
+                table.Row(part.Name, TimeOf(part.RemainingMs), $"{part.Daemon}: {part.What}");
+            }
+        }
+
+        console.Write(table);
     }
+
+    private static string TimeOf(long milliseconds) => Durations.Exact(TimeSpan.FromMilliseconds(milliseconds));
 }

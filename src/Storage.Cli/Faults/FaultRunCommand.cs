@@ -5,6 +5,7 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Coding;
 using Storage.Faults;
+using Storage.Faults.Results;
 using Storage.Faults.Running;
 using Storage.Faults.Scenarios;
 using Storage.Simulation.Histories.Recorded;
@@ -57,12 +58,6 @@ internal static class FaultRunCommand
                     $"scenario {scenario.Name}, seed {drawn.ToString(CultureInfo.InvariantCulture)}: "
                         + $"{scenario.Description}"
                 );
-                if (RehearsalHost.Of(run.Cluster.Folder).Length > 0 || NodeFile.TryRead(run.Cluster.Folder) is not null)
-                {
-                    throw new OperatorException(
-                        "the clients of 'fault run' speak no TLS: use a cluster on loopback, or single faults."
-                    );
-                }
 
                 RunReport report = await new FaultRun(run.Cluster, run.Admin, scenario, drawn, progress)
                     .RunAsync(cancellation)
@@ -110,33 +105,22 @@ internal static class FaultRunCommand
                 [
                     .. verdict.Violations.Select(violation => Reporting.ViolationOf(violation, history.Faults)),
                 ];
-                if (run.Json)
+                var result = new HistoryVerdict
                 {
-                    Console.Out.WriteLine(
-                        MessageJson.Write(writer =>
-                        {
-                            writer.WriteStartObject();
-                            writer.WriteBoolean("ok", verdict.IsClean);
-                            writer.WriteNumber("operations", verdict.Operations);
-                            writer.WriteNumber("registers", verdict.Registers);
-                            FaultListing.WriteNames(
-                                writer,
-                                "violations",
-                                violations.Select(violation => violation.Register)
-                            );
-                            FaultListing.WriteNames(writer, "undecided", verdict.Undecided);
-                            writer.WriteEndObject();
-                        })
-                    );
-                }
-                else
+                    Ok = verdict.IsClean,
+                    Operations = verdict.Operations,
+                    Registers = verdict.Registers,
+                    Violations = { violations.Select(violation => violation.Register) },
+                    Undecided = { verdict.Undecided },
+                };
+                run.Print(result, console =>
                 {
                     foreach (ViolationLine violation in violations)
                     {
-                        ReportText.PrintViolation(run.Out, violation);
+                        ReportText.PrintViolation(console, violation);
                     }
 
-                    run.Out.WriteLine(
+                    console.WriteLine(
                         string.Create(
                             CultureInfo.InvariantCulture,
                             $"scenario {history.Header.Scenario}, seed {history.Header.Seed}: {verdict.Operations} "
@@ -144,8 +128,7 @@ internal static class FaultRunCommand
                                 + $"violations, {verdict.Undecided.Count} undecided"
                         )
                     );
-                }
-
+                });
                 return Task.FromResult(verdict.IsClean ? 0 : Verb.Failure);
             }
         );

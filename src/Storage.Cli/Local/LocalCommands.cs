@@ -7,6 +7,7 @@ using Storage.Cluster;
 using Storage.Local;
 using Storage.Nodes.Administration;
 using Storage.Nodes.Processes;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Local;
@@ -42,51 +43,12 @@ internal static class LocalCommands
         ).Does(
             (run, _) =>
             {
-                ClusterFile cluster = run.Cluster;
-                S3Credentials? keys = S3Credentials.TryRead(cluster.Folder);
-                string tls =
-                    NodeFile.TryRead(cluster.Folder) is not null || RehearsalHost.Of(cluster.Folder).Length > 0
-                        ? "s"
-                        : "";
-                string admin = cluster.HasIdentity ? "https" : "http";
-                (string Name, string? Value)[] entries =
-                [
-                    ("nbd", AddressOf(cluster, "nbd") is { } nbd ? $"nbd{tls}://{nbd}" : null),
-                    ("s3", AddressOf(cluster, "s3") is { } s3 ? $"http{tls}://{s3}" : null),
-                    ("s3_access_key", keys?.AccessKey),
-                    ("s3_secret_key", keys?.SecretKey),
-                    ("s3_region", cluster.S3Region),
-                    ("api", GatewayEndpoints.ApiUrlOf(cluster)),
-                    ("api_socket", GatewayEndpoints.ApiSocketOf(cluster)),
-                    ("admin", cluster.Monitors.Count > 0 ? $"{admin}://{cluster.Monitors[0].AdminAddress}" : null),
-                    ("dashboard", DashboardAccess.UrlOf(cluster)),
-                    ("dashboard_user", DashboardAccess.FirstUser),
-                    ("dashboard_password", DashboardAccess.Kept(cluster)),
-                    .. cluster.HasIdentity ? [("certificates", cluster.Folder)] : Array.Empty<(string, string?)>(),
-                ];
-                if (run.Json)
-                {
-                    Console.Out.WriteLine(
-                        MessageJson.Write(writer =>
-                        {
-                            writer.WriteStartObject();
-                            foreach ((string name, string? value) in entries)
-                            {
-                                writer.WriteString(name, value);
-                            }
-
-                            writer.WriteEndObject();
-                        })
-                    );
-                }
-                else
-                {
-                    foreach ((string name, string? value) in entries)
-                    {
-                        run.Out.WriteLine($"{name, -18} {value ?? "-"}");
-                    }
-                }
-
+                ClusterEndpoints endpoints = GatewayEndpoints.AllOf(run.Cluster);
+                IEnumerable<string> lines =
+                    from field in ClusterEndpoints.Descriptor.Fields.InDeclarationOrder()
+                    where field.FieldNumber != ClusterEndpoints.CertificatesFieldNumber || endpoints.HasCertificates
+                    select $"{field.Name, -18} {field.Accessor.GetValue(endpoints) ?? "-"}";
+                run.Print(endpoints, string.Join('\n', lines));
                 return Task.CompletedTask;
             }
         );
@@ -100,64 +62,21 @@ internal static class LocalCommands
         ).Does(
             (run, _) =>
             {
-                ClusterFile cluster = run.Cluster;
-                DaemonProcess[] all = [.. cluster.Daemons.Select(daemon => new DaemonProcess(cluster, daemon))];
-                if (run.Json)
-                {
-                    Console.Out.WriteLine(
-                        MessageJson.Write(writer =>
-                        {
-                            writer.WriteStartArray();
-                            foreach (DaemonProcess process in all)
-                            {
-                                int? pid = process.Pid;
-                                writer.WriteStartObject();
-                                writer.WriteString("name", process.Name);
-                                writer.WriteString("role", process.Daemon.Role);
-                                writer.WritePropertyName("pid");
-                                if (pid is null)
-                                {
-                                    writer.WriteNullValue();
-                                }
-                                else
-                                {
-                                    writer.WriteNumberValue(pid.Value);
-                                }
-
-                                writer.WriteBoolean("running", pid is not null);
-                                writer.WriteString("data", process.Folder);
-                                writer.WriteString("address", process.Daemon.Address);
-                                writer.WriteString("log", process.LogFile);
-                                writer.WriteString(
-                                    "metrics",
-                                    WebPort.Last(process.Folder) is { } web
-                                        ? $"{DashboardAccess.SchemeOf(cluster)}://{web}/metrics"
-                                        : null
-                                );
-                                writer.WriteEndObject();
-                            }
-
-                            writer.WriteEndArray();
-                        })
-                    );
-                    return Task.CompletedTask;
-                }
-
+                ListedDaemon[] daemons = new DaemonControl(run.Cluster).List();
                 Table table = Terminal.Table("NAME", "ROLE", ">PID", "STATE", "ADDRESS", "DATA");
-                foreach (DaemonProcess process in all)
+                foreach (ListedDaemon daemon in daemons)
                 {
-                    int? pid = process.Pid;
                     table.Row(
-                        process.Name,
-                        process.Daemon.Role,
-                        pid?.ToString(System.Globalization.CultureInfo.InvariantCulture) ?? "-",
-                        Terminal.Colored(pid is null ? "stopped" : "running", pid is not null),
-                        process.Daemon.Address,
-                        process.Folder
+                        daemon.Name,
+                        daemon.Role,
+                        (object?)daemon.Pid ?? "-",
+                        Terminal.Colored(daemon.Running ? "running" : "stopped", daemon.Running),
+                        daemon.Address,
+                        daemon.Data
                     );
                 }
 
-                run.Out.Write(table);
+                run.Print(daemons, console => console.Write(table));
                 return Task.CompletedTask;
             }
         );
@@ -169,30 +88,24 @@ internal static class LocalCommands
             Control(
                 "start",
                 "Starts daemons that do not run, and waits until they are ready.",
-                (process, cancellation) => AwaitAsync(process, process.StartAsync(cancellation))
+                (control, names, cancellation) => control.StartAsync(names, Console.Error.WriteLine, cancellation)
             ),
-            Control("stop", "Stops daemons in order (SIGTERM).", (process, cancellation) =>
-                process.StopAsync(cancellation)
+            Control("stop", "Stops daemons in order (SIGTERM).", (control, names, cancellation) =>
+                control.StopAsync(names, cancellation)
             ),
-            Control("restart", RestartHelp, (process, cancellation) =>
-                AwaitAsync(process, process.RestartAsync(cancellation))
+            Control("restart", RestartHelp, (control, names, cancellation) =>
+                control.RestartAsync(names, Console.Error.WriteLine, cancellation)
             ),
-            Control("kill", "Ends daemons as a crash would (SIGKILL).", (process, cancellation) =>
-                process.KillAsync(cancellation)
+            Control("kill", "Ends daemons as a crash would (SIGKILL).", (control, names, cancellation) =>
+                control.KillAsync(names, cancellation)
             )
         );
 
-    private static async Task AwaitAsync(DaemonProcess process, Task<bool> start)
-    {
-        if (!await start.ConfigureAwait(false))
-        {
-            await Console
-                .Error.WriteLineAsync($"{process.Name} is still starting; {process.LogFile} tells how far it is")
-                .ConfigureAwait(false);
-        }
-    }
-
-    private static Verb Control(string name, string description, Func<DaemonProcess, CancellationToken, Task> act)
+    private static Verb Control(
+        string name,
+        string description,
+        Func<DaemonControl, string[], CancellationToken, Task> act
+    )
     {
         var names = new Argument<string[]>("NAME")
         {
@@ -200,23 +113,7 @@ internal static class LocalCommands
             Arity = ArgumentArity.OneOrMore,
         };
         return new Verb(name, description, $"storage daemon {name} osd.1") { names }.Does(
-            (run, cancellation) =>
-            {
-                ClusterFile cluster = run.Cluster;
-                DaemonProcess[] processes =
-                [
-                    .. run.Get(names).Select(one => new DaemonProcess(cluster, cluster.Daemon(one))),
-                ];
-                if (cluster.SingleProcess)
-                {
-                    throw new OperatorException(
-                        $"all daemons of this cluster are one process; '{OperatorCommands.Down}' stops it, "
-                            + $"'{OperatorCommands.Up}' starts it."
-                    );
-                }
-
-                return DaemonProcess.ForEachAsync(processes, act, cancellation);
-            }
+            (run, cancellation) => act(new DaemonControl(run.Cluster), run.Get(names), cancellation)
         );
     }
 
@@ -275,61 +172,8 @@ internal static class LocalCommands
 
     private static Verb Down() =>
         new Verb("down", "Stops a local cluster; its data stays.", "storage cluster down --data /tmp/c1").Does(
-            async (run, cancellation) =>
-            {
-                using IDisposable alone = await LocalLock
-                    .OfClusterAsync(
-                        ClusterFile.Find(ClusterFile.FindFolder(run.Data)).Folder, // never this machine's node unasked
-                        () => run.Out.WriteLine("another up or down is at work on this cluster; waiting for it"),
-                        cancellation
-                    )
-                    .ConfigureAwait(false);
-                ClusterFile cluster = ClusterFile.Find(run.Data);
-                if (cluster.SingleProcess)
-                {
-                    StopOutcome outcome = await new DaemonProcess(cluster, cluster.Daemons[0])
-                        .StopAsync(cancellation)
-                        .ConfigureAwait(false);
-                    run.Out.WriteLine($"cluster: {Describe(outcome)}");
-                    return;
-                }
-
-                // Gateways first, then OSDs, monitors last: each goes while what it needs is there.
-                foreach (
-                    string[] roles in (string[][])
-                        [
-                            ["nbd", "s3"],
-                            ["osd"],
-                            ["mon"],
-                        ]
-                )
-                {
-                    DaemonProcess[] processes =
-                    [
-                        .. cluster
-                            .Daemons.Where(daemon => roles.Contains(daemon.Role))
-                            .Select(daemon => new DaemonProcess(cluster, daemon)),
-                    ];
-                    StopOutcome[] outcomes = await Task.WhenAll(
-                            processes.Select(process => process.StopAsync(cancellation))
-                        )
-                        .ConfigureAwait(false);
-                    foreach ((DaemonProcess process, StopOutcome outcome) in processes.Zip(outcomes))
-                    {
-                        run.Out.WriteLine($"{process.Name}: {Describe(outcome)}");
-                    }
-                }
-            }
+            // The folder is found first, so that this machine's node is never stopped unless it is named.
+            (run, cancellation) =>
+                LocalShutdown.RunAsync(ClusterFile.FindFolder(run.Data), line => run.Out.WriteLine(line), cancellation)
         );
-
-    private static string Describe(StopOutcome outcome) =>
-        outcome switch
-        {
-            StopOutcome.Stopped => "stopped",
-            StopOutcome.Killed => "killed, it did not stop in time",
-            _ => "was not running",
-        };
-
-    private static string? AddressOf(ClusterFile cluster, string role) =>
-        cluster.Daemons.FirstOrDefault(daemon => daemon.Role == role)?.Address;
 }

@@ -1,9 +1,9 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Monitoring;
 using Storage.Nodes.Administration;
+using Storage.Nodes.Results;
 
 namespace Storage.Cli.Monitoring;
 
@@ -67,8 +67,8 @@ internal static class MonitoringCommands
                     : scraper is null || Directory.Exists(Path.Combine(to, scraper)) ? ""
                     : "  storage auth create prometheus --allow 'cluster r' --valid 365d --out "
                         + $"{Path.Combine(to, scraper)}\n";
-                run.Print(
-                    new JsonArray([.. files.Select(file => (JsonNode)Path.Combine(to, file.Name))]),
+                run.PrintStrings(
+                    files.Select(file => Path.Combine(to, file.Name)),
                     $"{files.Length} files written. Next:\n{before}  prometheus --config.file "
                         + $"{Path.Combine(to, "prometheus.yml")}\n  in Grafana, import the files of "
                         + $"{Path.Combine(to, "grafana")}"
@@ -102,16 +102,14 @@ internal static class MonitoringCommands
         }.Does(
             async (run, cancellation) =>
             {
-                string user = run.Get(name),
-                    password = await DashboardAccess.SetAsync(run.Admin, user, run.Get(role) ?? "", cancellation);
-                run.Print(
-                    new JsonObject { ["user"] = user, ["password"] = password },
-                    $"user {user}, password {password}"
+                DashboardPassword set = await DashboardAccess.SetAndKeepAsync(
+                    run.Cluster,
+                    run.Admin,
+                    run.Get(name),
+                    run.Get(role) ?? "",
+                    cancellation
                 );
-                if (user == DashboardAccess.FirstUser && DashboardAccess.Kept(run.Cluster) is not null)
-                {
-                    DashboardAccess.Keep(run.Cluster, password);
-                }
+                run.Print(set, $"user {set.User}, password {set.Password}");
             }
         );
     }

@@ -1,11 +1,12 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Grpc.Core;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Nodes;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -144,7 +145,7 @@ internal static class AuthCommands
                 await run.Cluster.FollowMonitorsAsync(run.Admin, cancellation);
                 long ends = own.Ends.ToUnixTimeMilliseconds();
                 run.Print(
-                    new JsonObject { ["name"] = own.Principal.Name, ["expires_unix_ms"] = ends },
+                    new RenewedCertificate { Name = own.Principal.Name, ExpiresUnixMs = ends },
                     $"the certificate of {own.Principal.Name} is valid until {Amount.LocalTime(ends)}"
                 );
             }
@@ -232,33 +233,18 @@ internal static class AuthCommands
     )
     {
         string name = run.Get(s_name);
-        if (!Entity.IsName(name))
-        {
-            throw new OperatorException($"'{name}' is no name of an identity: 1 to 64 of A-Z a-z 0-9 . - _");
-        }
-
-        byte[] root = Enrolment.RootOf(run.Cluster);
-        var identity = new IdentityFolder(Path.GetFullPath(folder ?? name));
-        if (
-            (identity.Current is { } other && other.Own.Principal.Name != name)
-            || (ClusterFile.TryRead(identity.Folder) is { } there && there.Fsid != run.Cluster.Fsid)
-        )
-        {
-            throw new OperatorException(
-                $"{identity.Folder} holds another identity or cluster; name a new folder with --out."
-            );
-        }
-
-        CertificateReply reply = await Enrolment.CertifyAsync(identity, root, ask);
-        await new ClusterFile
-        {
-            Folder = identity.Folder,
-            Fsid = run.Cluster.Fsid,
-            Monitors = [],
-        }.FollowMonitorsAsync(run.Admin, cancellation);
+        folder ??= name;
+        IdentityInfo identity = await ClientIdentity.IssueAsync(
+            run.Cluster,
+            run.Admin,
+            name,
+            folder,
+            ask,
+            cancellation
+        );
         run.Print(
-            reply.Identity,
-            $"{identity.Folder} holds the identity {name}: {string.Join(", ", reply.Identity.Allow)}"
+            identity,
+            $"{Path.GetFullPath(folder)} holds the identity {name}: {string.Join(", ", identity.Allow)}"
         );
     }
 

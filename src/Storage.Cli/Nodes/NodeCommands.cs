@@ -1,11 +1,11 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Nodes;
 using Storage.Nodes.Administration;
 using Storage.Nodes.Osds;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 using Storage.Security;
 using static Storage.Cli.Nodes.NodeOptions;
@@ -60,12 +60,12 @@ internal static class NodeCommands
                     );
                     Report("Run this on each other node, within 24 hours. Keep it secret:");
                     run.Print(
-                        new JsonObject
+                        new CreatedCluster
                         {
-                            ["fsid"] = cluster.Fsid,
-                            ["token"] = token.ToString(),
-                            ["recovery_file"] = recovery,
-                            ["dashboard_password"] = password,
+                            Fsid = cluster.Fsid.ToString(),
+                            Token = token.ToString(),
+                            RecoveryFile = recovery,
+                            DashboardPassword = password,
                         },
                         $"storage join {token}"
                     );
@@ -108,7 +108,7 @@ internal static class NodeCommands
                     OfferDisks();
                     await OsdActivation.TellOfDisksAsync(ClusterFile.Find(request.Folder), Report, cancellation);
                     run.Print(
-                        new JsonObject { ["node"] = node.Name, ["address"] = node.Address },
+                        new JoinedNode { Node = node.Name, Address = node.Address },
                         $"node {node.Name} has joined, at {node.Address}"
                     );
                 }
@@ -157,7 +157,7 @@ internal static class NodeCommands
                 {
                     await (cluster.HasIdentity ? Task.CompletedTask : securing.JoinAsync(given));
                     run.Print(
-                        new JsonObject { ["identity"] = cluster.Folder },
+                        new SecuringStep { Identity = cluster.Folder },
                         "this machine has its identity; after the last one, run 'storage cluster secure "
                             + "--finish' on the first"
                     );
@@ -169,35 +169,26 @@ internal static class NodeCommands
                     TellRecoveryFile(await securing.BeginAsync(run.Get(RecoveryFile)));
                 }
 
-                string mode = (
-                    await run.Admin.AuthListAsync(new AuthListRequest(), cancellationToken: cancellation)
-                ).NetworkMode;
-                if (mode != "mixed" || run.Get(finish) || cluster.MonitorAddresses.All(AddressRules.IsLoopback))
+                SecuringStep step = await securing.ContinueAsync(
+                    run.Admin,
+                    run.Get(Mode),
+                    run.Get(finish),
+                    run.Get(sure)
+                );
+                if (!step.HasToken)
                 {
-                    mode = run.Get(Mode) ?? (mode == "mixed" ? "secure" : mode);
-                    await securing.FinishAsync(mode, run.Get(sure));
                     run.Print(
-                        new JsonObject { ["network_mode"] = mode },
-                        $"the network mode is {mode}: monitors and OSDs talk to nobody without an identity"
+                        step,
+                        $"the network mode is {step.NetworkMode}: monitors and OSDs talk to nobody without an identity"
                     );
                     return;
                 }
 
-                JoinToken made = await Enrolment.CreateTokenAsync(
-                    cluster,
-                    Enrolment.UsualValidity,
-                    1000,
-                    (uint)cluster.Monitors.Count,
-                    cancellation
-                );
                 Report(
                     "Run this on each other machine; then here 'storage cluster secure --finish "
                         + $"--network-mode {run.Get(Mode) ?? "secure"}':"
                 );
-                run.Print(
-                    new JsonObject { ["network_mode"] = mode, ["token"] = made.ToString() },
-                    $"storage cluster secure --token {made}"
-                );
+                run.Print(step, $"storage cluster secure --token {step.Token}");
             }
         );
     }
@@ -232,8 +223,8 @@ internal static class NodeCommands
                 async (run, cancellation) =>
                 {
                     string[] problems = await NodeNetwork.TryOutwardAsync(run.Admin, cancellation);
-                    run.Print(
-                        new JsonArray([.. problems]),
+                    run.PrintStrings(
+                        problems,
                         problems.Length > 0
                             ? string.Join('\n', problems)
                             : "every monitor and OSD that runs can be reached from here"
@@ -262,7 +253,7 @@ internal static class NodeCommands
 
     private static void OfferDisks()
     {
-        string[] empty = [.. DiskCommands.FindEmpty().Select(disk => $"{disk.Path} ({Amount.Bytes(disk.Bytes)})")];
+        string[] empty = [.. DiskInventory.FindEmpty().Select(disk => $"{disk.Path} ({Amount.Bytes(disk.Bytes)})")];
         Report(
             empty.Length == 0
                 ? "No disk here is empty; see 'storage disk ls'."

@@ -1,10 +1,11 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Storage.Cli.Admin;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
 using Storage.Machine.Disks;
+using Storage.Nodes.Administration;
 using Storage.Nodes.Osds;
+using Storage.Nodes.Results;
 using static Storage.Cli.Nodes.NodeOptions;
 
 namespace Storage.Cli.Nodes;
@@ -67,9 +68,9 @@ internal static class OsdDiskCommands
 
                 string? fast = run.Get(s_fast) is { } named ? Disk.At(named)?.Number : null;
                 string[] paths = run.Get(all)
-                    ? [.. DiskCommands.FindEmpty().Where(disk => disk.Number != fast).Select(disk => disk.Path)]
+                    ? [.. DiskInventory.FindEmpty().Where(disk => disk.Number != fast).Select(disk => disk.Path)]
                     : run.Get(devices);
-                var added = new JsonArray();
+                var added = new List<AddedOsd>();
                 await new OsdAddition(node).AddAsync(
                     paths,
                     WishesOf(run, run.Get(s_fast)),
@@ -87,13 +88,13 @@ internal static class OsdDiskCommands
                                 + (plan.Fast is null ? "" : $" on {plan.Fast.Disk.Path}")
                         );
                         added.Add(
-                            new JsonObject
+                            new AddedOsd
                             {
-                                ["osd"] = osd,
-                                ["device"] = paths.First(path => Disk.At(path)?.Number == plan.Target.Disk.Number),
-                                ["bytes"] = plan.ShareBytes,
-                                ["database_bytes"] = plan.Layout?.DatabaseBytes,
-                                ["fast_device"] = plan.Fast?.Disk.Path,
+                                Osd = osd,
+                                Device = paths.First(path => Disk.At(path)?.Number == plan.Target.Disk.Number),
+                                Bytes = plan.ShareBytes,
+                                DatabaseBytes = plan.Layout?.DatabaseBytes,
+                                FastDevice = plan.Fast?.Disk.Path,
                             }
                         );
                     }
@@ -125,7 +126,7 @@ internal static class OsdDiskCommands
         }.Changes(
             async (run, node) =>
             {
-                int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+                int osd = OsdName.Parse(run.Get(s_osd));
                 string path = Path.GetFullPath(run.Get(device)!);
                 int[] all = await new OsdReplacement(node, run.Get(sure)).ReplaceAsync(
                     osd,
@@ -133,11 +134,11 @@ internal static class OsdDiskCommands
                     WishesOf(run, run.Get(s_fast))
                 );
                 run.Print(
-                    new JsonObject
+                    new ReplacedDisk
                     {
-                        ["osd"] = osd,
-                        ["device"] = path,
-                        ["osds"] = new JsonArray([.. all]),
+                        Osd = osd,
+                        Device = path,
+                        Osds = { all },
                     },
                     $"{NamesOf(all)} {(all.Length == 1 ? "runs" : "run")} on {path}; 'storage status' shows progress"
                 );
@@ -180,9 +181,7 @@ internal static class OsdDiskCommands
                     run.Get(refill)
                 );
                 run.Print(
-                    new JsonArray([
-                        .. done.Select(one => new JsonObject { ["osd"] = one.Osd, ["refilled"] = one.IsRefilled }),
-                    ]),
+                    done.Select(one => new RelocatedOsd { Osd = one.Osd, Refilled = one.IsRefilled }),
                     done.Count == 0
                         ? $"no OSD is left to move to {run.Get(device)}"
                         : $"{run.Get(device)} is the fast device of {NamesOf(done.Select(one => one.Osd))}"
@@ -202,9 +201,9 @@ internal static class OsdDiskCommands
         }.Changes(
             async (run, node) =>
             {
-                int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+                int osd = OsdName.Parse(run.Get(s_osd));
                 await new OsdRemoval(node).RemoveAsync(osd);
-                run.Print(new JsonObject { ["osd"] = osd }, $"osd.{osd} is removed");
+                run.Print(new RemovedOsd { Osd = osd }, $"osd.{osd} is removed");
             }
         );
 
@@ -259,10 +258,10 @@ internal static class OsdDiskCommands
         }.Changes(
             async (run, node) =>
             {
-                int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+                int osd = OsdName.Parse(run.Get(s_osd));
                 string? folder = await new OsdActivation(node).DeactivateAsync(osd, run.Get(sure));
                 run.Print(
-                    new JsonObject { ["osd"] = osd, ["folder"] = folder },
+                    new DeactivatedOsd { Osd = osd, Folder = folder },
                     $"osd.{osd} has stopped; 'storage osd activate --all' starts it on the node that gets its disk"
                         + (
                             folder is null
@@ -298,14 +297,14 @@ internal static class OsdDiskCommands
         }.Changes(
             async (run, node) =>
             {
-                int osd = OsdCommands.ParseOsd(run.Get(s_osd));
+                int osd = OsdName.Parse(run.Get(s_osd));
                 bool isChanged = await new OsdConversion(node, run.Get(sure)).ConvertAsync(
                     osd,
                     WishesOf(run, run.Get(s_fast)),
                     run.Get(drain)
                 );
                 run.Print(
-                    new JsonObject { ["osd"] = osd, ["changed"] = isChanged },
+                    new ConvertedOsd { Osd = osd, Changed = isChanged },
                     $"osd.{osd} needs nothing of the system disk{(isChanged ? " any more" : "")}"
                 );
             }
@@ -321,7 +320,7 @@ internal static class OsdDiskCommands
         if (active.Count > 0 || problems.Count == 0)
         {
             run.Print(
-                new JsonArray([.. active.Select(one => new JsonObject { ["osd"] = one.Osd, ["device"] = one.Device })]),
+                active.Select(one => new ActivatedOsd { Osd = one.Osd, Device = one.Device }),
                 active.Count == 0
                     ? "no disk here holds an OSD of this cluster; see 'storage disk ls'"
                     : string.Join('\n', active.Select(one => $"osd.{one.Osd} is active on {one.Device}"))
@@ -353,8 +352,7 @@ internal static class OsdDiskCommands
     private static async Task HoldAsync(Invocation run, Func<NodeOsds, Task> change, CancellationToken cancellation)
     {
         var node = new NodeOsds(ClusterOf(run), run.Admin, Report, cancellation);
-        using IDisposable alone = await node.Daemons.HoldAsync(cancellation);
-        await new OsdStaging(node).SettleAsync();
+        using IDisposable alone = await node.HoldAsync();
         await change(node);
     }
 }

@@ -1,11 +1,11 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Storage.Cli.Commands;
 using Storage.Cli.Volumes;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Nodes;
 using Storage.Nodes.Administration;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -56,7 +56,7 @@ internal static class RecoveryCommands
 
                 UserOutputStream.WriteAll(path, state.Seal(passphrase), ownerOnly: true);
                 run.Print(
-                    new JsonObject { ["file"] = path, ["epoch"] = state.Map.Epoch.Value },
+                    new ExportedState { File = path, Epoch = state.Map.Epoch.Value },
                     $"{path} holds the cluster's state of epoch {state.Map.Epoch}"
                 );
             }
@@ -150,7 +150,7 @@ internal static class RecoveryCommands
                 : "Next: 'storage mon add' for more monitors; restart gateways on other machines."
         );
         run.Print(
-            new JsonObject { ["monitor"] = map.Monitors[0].Name, ["epoch"] = map.Epoch.Value },
+            new RebuiltMonitor { Monitor = map.Monitors[0].Name, Epoch = map.Epoch.Value },
             $"mon.{map.Monitors[0].Name} is the cluster's only monitor (epoch {map.Epoch})"
         );
     }

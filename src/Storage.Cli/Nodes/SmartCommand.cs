@@ -1,8 +1,7 @@
-using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Machine.Smart;
-using Storage.Messaging;
+using Storage.Nodes.Osds;
+using Storage.Nodes.Results;
 
 namespace Storage.Cli.Nodes;
 
@@ -22,34 +21,17 @@ internal static class SmartCommand
                     throw new OperatorException("only root may read SMART data: run this with sudo.");
                 }
 
-                DiskHealth[] disks = await Task.WhenAll(
-                    Directory
-                        .GetDirectories(NodeOptions.ClusterOf(run).Folder, "osd.*")
-                        .SelectMany(PhysicalDisks.OfOsd)
-                        .Distinct(StringComparer.Ordinal)
-                        .Order(StringComparer.Ordinal)
-                        .Select(name => SmartSource.Installed.AskAsync(name, saves: true, cancellation))
+                SmartReading[] disks = await DiskInventory.ReadSmartAsync(
+                    NodeOptions.ClusterOf(run).Folder,
+                    cancellation
                 );
                 Table table = Terminal.Table("DEVICE", "MODEL", "SERIAL", "STATE", "DETAIL");
-                var json = new JsonArray();
-                foreach (DiskHealth disk in disks)
+                foreach (SmartReading disk in disks)
                 {
-                    string state = disk.Condition.ToString().ToLowerInvariant();
-                    table.Row(disk.Device, disk.Model, disk.Serial, state, disk.Detail);
-                    json.Add(
-                        (JsonNode)
-                            new JsonObject
-                            {
-                                ["device"] = disk.Device,
-                                ["model"] = disk.Model,
-                                ["serial"] = disk.Serial,
-                                ["state"] = state,
-                                ["detail"] = disk.Detail,
-                            }
-                    );
+                    table.Row(disk.Device, disk.Model, disk.Serial, disk.State, disk.Detail);
                 }
 
-                run.Print(json, table);
+                run.Print(disks, console => console.Write(table));
             }
         );
 }

@@ -1,9 +1,9 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Nodes;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -55,7 +55,7 @@ internal static class TokenCommands
                     cancellation
                 );
                 run.Print(
-                    new JsonObject { ["id"] = Entity.FingerprintOf(token.Secret)[..8], ["token"] = token.ToString() },
+                    new CreatedToken { Id = Entity.FingerprintOf(token.Secret)[..8], Token = token.ToString() },
                     $"storage join {token}"
                 );
             }

@@ -1,10 +1,9 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Nodes;
-using Storage.Nodes.Administration;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Nodes;
@@ -82,94 +81,34 @@ internal static class UpgradeCommands
 
     private static async Task PrintStatusAsync(Invocation run, CancellationToken cancellation)
     {
-        ConnectedDaemons all = await ConnectedDaemons.AskAsync(run.Cluster, onlyTls: false, cancellation);
-        SessionInfo[] daemons =
-        [
-            .. DaemonsOf(all)
-                .OrderBy(daemon => daemon.Host, StringComparer.Ordinal)
-                .ThenBy(daemon => daemon.Name, StringComparer.Ordinal),
-        ];
-        int level = (int?)
-            JsonNode.Parse(
-                (await run.Admin.MapGetAsync(new MapGetRequest { Json = true }, cancellationToken: cancellation)).Json
-            )!["format_level"]
-            ?? FormatLevel.First;
-
-        // Monitors first: old ones do not tell who is connected to them.
-        string? next = daemons
-            .Where(daemon => daemon.Build != ProgramBuild.Own)
-            .OrderBy(daemon => !daemon.Name.StartsWith("mon.", StringComparison.Ordinal))
-            .FirstOrDefault()
-            ?.Host;
-        string advice =
-            next is not null ? $"next: install {ProgramBuild.Own} on {next}, and run 'storage upgrade next' there"
-            : level < FormatLevel.Newest
-                ? $"next: 'storage upgrade finish'; until then formats stay at level {level}, and the old "
-                    + "release can come back"
-            : $"all daemons run {ProgramBuild.Own}, with its formats (level {level})";
+        (UpgradeStatus status, IReadOnlyList<string> silent) = await UpgradeSurvey.TakeAsync(
+            run.Cluster,
+            run.Admin,
+            cancellation
+        );
         Table table = Terminal.Table("NODE", "DAEMON", "BUILD");
-        var rows = new JsonArray();
-        foreach (SessionInfo daemon in daemons)
+        foreach (DaemonBuild daemon in status.Daemons)
         {
             table.Row(
-                daemon.Host,
+                daemon.Node,
                 daemon.Name,
                 daemon.Build.Length > 0 ? daemon.Build : "not told: before 1.2, or behind such a monitor"
             );
-            rows.Add(
-                new JsonObject
-                {
-                    ["node"] = daemon.Host,
-                    ["name"] = daemon.Name,
-                    ["build"] = daemon.Build,
-                }
-            );
         }
 
-        run.Print(
-            new JsonObject
-            {
-                ["build"] = ProgramBuild.Own,
-                ["format_level"] = level,
-                ["next_node"] = next,
-                ["daemons"] = rows,
-            },
-            table
-        );
-        StatusReply status = await run.Admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+        run.Print(status, console => console.Write(table));
+        StatusReply cluster = await run.Admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
         IEnumerable<string> absent =
-            from gateway in status.Gateways?.Daemons ?? []
+            from gateway in cluster.Gateways?.Daemons ?? []
             where gateway.State == "down"
             select $"gateway {gateway.Name} is down; it ran {gateway.Build}, and the upgrade does not wait for it";
-        NodeOptions.Report(string.Join('\n', [.. all.Silent, .. absent, advice]));
+        NodeOptions.Report(string.Join('\n', [.. silent, .. absent, AdviceFor(status)]));
     }
 
-    private static IEnumerable<SessionInfo> DaemonsOf(ConnectedDaemons all)
-    {
-        // A client of an old release may be a gateway.
-        SessionInfo[] told =
-        [
-            .. all
-                .Sessions.Where(session =>
-                    session.Build.Length > 0
-                    || (
-                        session.Level < FormatLevel.Identities
-                        && session.Name.StartsWith("client.", StringComparison.Ordinal)
-                    )
-                )
-                .DistinctBy(session => (session.Host, session.Name, session.Build)),
-        ];
-        IEnumerable<SessionInfo> inMap =
-        [
-            .. all.Monitors.Select(monitor => new SessionInfo
-            {
-                Name = "mon." + monitor.Name,
-                Host = AddressRules.Parse(monitor.Address).Host,
-            }),
-            .. all
-                .Osds.Where(osd => osd.Up)
-                .Select(osd => new SessionInfo { Name = $"osd.{osd.Id}", Host = AddressRules.Parse(osd.Address).Host }),
-        ];
-        return told.Concat(inMap.ExceptBy(told.Select(daemon => daemon.Name), daemon => daemon.Name));
-    }
+    private static string AdviceFor(UpgradeStatus status) =>
+        status.NextNode is { } next ? $"next: install {status.Build} on {next}, and run 'storage upgrade next' there"
+        : status.FormatLevel < FormatLevel.Newest
+            ? $"next: 'storage upgrade finish'; until then formats stay at level {status.FormatLevel}, and the old "
+                + "release can come back"
+        : $"all daemons run {status.Build}, with its formats (level {status.FormatLevel})";
 }

@@ -6,12 +6,10 @@ using Storage.Cli.Daemons;
 using Storage.Cli.Data;
 using Storage.Cluster;
 using Storage.Coding;
-using Storage.Hosting.Folders;
-using Storage.Machine.Disks;
+using Storage.Nodes.Osds;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Disk;
 using Storage.ObjectStore.Offline;
-using Storage.Reactor;
 
 namespace Storage.Cli.Offline;
 
@@ -60,11 +58,10 @@ internal static class StoreCommands
                 using (var progress = new Progress("counting"))
                 {
                     report = await WithStoreAsync(
-                            run,
-                            store => store.CheckAsync(!run.Get(quick), run.Get(repair), Console.Out.WriteLine),
-                            new DiskStoreOptions { Recount = run.Get(repair), RecountProgress = progress.Report }
-                        )
-                        .ConfigureAwait(false);
+                        run,
+                        store => store.CheckAsync(!run.Get(quick), run.Get(repair), Console.Out.WriteLine),
+                        new DiskStoreOptions { Recount = run.Get(repair), RecountProgress = progress.Report }
+                    );
                 }
 
                 Console.Out.WriteLine(
@@ -103,8 +100,8 @@ internal static class StoreCommands
                     await FinishSplitsAsync(store);
                     if (run.Get(group) is { } text)
                     {
-                        CollectionId collection = Find(store, text);
-                        ForEachObject(store, collection, id =>
+                        CollectionId collection = OfflineStore.FindGroup(store, text);
+                        OfflineStore.ForEachObject(store, collection, id =>
                         {
                             store.TryStat(collection, id, out long size);
                             Console.Out.WriteLine(
@@ -117,7 +114,7 @@ internal static class StoreCommands
                     foreach (CollectionId collection in store.ListCollections())
                     {
                         long count = 0;
-                        ForEachObject(store, collection, _ => count++);
+                        OfflineStore.ForEachObject(store, collection, _ => count++);
                         Console.Out.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{collection}\t{count}"));
                     }
 
@@ -140,10 +137,12 @@ internal static class StoreCommands
             output,
         }.Does((run, _) => WithStoreAsync(run, async store =>
                 {
-                    CollectionId collection = Find(store, run.Get(s_group));
+                    CollectionId collection = OfflineStore.FindGroup(store, run.Get(s_group));
                     await FinishSplitsAsync(store);
                     ObjectId? found = null;
-                    ForEachObject(store, collection, id => found = Describe(id) == run.Get(name) ? id : found);
+                    OfflineStore.ForEachObject(store, collection, id =>
+                        found = Describe(id) == run.Get(name) ? id : found
+                    );
                     ObjectId target = found
                         ?? throw new OperatorException($"{collection} has no object '{run.Get(name)}'.");
                     await DumpAsync(store, collection, target, run.Get(output));
@@ -164,7 +163,7 @@ internal static class StoreCommands
             file,
         }.Does((run, _) => WithStoreAsync(run, async store =>
                 {
-                    CollectionId collection = Find(store, run.Get(s_group));
+                    CollectionId collection = OfflineStore.FindGroup(store, run.Get(s_group));
                     if (run.Get(file) == "-" || File.Exists(run.Get(file)))
                     {
                         throw new OperatorException($"{run.Get(file)} already exists, or is no file; name a new file.");
@@ -227,8 +226,7 @@ internal static class StoreCommands
         }.Does(
             (run, _) =>
             {
-                OsdDisk.GrowPartition(DaemonOptions.Folder(run));
-                (long before, long after) = DiskObjectStore.Grow(
+                (long before, long after) = OfflineStore.Grow(
                     DaemonOptions.Folder(run),
                     run.Get(size) is { } text ? Amount.ParseBytes(text) : 0
                 );
@@ -284,52 +282,8 @@ internal static class StoreCommands
         }
 
         using UserOutputStream stream = UserOutputStream.Open(output);
-        const int Piece = 1 << 20;
-        for (long at = 0; at < size; at += Piece)
-        {
-            (ReadStatus status, Reactor.BufferSegment data) = await store.ReadAsync(
-                collection,
-                id,
-                at,
-                (int)Math.Min(Piece, size - at)
-            );
-            if (status != ReadStatus.Ok)
-            {
-                throw new OperatorException($"bytes from {at} on cannot be read: {status}.");
-            }
-
-            stream.Write(data.Span);
-            data.Buffer?.Release();
-        }
-
+        await OfflineStore.CopyDataAsync(store, collection, id, stream);
         stream.Commit();
-    }
-
-    private static void ForEachObject(DiskObjectStore store, CollectionId collection, Action<ObjectId> action)
-    {
-        var page = new List<ObjectId>();
-        ObjectId? from = null;
-        bool more = true;
-        while (more)
-        {
-            page.Clear();
-            more = store.ListObjects(collection, from, 1001, page);
-            from = more ? page[^1] : null;
-            for (int i = 0; i < (more ? page.Count - 1 : page.Count); i++)
-            {
-                action(page[i]);
-            }
-        }
-    }
-
-    private static CollectionId Find(DiskObjectStore store, string text)
-    {
-        CollectionId collection = CollectionId.TryParse(text, out CollectionId id)
-            ? id
-            : throw new OperatorException($"'{text}' is no placement group: one looks like 2.1f.");
-        return store.ListCollections().Contains(collection)
-            ? collection
-            : throw new OperatorException($"the store has no placement group {text}: see storage store list.");
     }
 
     private static string Describe(ObjectId id) =>
@@ -352,34 +306,9 @@ internal static class StoreCommands
         return Encoding.ASCII.GetString(bytes);
     }
 
-    private static async Task<T> WithStoreAsync<T>(
+    private static Task<T> WithStoreAsync<T>(
         Invocation run,
         Func<DiskObjectStore, Task<T>> work,
         DiskStoreOptions? options = null
-    )
-    {
-        string folder = DaemonOptions.Folder(run);
-        if (!File.Exists(Path.Combine(folder, DiskObjectStore.BlockFileName)))
-        {
-            throw new OperatorException($"{folder} holds no store.");
-        }
-
-        using var thread = new LoopThread("store", failure => Environment.FailFast("the event loop ended", failure));
-        return await thread
-            .InvokeAsync(async () =>
-            {
-                // Reads would name chunks to be moved, and the disk may be dying.
-                options = (options ?? new DiskStoreOptions()) with { Defragmentation = DefragmentationMode.Off };
-                DiskObjectStore store = await OsdFolder.OpenStoreAsync(thread.Loop, folder, options: options);
-                try
-                {
-                    return await work(store);
-                }
-                finally
-                {
-                    await store.CloseAsync();
-                }
-            })
-            .ConfigureAwait(false);
-    }
+    ) => OfflineStore.UseAsync(DaemonOptions.Folder(run), work, options);
 }

@@ -38,6 +38,13 @@ internal sealed class FaultRun(
     /// <summary>Runs it to its end.</summary>
     public async Task<RunReport> RunAsync(CancellationToken cancellation)
     {
+        if (RehearsalHost.Of(cluster.Folder).Length > 0 || NodeFile.TryRead(cluster.Folder) is not null)
+        {
+            throw new OperatorException(
+                "the clients of 'fault run' speak no TLS: use a cluster on loopback, or single faults."
+            );
+        }
+
         if (_injector.Active is { Count: > 0 } active)
         {
             throw new OperatorException(

@@ -2,6 +2,7 @@ using System.Net;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
+using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -74,10 +75,34 @@ internal sealed class ClusterSecuring(
                 $"the token is of cluster {Authority.ClusterOf(token.Root)}, and this machine of {cluster.Fsid}."
             );
 
-    /// <summary>Refuses plain text from now on, once nobody speaks it.</summary>
-    /// <param name="mode"><c>secure</c> or <c>signed</c>.</param>
-    /// <param name="confirmed">Cut off OSDs and clients that still do; monitors never.</param>
-    public async Task FinishAsync(string mode, bool confirmed)
+    /// <summary>Takes the next step once this machine has its identity. It makes a token if other machines still need
+    /// identities, and otherwise makes the cluster refuse plain text.</summary>
+    /// <param name="admin">The monitors.</param>
+    /// <param name="wantedMode"><c>secure</c> or <c>signed</c>; null for the current mode, or else secure.</param>
+    /// <param name="finish">The operator says that all machines have identities.</param>
+    /// <param name="confirmed">OSDs and clients that still speak plain text may be cut off; monitors never are.</param>
+    public async Task<SecuringStep> ContinueAsync(AdminClient admin, string? wantedMode, bool finish, bool confirmed)
+    {
+        string mode = (await admin.AuthListAsync(new AuthListRequest(), cancellationToken: cancellation)).NetworkMode;
+        if (mode != "mixed" || finish || cluster.MonitorAddresses.All(AddressRules.IsLoopback))
+        {
+            mode = wantedMode ?? (mode == "mixed" ? "secure" : mode);
+            await FinishAsync(mode, confirmed);
+            return new SecuringStep { NetworkMode = mode };
+        }
+
+        JoinToken token = await Enrolment.CreateTokenAsync(
+            cluster,
+            Enrolment.UsualValidity,
+            1000,
+            (uint)cluster.Monitors.Count,
+            cancellation
+        );
+        return new SecuringStep { NetworkMode = mode, Token = token.ToString() };
+    }
+
+    // Refuses plain text from now on, once nobody speaks it.
+    private async Task FinishAsync(string mode, bool confirmed)
     {
         if (new IdentityFolder(cluster.Folder).AllowsPlain)
         {

@@ -5,6 +5,7 @@ using Storage.Coding;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Nodes.Processes;
+using Storage.Nodes.Results;
 using Storage.Reactor.Files;
 using Storage.Rpc.Admin;
 
@@ -80,6 +81,26 @@ internal static class DashboardAccess
             cancellationToken: cancellation
         );
         return password;
+    }
+
+    /// <summary>Does what <see cref="SetAsync"/> does, and also replaces the password that a local cluster keeps in its
+    /// folder for the first user.</summary>
+    public static async Task<DashboardPassword> SetAndKeepAsync(
+        ClusterFile cluster,
+        AdminClient admin,
+        string user,
+        string role,
+        CancellationToken cancellation
+    )
+    {
+        bool isKept = user == FirstUser && Kept(cluster) is not null;
+        string password = await SetAsync(admin, user, role, cancellation);
+        if (isKept)
+        {
+            Keep(cluster, password);
+        }
+
+        return new DashboardPassword { User = user, Password = password };
     }
 
     /// <summary>The first user's password, which a local cluster keeps in its folder; else null.</summary>

@@ -2,13 +2,46 @@ using Storage.Cluster;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Nodes.Processes;
+using Storage.Nodes.Results;
 
 namespace Storage.Nodes.Administration;
 
-/// <summary>Finds the API of this machine's gateway: the NBD gateway's, or else the S3 gateway's.</summary>
+/// <summary>Finds where clients connect. The API is that of this machine's NBD gateway, or else of its S3
+/// gateway.</summary>
 internal static class GatewayEndpoints
 {
-    /// <summary>Its URL; null if the machine has no gateway, or that has never served the API.</summary>
+    /// <summary>Returns all addresses, with the keys and the password that a local cluster keeps.</summary>
+    public static ClusterEndpoints AllOf(ClusterFile cluster)
+    {
+        S3Credentials? keys = S3Credentials.TryRead(cluster.Folder);
+        string tls =
+            NodeFile.TryRead(cluster.Folder) is not null || RehearsalHost.Of(cluster.Folder).Length > 0 ? "s" : "";
+        string admin = cluster.HasIdentity ? "https" : "http";
+        var endpoints = new ClusterEndpoints
+        {
+            Nbd = AddressOf("nbd") is { } nbd ? $"nbd{tls}://{nbd}" : null,
+            S3 = AddressOf("s3") is { } s3 ? $"http{tls}://{s3}" : null,
+            S3AccessKey = keys?.AccessKey,
+            S3SecretKey = keys?.SecretKey,
+            S3Region = cluster.S3Region,
+            Api = ApiUrlOf(cluster),
+            ApiSocket = ApiSocketOf(cluster),
+            Admin = cluster.Monitors.Count > 0 ? $"{admin}://{cluster.Monitors[0].AdminAddress}" : null,
+            Dashboard = DashboardAccess.UrlOf(cluster),
+            DashboardUser = DashboardAccess.FirstUser,
+            DashboardPassword = DashboardAccess.Kept(cluster),
+        };
+        if (cluster.HasIdentity)
+        {
+            endpoints.Certificates = cluster.Folder;
+        }
+
+        return endpoints;
+
+        string? AddressOf(string role) => cluster.Daemons.FirstOrDefault(daemon => daemon.Role == role)?.Address;
+    }
+
+    /// <summary>The API's URL; null if the machine has no gateway, or that has never served the API.</summary>
     public static string? ApiUrlOf(ClusterFile cluster)
     {
         if (GatewayOf(cluster) is not { } gateway)
@@ -25,7 +58,7 @@ internal static class GatewayEndpoints
         return address is null ? null : $"{(cluster.HasIdentity ? "https" : "http")}://{address}";
     }
 
-    /// <summary>The path of its Unix socket; null if there is none in the usual place.</summary>
+    /// <summary>The path of the API's Unix socket; null if there is none in the usual place.</summary>
     public static string? ApiSocketOf(ClusterFile cluster) =>
         GatewayOf(cluster) is { } gateway
         && ApiAddresses.SocketOf(

@@ -42,6 +42,24 @@ internal sealed class NodeOsds(
                 + "by 'storage osd mkfs'."
         );
 
+    /// <summary>Waits until no other command works on this node, and finishes or undoes what an interrupted command
+    /// has left. Every change of the node's OSDs begins with this.</summary>
+    /// <returns>The lock, to be disposed of after the change.</returns>
+    public async Task<IDisposable> HoldAsync()
+    {
+        IDisposable alone = await Daemons.HoldAsync(cancellation);
+        try
+        {
+            await new OsdStaging(this).SettleAsync();
+            return alone;
+        }
+        catch
+        {
+            alone.Dispose();
+            throw;
+        }
+    }
+
     /// <summary>CRUSH buckets of the node's OSDs, by type.</summary>
     public Dictionary<string, string> Location => LocationOf(Node);
 

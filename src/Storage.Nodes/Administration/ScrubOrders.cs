@@ -1,0 +1,71 @@
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Rpc.Admin;
+
+namespace Storage.Nodes.Administration;
+
+/// <summary>Orders scrubs and repairs of the PGs that an operator names.</summary>
+internal static class ScrubOrders
+{
+    /// <summary>Orders the scrubs; it does not wait for them.</summary>
+    /// <param name="admin">The monitors.</param>
+    /// <param name="targets">PGs (<c>2.1f</c>), OSDs (<c>osd.3</c>), pools or <c>all</c>. A name that can be read as a
+    /// PG or an OSD is not taken for a pool.</param>
+    /// <param name="request">The kind of scrub, and whom a repair trusts. The targets are added to it.</param>
+    /// <param name="cancellation">Ends the wait for the monitors.</param>
+    /// <exception cref="OperatorException">A target is none of these; nothing was ordered.</exception>
+    public static async Task<PgScrubReply> OrderAsync(
+        AdminClient admin,
+        IEnumerable<string> targets,
+        PgScrubRequest request,
+        CancellationToken cancellation
+    )
+    {
+        var pools = new List<string>();
+        foreach (string target in targets)
+        {
+            if (target == "all")
+            {
+                request.All = true;
+            }
+            else if (PgId.TryParse(target, out _))
+            {
+                request.Pgids.Add(target);
+            }
+            else if (target.StartsWith("osd.", StringComparison.Ordinal))
+            {
+                request.Osds.Add(OsdName.Parse(target));
+            }
+            else
+            {
+                pools.Add(target);
+            }
+        }
+
+        // A request names one pool. All names are checked before anything is ordered.
+        if (pools.Count > 0)
+        {
+            PoolListReply known = await admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation);
+            if (pools.Find(name => known.Pools.All(pool => pool.Name != name)) is { } missing)
+            {
+                throw new OperatorException(
+                    $"'{missing}' is no PG (as in 2.1f), no pool, no OSD (as in osd.3) and not 'all'."
+                );
+            }
+        }
+
+        request.Pool = pools.FirstOrDefault() ?? "";
+        PgScrubReply reply = await admin.PgScrubAsync(request, cancellationToken: cancellation);
+        foreach (string pool in pools.Skip(1))
+        {
+            PgScrubReply more = await admin.PgScrubAsync(
+                new PgScrubRequest { Kind = request.Kind, Pool = pool },
+                cancellationToken: cancellation
+            );
+            reply.Instructed.Add(more.Instructed.Except(reply.Instructed));
+            reply.Failures.Add(more.Failures.Except(reply.Failures));
+        }
+
+        return reply;
+    }
+}

@@ -1,0 +1,85 @@
+using Storage.Machine.Disks;
+using Storage.Machine.Smart;
+using Storage.Messaging;
+using Storage.Nodes.Results;
+using Storage.ObjectStore.Device;
+
+namespace Storage.Nodes.Osds;
+
+/// <summary>Lists this machine's disks for operators: what they hold, how fast they sync, and their health.</summary>
+internal static class DiskInventory
+{
+    // An SSD with capacitors answers from its memory in well under this; one without writes its flash first.
+    private static readonly TimeSpan s_slowSync = TimeSpan.FromMicroseconds(500);
+
+    /// <summary>Whole disks of a useful size that hold nothing and that nobody uses.</summary>
+    public static IEnumerable<Disk> FindEmpty() =>
+        Disk.In()
+            .Where(disk =>
+                disk.IsPlain && disk.Bytes >= 128 << 20 && disk.Inspect().What is null && disk.FindUser() is null
+            )
+            .DistinctBy(disk => disk.Number);
+
+    /// <summary>Lists all disks.</summary>
+    /// <param name="names">Names the OSDs whose stores are found; null if no cluster can be asked.</param>
+    /// <param name="measures">Whether empty disks are measured, by writing the zeroes that they hold.</param>
+    /// <param name="report">Is told why a disk cannot be measured.</param>
+    public static ListedDisk[] List(DiskAdmission? names, bool measures, Action<string> report) =>
+        [
+            .. from found in DiskSurvey.Take().Disks
+            let disk = found.Disk
+            let content = (names is null ? found.Finding.What : names.Describe(found)) ?? disk.FindUser()
+            let sync = content is null && measures ? TryMeasure(disk, report) : null
+            select new ListedDisk
+            {
+                Device = disk.Path,
+                Bytes = disk.Bytes,
+                Model = disk.Model,
+                Serial = disk.Serial,
+                Rotational = disk.IsRotational,
+                SyncWriteUs = sync?.TotalMicroseconds,
+                Content = content,
+                Warning =
+                    sync > s_slowSync && !disk.IsRotational
+                        ? "syncs like a consumer SSD: every write will wait for that"
+                        : null,
+            },
+        ];
+
+    /// <summary>Reads the SMART data of the disks of a node's OSDs, and saves it for them. Needs root.</summary>
+    public static async Task<SmartReading[]> ReadSmartAsync(string nodeFolder, CancellationToken cancellation)
+    {
+        DiskHealth[] disks = await Task.WhenAll(
+            Directory
+                .GetDirectories(nodeFolder, "osd.*")
+                .SelectMany(PhysicalDisks.OfOsd)
+                .Distinct(StringComparer.Ordinal)
+                .Order(StringComparer.Ordinal)
+                .Select(name => SmartSource.Installed.AskAsync(name, saves: true, cancellation))
+        );
+        return
+        [
+            .. disks.Select(disk => new SmartReading
+            {
+                Device = disk.Device,
+                Model = disk.Model,
+                Serial = disk.Serial,
+                State = disk.Condition.ToString().ToLowerInvariant(),
+                Detail = disk.Detail,
+            }),
+        ];
+    }
+
+    private static TimeSpan? TryMeasure(Disk disk, Action<string> report)
+    {
+        try
+        {
+            return RawDisk.MeasureSync(disk.Path);
+        }
+        catch (IOException e)
+        {
+            report(e.Message);
+            return null;
+        }
+    }
+}
