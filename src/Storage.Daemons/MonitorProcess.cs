@@ -45,7 +45,7 @@ internal sealed class MonitorProcess(
             ? [bind]
             : [options.Self.Address.Host, options.Self.AdminAddress.Host];
         await ListenAddresses.AwaitAsync(context, hosts, cancellation).ConfigureAwait(false);
-        var joining = new Joining(context, options.Fsid);
+        var joining = new StartupAdmission(context, options.Fsid);
         _thread = new LoopThread(context.Name, context.Fail, context.Warn);
         _storage = MonitorStore.OpenRaft(folder, options);
         context.Web = WebPort.Open(

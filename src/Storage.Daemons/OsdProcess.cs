@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Daemons.Osds;
 using Storage.Daemons.Web;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
@@ -32,7 +33,7 @@ internal sealed class OsdProcess(
     private LoopThread? _thread;
     private DiskObjectStore? _store;
     private OsdDaemon? _daemon;
-    private OsdDiskSigns? _signs;
+    private OsdDiskIndicator? _indicator;
     private int _recounted = -1; // percent
     private SmartWatch? _smart;
 
@@ -63,13 +64,13 @@ internal sealed class OsdProcess(
             Instance = instance,
             ListenAddress = AddressRules.Parse(file.Listen),
             BindHost = bind,
-            Device = OsdDiskSigns.Describe(folder),
+            Device = OsdDiskIndicator.Describe(folder),
             Disks = () => smart.Disks,
-            Blink = length => _signs!.Blink(length),
+            Blink = length => _indicator!.Blink(length),
             MonitorAddresses = context.Home.MonitorsOf(file),
         };
         _thread = context.Shared?.Thread ?? new LoopThread(context.Name, context.Fail, context.Warn);
-        var joining = new Joining(context, file.Fsid);
+        var joining = new StartupAdmission(context, file.Fsid);
         FaultPoints? points = faultFolder is null ? null : new FaultPoints(_thread.Loop);
         await _thread
             .InvokeAsync(async () =>
@@ -78,7 +79,7 @@ internal sealed class OsdProcess(
                     _thread.Loop,
                     folder,
                     points,
-                    device => _signs = new OsdDiskSigns(_thread.Loop, device),
+                    device => _indicator = new OsdDiskIndicator(_thread.Loop, device),
                     new DiskStoreOptions { RecountProgress = LogRecount }
                 );
                 context.Web = WebPort.Open(context, options.ListenAddress, bind);
@@ -127,7 +128,7 @@ internal sealed class OsdProcess(
                 _thread.InvokeAsync(() =>
                 {
                     _daemon!.WriteMetrics(page);
-                    OsdDiskSigns.Write(page, _store!);
+                    OsdDiskIndicator.Write(page, _store!);
                 }),
         }.Start();
         if (points is not null)
@@ -170,7 +171,7 @@ internal sealed class OsdProcess(
         await _thread
             .InvokeAsync(async () =>
             {
-                _signs?.Blink(TimeSpan.Zero);
+                _indicator?.Blink(TimeSpan.Zero);
                 if (_daemon is not null)
                 {
                     var stopped = new TaskCompletionSource();

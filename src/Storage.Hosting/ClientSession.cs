@@ -93,7 +93,7 @@ internal sealed class ClientSession : IAsyncDisposable
         bool isExposed
     )
     {
-        var joining = new Joining(context, file.Fsid);
+        var joining = new StartupAdmission(context, file.Fsid);
         LoopThread thread = context.Shared?.Thread ?? new LoopThread("client", context.Fail, context.Warn);
         FaultPoints? faults = withFaults ? new FaultPoints(thread.Loop) : null;
         ObjectClient inner = await StartAsync(

@@ -48,7 +48,7 @@ internal sealed record DaemonContext(string Name, ILoggerFactory Logging, Daemon
     public TcpTransport NewTransport(
         ReactorLoop loop,
         PeerIdentity self,
-        Joining joining,
+        StartupAdmission joining,
         FaultPoints? faults,
         bool isExposed = false
     )

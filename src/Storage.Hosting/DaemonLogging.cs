@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging.Console;
 
 namespace Storage.Hosting;
 
-/// <summary>How a daemon logs.</summary>
+/// <summary>Sets up a daemon's log.</summary>
 /// <param name="Level">The least severe level that is written.</param>
 /// <param name="Json">One JSON object per line instead of text.</param>
 internal sealed record DaemonLogging(LogLevel Level, bool Json)

@@ -4,7 +4,7 @@ using Storage.Cluster;
 
 namespace Storage.Hosting;
 
-/// <summary>Under which address other gateways reach this one.</summary>
+/// <summary>Finds the address at which other gateways reach this one.</summary>
 internal static class GatewayAddress
 {
     /// <summary>Finds it.</summary>

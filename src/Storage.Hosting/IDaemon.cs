@@ -1,7 +1,7 @@
 namespace Storage.Hosting;
 
-/// <summary>What <see cref="DaemonHost"/> runs: opens everything in start, gives everything back on disposal, in order:
-/// nothing acknowledged is lost either way, but a clean end makes the next start quick.</summary>
+/// <summary>A daemon as <see cref="DaemonHost"/> runs it. It opens its resources when it starts, and closes them in
+/// order when it is disposed of. A kill loses nothing that was acknowledged, but makes the next start slower.</summary>
 internal interface IDaemon : IAsyncDisposable
 {
     /// <summary>Opens files, listens and takes part. Throws if it cannot.</summary>

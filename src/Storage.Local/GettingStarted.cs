@@ -5,7 +5,7 @@ using Storage.Nodes.Administration;
 
 namespace Storage.Local;
 
-/// <summary>What to try on a cluster that has just come up.</summary>
+/// <summary>Writes the commands that a user can try on a local cluster that has just started.</summary>
 internal static class GettingStarted
 {
     public const string DemoVolume = "demo";

@@ -9,8 +9,8 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Local;
 
-/// <summary><c>mon add</c> and <c>mon rm</c>: the map, and for a local cluster also the folder, the process and the
-/// files that name the monitors.</summary>
+/// <summary>Adds and removes the monitors of a local cluster: their entries in the map, their folders and processes,
+/// and the files that name them.</summary>
 internal static class LocalMonitors
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(30);

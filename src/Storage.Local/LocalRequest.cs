@@ -1,6 +1,7 @@
 namespace Storage.Local;
 
-/// <summary>What the user asked for; null takes what the folder says, or the default for a new one.</summary>
+/// <summary>The options of <c>cluster up</c>. For a null the folder's setting applies, or in a new folder the
+/// default.</summary>
 internal sealed record LocalRequest(
     string Folder,
     int? PortBase,

@@ -2,7 +2,7 @@ using Storage.Reactor;
 
 namespace Storage.Machine;
 
-/// <summary>What is left on the file system that a folder is on.</summary>
+/// <summary>Checks the free space of the file system that a folder is on.</summary>
 internal static class FolderSpace
 {
     /// <summary>With less than this many bytes, a daemon that ended may well have ended of it.</summary>

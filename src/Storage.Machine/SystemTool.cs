@@ -4,7 +4,7 @@ using Storage.Coding;
 
 namespace Storage.Machine;
 
-/// <summary>Other programs of the machine, run without a shell.</summary>
+/// <summary>Runs other programs of this machine, without a shell.</summary>
 internal static class SystemTool
 {
     /// <summary>Runs one to its end.</summary>

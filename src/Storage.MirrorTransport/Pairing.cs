@@ -5,8 +5,8 @@ using Storage.Mirror;
 
 namespace Storage.MirrorTransport;
 
-/// <summary>Makes two clusters peers. A token serves one cluster, for a day; their lasting secret is not in
-/// it.</summary>
+/// <summary>Makes two clusters peers. A token can be used by one cluster, within a day. It does not contain the secret
+/// that the peers use afterwards.</summary>
 internal sealed class Pairing(MirrorSite site, CancellationToken cancellation)
 {
     public static string[] AddressesIn(ClusterMap map) =>

@@ -7,7 +7,8 @@ using Storage.Wire;
 
 namespace Storage.MirrorTransport;
 
-/// <summary>The word that makes two clusters peers: its maker as the other one is to see it, and a CRC-32C.</summary>
+/// <summary>The token that makes two clusters peers. It holds how to reach the cluster that made it, a secret, and a
+/// CRC-32C.</summary>
 internal static class PeerToken
 {
     public const string Prefix = "mirror1.";

@@ -10,7 +10,7 @@ using Storage.Security;
 
 namespace Storage.Nodes;
 
-/// <summary>How a folder gets an identity: its key is made there and stays there.</summary>
+/// <summary>Gives a folder an identity. The private key is created in that folder, and never leaves it.</summary>
 internal static class Enrolment
 {
     public const uint UsualUses = 16;

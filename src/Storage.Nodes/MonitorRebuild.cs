@@ -47,7 +47,7 @@ internal sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action
             ?.Daemons.Where(daemon => daemon.Role == "osd")
             .Select(daemon => AddressRules.Parse(daemon.Address))
             ?? [];
-        using var maps = new OsdMaps(fsid, authority is null ? null : BorrowIdentity(authority));
+        using var maps = new OsdMapExchange(fsid, authority is null ? null : BorrowIdentity(authority));
         ClusterMap map = await FindNewestAsync(maps, exported, [.. osds, .. own]);
         await RefuseLivingMonitorsAsync(map, cancellation);
         MonitorInfo monitor = node?.Monitor ?? FindOwnMonitor(map);
@@ -148,7 +148,7 @@ internal sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action
         map.Monitors.FirstOrDefault(monitor => NodeNetwork.IsFree(monitor.Address))
         ?? throw new OperatorException("run this on a machine that has the address of one of the lost monitors.");
 
-    private async Task<ClusterMap> FindNewestAsync(OsdMaps maps, ClusterMap? newest, NodeAddress[] seeds)
+    private async Task<ClusterMap> FindNewestAsync(OsdMapExchange maps, ClusterMap? newest, NodeAddress[] seeds)
     {
         while (
             seeds

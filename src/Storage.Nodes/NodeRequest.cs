@@ -7,7 +7,7 @@ using Storage.Monitor.Core;
 
 namespace Storage.Nodes;
 
-/// <summary>What a command line says of a node; null or empty where it says nothing.</summary>
+/// <summary>The options of a command that sets up a node; null or empty for those that were not given.</summary>
 internal sealed record NodeRequest(
     string Folder,
     string? Address,

@@ -7,7 +7,7 @@ using Storage.Wire;
 
 namespace Storage.Services;
 
-/// <summary>What failures are called when they are told to people.</summary>
+/// <summary>Turns exceptions into messages for users.</summary>
 public static class Failures
 {
     /// <summary>What to add to the message if OSDs have refused somebody: their answer names nobody.</summary>

@@ -73,7 +73,7 @@ internal static class OsdDiskCommands
                 var added = new List<AddedOsd>();
                 await new OsdAddition(node).AddAsync(
                     paths,
-                    WishesOf(run, run.Get(s_fast)),
+                    OptionsOf(run, run.Get(s_fast)),
                     run.Get(split),
                     run.Get(deviceClass),
                     (osd, plan) =>
@@ -131,7 +131,7 @@ internal static class OsdDiskCommands
                 int[] all = await new OsdReplacement(node, run.Get(sure)).ReplaceAsync(
                     osd,
                     path,
-                    WishesOf(run, run.Get(s_fast))
+                    OptionsOf(run, run.Get(s_fast))
                 );
                 run.Print(
                     new ReplacedDisk
@@ -177,7 +177,7 @@ internal static class OsdDiskCommands
             {
                 List<(int Osd, bool IsRefilled)> done = await new OsdConversion(node, run.Get(sure)).ReplaceFastAsync(
                     run.Get(old),
-                    WishesOf(run, run.Get(device)),
+                    OptionsOf(run, run.Get(device)),
                     run.Get(refill)
                 );
                 run.Print(
@@ -300,7 +300,7 @@ internal static class OsdDiskCommands
                 int osd = OsdName.Parse(run.Get(s_osd));
                 bool isChanged = await new OsdConversion(node, run.Get(sure)).ConvertAsync(
                     osd,
-                    WishesOf(run, run.Get(s_fast)),
+                    OptionsOf(run, run.Get(s_fast)),
                     run.Get(drain)
                 );
                 run.Print(
@@ -343,7 +343,7 @@ internal static class OsdDiskCommands
 
     private static string NamesOf(IEnumerable<int> osds) => string.Join(", ", osds.Select(osd => $"osd.{osd}"));
 
-    private static DiskWishes WishesOf(Invocation run, string? fast) =>
+    private static DiskOptions OptionsOf(Invocation run, string? fast) =>
         new(run.Get(s_wipe), fast, run.Get(s_databaseSize) is { } size ? Amount.ParseBytes(size) : null);
 
     private static Verb Changes(this Verb verb, Func<Invocation, NodeOsds, Task> change) =>

@@ -19,8 +19,8 @@ using UncountedBuckets = Storage.Monitor.Status.UncountedBuckets;
 
 namespace Storage.Daemons.Monitors;
 
-/// <summary>What a monitor's process knows beside the map, for scrapers and the dashboard: the last day, the daemons,
-/// and their data. Nothing here runs on the monitor's loop.</summary>
+/// <summary>Collects in a monitor's process what metrics and the dashboard need beside the map: a day of history, the
+/// daemons' metrics, and a client for volumes and buckets. Nothing here runs on the monitor's loop.</summary>
 internal sealed class ClusterObserver(DaemonContext context, string folder, MonitorDaemon daemon) : IAsyncDisposable
 {
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(5);

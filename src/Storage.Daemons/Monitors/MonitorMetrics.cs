@@ -7,8 +7,8 @@ using Storage.Reactor.Metrics;
 
 namespace Storage.Daemons.Monitors;
 
-/// <summary>A monitor's answers to Prometheus. Without a quorum they say nothing of the cluster, rather than something
-/// old.</summary>
+/// <summary>Serves a monitor's metrics to Prometheus. Without a quorum it leaves out the cluster's metrics, which would
+/// be stale.</summary>
 internal sealed class MonitorMetrics(
     ClusterObserver view,
     MonitorDaemon daemon,

@@ -7,10 +7,8 @@ using Storage.Reactor;
 
 namespace Storage.Hosting.Faults;
 
-/// <summary>
-/// A daemon's ear for faults: a Unix socket in its data folder that its owner alone may open. There only where the
-/// daemon was started with --fault-injection.
-/// </summary>
+/// <summary>The Unix socket in a daemon's data folder over which faults are injected. Only the folder's owner may open
+/// it, and it exists only if the daemon was started with --fault-injection.</summary>
 internal sealed class FaultSocket : IAsyncDisposable
 {
     public const string FileName = "fault.sock";

@@ -4,7 +4,7 @@ using Storage.Hosting.Configuration;
 
 namespace Storage.Hosting.Folders;
 
-/// <summary>How the data folder of an NBD or S3 gateway is made: it holds nothing but the configuration.</summary>
+/// <summary>Creates the data folder of an NBD or S3 gateway, which holds only its configuration.</summary>
 internal static class GatewayFolder
 {
     public static void Format(

@@ -4,7 +4,7 @@ using Storage.Monitor;
 
 namespace Storage.Hosting.Folders;
 
-/// <summary>How a founding monitor's data folder is made.</summary>
+/// <summary>Creates a monitor's data folder.</summary>
 internal static class MonitorFolder
 {
     /// <summary>Makes a monitor's data folder.</summary>

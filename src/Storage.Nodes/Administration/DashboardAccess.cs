@@ -11,8 +11,8 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Nodes.Administration;
 
-/// <summary>Where the dashboard is, and its passwords. They are drawn, never chosen: the map, which everybody reads,
-/// holds their hashes, so that a login works while OSDs are down.</summary>
+/// <summary>Finds the dashboard's address, and manages its passwords. Passwords are random and never chosen, because
+/// everybody can read their hashes in the map. They are kept there so that a login works while OSDs are down.</summary>
 internal static class DashboardAccess
 {
     public const string FirstUser = "admin";

@@ -4,7 +4,7 @@ using Storage.Coding;
 
 namespace Storage.Nodes.Administration;
 
-/// <summary>How commands wait for the cluster.</summary>
+/// <summary>Waits for a state of the cluster by asking again and again.</summary>
 internal static class Polling
 {
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(100);

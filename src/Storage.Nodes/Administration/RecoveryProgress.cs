@@ -2,7 +2,7 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Nodes.Administration;
 
-/// <summary>Whether all data has all its copies.</summary>
+/// <summary>Tells whether all PGs have all their copies, and else what is left to do.</summary>
 internal static class RecoveryProgress
 {
     /// <summary>Tells what is left to do; null if nothing is. A report from before an OSD came or went says

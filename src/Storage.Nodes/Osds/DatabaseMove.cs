@@ -31,7 +31,7 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
     private string CopyFolder => DatabaseVolume.FolderOf(_store) + ".new";
 
     /// <returns>False if the database was on that device already.</returns>
-    public async Task<bool> RunAsync(DiskWishes wishes, bool confirmed)
+    public async Task<bool> RunAsync(DiskOptions wishes, bool confirmed)
     {
         DaemonProcess process = node.ProcessOf(osd.Id)
             ?? throw new OperatorException($"osd.{osd.Id} is not active here: run 'storage osd activate --all' first.");

@@ -11,7 +11,7 @@ namespace Storage.Nodes.Osds;
 /// <param name="Wipe">What they hold may be lost.</param>
 /// <param name="Fast">The device for journals and databases; null for none.</param>
 /// <param name="DatabaseBytes">The size of each database; null for the rule.</param>
-internal sealed record DiskWishes(bool Wipe, string? Fast, long? DatabaseBytes);
+internal sealed record DiskOptions(bool Wipe, string? Fast, long? DatabaseBytes);
 
 /// <summary><c>osd add</c>, for a caller that holds the node.</summary>
 internal sealed class OsdAddition(NodeOsds node)
@@ -73,7 +73,7 @@ internal sealed class OsdAddition(NodeOsds node)
     /// <param name="added">Told each new OSD's number.</param>
     public async Task AddAsync(
         string[] paths,
-        DiskWishes wishes,
+        DiskOptions wishes,
         int split,
         string? deviceClass,
         Action<int, OsdPlan> added
@@ -109,7 +109,7 @@ internal sealed class OsdAddition(NodeOsds node)
     private static OsdPlan PlanOne(
         DiskAdmission admission,
         string path,
-        DiskWishes wishes,
+        DiskOptions wishes,
         int split,
         bool mayPartition
     )
@@ -126,7 +126,7 @@ internal sealed class OsdAddition(NodeOsds node)
 
     // Lays all OSDs out in memory, so that a fast device with room for only some of them gets none.
     /// <returns>A disk for each OSD that is to be made.</returns>
-    private async Task<List<string>> RehearseAsync(string[] paths, DiskWishes wishes, int split, bool mayPartition)
+    private async Task<List<string>> RehearseAsync(string[] paths, DiskOptions wishes, int split, bool mayPartition)
     {
         DiskAdmission admission = await node.AdmissionAsync();
         var due = new List<string>();

@@ -17,7 +17,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
     /// <param name="wishes">Its new layout.</param>
     /// <param name="drain">Before a refill its data moves to other OSDs, so that no PG lacks a copy meanwhile.</param>
     /// <returns>False if it had that layout already.</returns>
-    public async Task<bool> ConvertAsync(int id, DiskWishes wishes, bool drain)
+    public async Task<bool> ConvertAsync(int id, DiskOptions wishes, bool drain)
     {
         await node.RequirePartitionsAsync("'osd convert'");
         OsdInfo osd = await node.FindOwnAsync(id);
@@ -68,7 +68,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
     /// <param name="wishes">The new device.</param>
     /// <param name="refill">Nothing is read from the old device.</param>
     /// <returns>The OSDs, and whether each was refilled.</returns>
-    public async Task<List<(int Osd, bool IsRefilled)>> ReplaceFastAsync(string? oldId, DiskWishes wishes, bool refill)
+    public async Task<List<(int Osd, bool IsRefilled)>> ReplaceFastAsync(string? oldId, DiskOptions wishes, bool refill)
     {
         OsdInfo[] group = await FindUsersAsync(oldId, wishes.Fast!);
         await RequireRoomAsync(group, wishes);
@@ -114,7 +114,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
             : isMissing;
     }
 
-    private async Task MoveAsync(OsdInfo osd, DiskWishes wishes)
+    private async Task MoveAsync(OsdInfo osd, DiskOptions wishes)
     {
         try
         {
@@ -129,7 +129,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
         }
     }
 
-    private async Task PrepareRefillAsync(OsdInfo osd, OsdParts parts, DiskWishes wishes, bool drain)
+    private async Task PrepareRefillAsync(OsdInfo osd, OsdParts parts, DiskOptions wishes, bool drain)
     {
         if (parts.Data is { } data && DiskLayout.ShareOf(data.Disk.Bytes, 1) < DiskLayout.SmallestShare)
         {
@@ -189,7 +189,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
     }
 
     // A device with room for only some of the OSDs gets none.
-    private async Task RequireRoomAsync(OsdInfo[] group, DiskWishes wishes)
+    private async Task RequireRoomAsync(OsdInfo[] group, DiskOptions wishes)
     {
         Guid[] stores = [.. group.SelectMany(_replacement.StoresOf)];
         TargetDisk target = (await node.AdmissionAsync()).Admit(wishes.Fast!, DiskUse.Fast, wishes.Wipe, stores);

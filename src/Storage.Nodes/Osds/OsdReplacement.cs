@@ -14,7 +14,7 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
 {
     /// <summary>Gives an OSD another disk. All OSDs of a split device get it, unless it is their own.</summary>
     /// <returns>The OSDs that were replaced.</returns>
-    public async Task<int[]> ReplaceAsync(int id, string path, DiskWishes wishes)
+    public async Task<int[]> ReplaceAsync(int id, string path, DiskOptions wishes)
     {
         OsdInfo named = await node.FindOwnAsync(id);
         OsdInfo[] all = await node.ListAsync();
@@ -59,7 +59,7 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
     /// <summary>Empties an OSD's own data disk, and makes the OSD anew there.</summary>
     /// <param name="osd">The OSD.</param>
     /// <param name="wishes">Whether its fast device may be wiped, and how the OSD is laid out.</param>
-    public Task RefillOwnDiskAsync(OsdInfo osd, DiskWishes wishes)
+    public Task RefillOwnDiskAsync(OsdInfo osd, DiskOptions wishes)
     {
         DiskSurvey survey = DiskSurvey.Take();
         OsdPart data = StoresOf(osd)
@@ -97,7 +97,7 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
     private async Task RefillAsync(
         OsdInfo osd,
         string path,
-        DiskWishes wishes,
+        DiskOptions wishes,
         long? shareBytes,
         bool isOwnDisk = false
     )

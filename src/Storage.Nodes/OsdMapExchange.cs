@@ -8,8 +8,8 @@ using Storage.Wire;
 
 namespace Storage.Nodes;
 
-/// <summary>Talks to running OSDs about their maps as a monitor would, where there is none.</summary>
-internal sealed class OsdMaps : IDisposable
+/// <summary>Exchanges cluster maps with running OSDs in a monitor's place, after all monitors are lost.</summary>
+internal sealed class OsdMapExchange : IDisposable
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
 
@@ -19,7 +19,7 @@ internal sealed class OsdMaps : IDisposable
     private readonly TcpTransport _transport;
 
     // Nobody has renewed the OSDs' certificates since the monitors went.
-    public OsdMaps(Guid fsid, IdentityFolder? identity) =>
+    public OsdMapExchange(Guid fsid, IdentityFolder? identity) =>
         _transport = new TcpTransport(
             _thread.Loop,
             new PeerIdentity(EntityKind.Monitor, 0, ClientSession.RandomId()),

@@ -5,11 +5,11 @@ using Storage.Reactor;
 
 namespace Storage.Hosting;
 
-/// <summary>The first moments of a daemon, in which its cluster takes it or says why not: whoever started it waits for
-/// that. Without an answer it is started all the same, and goes on asking.</summary>
+/// <summary>Waits at a daemon's start until the cluster has accepted or refused it, so that a refusal becomes the
+/// start's error. If no monitor answers, the daemon starts all the same and keeps trying.</summary>
 /// <param name="context">The daemon.</param>
 /// <param name="fsid">Its cluster.</param>
-internal sealed class Joining(DaemonContext context, Guid fsid)
+internal sealed class StartupAdmission(DaemonContext context, Guid fsid)
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(5);

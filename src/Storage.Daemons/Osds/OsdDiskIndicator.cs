@@ -5,10 +5,11 @@ using Storage.ObjectStore.Disk;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
 
-namespace Storage.Daemons.Web;
+namespace Storage.Daemons.Osds;
 
-/// <summary>What people see of an OSD's disk: its name, its figures and its light. Used on the OSD's loop.</summary>
-internal sealed class OsdDiskSigns(ReactorLoop loop, IBlockDevice device) : BlockCompletion
+/// <summary>Helps operators find an OSD's disk: it tells the disk's name and counters, and blinks its activity light.
+/// Used on the OSD's loop.</summary>
+internal sealed class OsdDiskIndicator(ReactorLoop loop, IBlockDevice device) : BlockCompletion
 {
     private const int ReadBytes = 64 << 10;
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(10);
@@ -59,7 +60,7 @@ internal sealed class OsdDiskSigns(ReactorLoop loop, IBlockDevice device) : Bloc
 
     // A disk that fails these reads is the one that is looked for.
     public override void OnDone(int result) =>
-        loop.Schedule(s_pause, static signs => ((OsdDiskSigns)signs!).Continue(), this);
+        loop.Schedule(s_pause, static signs => ((OsdDiskIndicator)signs!).Continue(), this);
 
     private void Continue()
     {
