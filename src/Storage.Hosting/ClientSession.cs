@@ -152,6 +152,7 @@ internal sealed class ClientSession : IAsyncDisposable
                 SharedClient = Client,
                 Admin = admin,
                 Name = name,
+                Identity = Principal,
                 Keys = keys,
                 RootCertificate = () => Identity?.Current?.Trust.Root ?? [],
             }

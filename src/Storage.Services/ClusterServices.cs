@@ -31,6 +31,27 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Measures the space and the traffic of volumes.</summary>
     public VolumeUsageService VolumeUsage => field ??= new(context);
 
+    /// <summary>Starts, finds, watches and cancels jobs.</summary>
+    public JobService Jobs => field ??= new(this);
+
+    /// <summary>Runs the cluster's jobs, if this process is a gateway.</summary>
+    public JobRunner Runner => field ??= new(this);
+
+    /// <summary>The kind of job that flattens a clone.</summary>
+    public FlattenJob Flatten => field ??= new(context);
+
+    /// <summary>The kind of job that moves a volume to another pool.</summary>
+    public MoveJob Move => field ??= new(context);
+
+    /// <summary>The kind of job that copies a volume.</summary>
+    public CopyJob Copy => field ??= new(context);
+
+    /// <summary>The kind of job that rolls a volume back.</summary>
+    public RollbackJob Rollback => field ??= new(context);
+
+    /// <summary>The kinds of jobs that this process can take over. It leaves others alone.</summary>
+    public IReadOnlyList<JobKind> JobKinds => [Flatten, Move, Copy, Rollback];
+
     /// <summary>Creates, lists, limits, counts and removes the buckets of all S3 users.</summary>
     public BucketService Buckets => field ??= new(S3);
 
@@ -45,6 +66,8 @@ public sealed class ClusterServices(ServiceContext context)
 
     /// <summary>Other S3 stores that buckets may be replicated to.</summary>
     public S3RemoteService S3Remotes => field ??= new(S3);
+
+    internal JobKind? FindJobKind(string name) => JobKinds.FirstOrDefault(kind => kind.Name == name);
 
     private S3Context S3 => field ??= new(context);
 

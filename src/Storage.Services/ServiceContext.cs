@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Rpc.Admin;
 
@@ -29,6 +30,12 @@ public sealed class ServiceContext
 
     /// <summary>Gives the certificate of the cluster's authority; empty if the process has no identity.</summary>
     public Func<byte[]> RootCertificate { get; init; } = static () => [];
+
+    /// <summary>The process's own identity; null if it has none.</summary>
+    public Principal? Identity { get; init; }
+
+    /// <summary>The pace and the limits of jobs.</summary>
+    public JobOptions Jobs { get; init; } = new();
 
     /// <summary>The client on the loop.</summary>
     public IObjectClient Client => Store.Client;

@@ -241,7 +241,7 @@ public sealed partial class DiffImportTests
                 {
                     "image" => _store.Export.ExportAsync(two, output, Remove).AsTask(),
                     "changes" => _store.Export.ExportChangesAsync(two, "one", 0, output, Remove).AsTask(),
-                    _ => _store.Copier.CopyAsync(two, s_copy, false, Remove).AsTask(),
+                    _ => _store.CopyAsync(two, s_copy, false, Remove).AsTask(),
                 }
             );
             await removal!;

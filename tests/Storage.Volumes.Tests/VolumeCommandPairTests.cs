@@ -16,7 +16,7 @@ public sealed class VolumeCommandPairTests
         ["snapshot rm"] = (store, disk) => store.RemoveSnapshotAsync(Name(disk + "@s")).AsTask(),
         ["rollback"] = (store, disk) => store.RollBackAsync(Name(disk + "@s")).AsTask(),
         ["clone"] = (store, disk) => store.Clones.CloneAsync(Name(disk + "@s"), Name(disk + "-new")).AsTask(),
-        ["copy"] = (store, disk) => store.Copier.CopyAsync(Name(disk), Name(disk + "-new")).AsTask(),
+        ["copy"] = (store, disk) => store.CopyAsync(Name(disk), Name(disk + "-new")).AsTask(),
         ["flatten"] = (store, disk) => store.Flattener.FlattenAsync(Name(disk)).AsTask(),
         ["rename"] = (store, disk) => store.RenameAsync(Name(disk), Name(disk + "-new")).AsTask(),
         ["trash"] = (store, disk) => store.Trash.TrashAsync(Name(disk), TimeSpan.FromDays(1), true).AsTask(),

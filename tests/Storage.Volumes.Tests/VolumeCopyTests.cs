@@ -41,7 +41,7 @@ public sealed class VolumeCopyTests
             }
 
             Task CopyAsync(VolumeStore store) =>
-                store.Copier.CopyAsync(Name("disk"), Name("fast/copy"), withSnapshots).AsTask();
+                store.CopyAsync(Name("disk"), Name("fast/copy"), withSnapshots).AsTask();
         });
 
     [Fact]
@@ -52,9 +52,7 @@ public sealed class VolumeCopyTests
             for (int steps = 0; (await _world.SnapshotsAsync("disk")).Count == 0; steps++)
             {
                 Assert.False(
-                    await _world.EndsWithinAsync(steps, store =>
-                        store.Copier.CopyAsync(Name("disk"), Name("copy")).AsTask()
-                    )
+                    await _world.EndsWithinAsync(steps, store => store.CopyAsync(Name("disk"), Name("copy")).AsTask())
                 );
             }
 
@@ -75,7 +73,7 @@ public sealed class VolumeCopyTests
                 await _world.CreateAsync(disk, 1);
                 (bool wasSuspended, Task copy) = await _world.SuspendAsync(
                     step,
-                    store => store.Copier.CopyAsync(Name(disk), Name("fast/copy")).AsTask(),
+                    store => store.CopyAsync(Name(disk), Name("fast/copy")).AsTask(),
                     async () =>
                     {
                         bool stays = await IsRefusedAsync(
@@ -114,11 +112,9 @@ public sealed class VolumeCopyTests
                 bool isSecondRefused = false;
                 (bool wasSuspended, Task first) = await _world.SuspendAsync(
                     step,
-                    store => store.Copier.CopyAsync(Name("one"), Name("fast/copy")).AsTask(),
+                    store => store.CopyAsync(Name("one"), Name("fast/copy")).AsTask(),
                     async () =>
-                        isSecondRefused = await IsRefusedAsync(
-                            Store.Copier.CopyAsync(Name("two"), Name("fast/copy")).AsTask()
-                        )
+                        isSecondRefused = await IsRefusedAsync(Store.CopyAsync(Name("two"), Name("fast/copy")).AsTask())
                 );
                 if (!wasSuspended)
                 {

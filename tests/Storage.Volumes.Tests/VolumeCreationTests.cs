@@ -166,7 +166,7 @@ public sealed class VolumeCreationTests
                 await store.Clones.CloneAsync(Name("golden@s"), name);
                 break;
             case "copy":
-                await store.Copier.CopyAsync(Name("golden@s"), name);
+                await store.CopyAsync(Name("golden@s"), name);
                 break;
             case "mirror":
                 await store.Mirrors.CreateCopyAsync(new VolumeInfo(name, "", 0, ObjectBytes, 22, 0, false), default);

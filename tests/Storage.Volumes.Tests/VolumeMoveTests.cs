@@ -150,7 +150,7 @@ public sealed class VolumeMoveTests
             }
 
             await (await store.OpenAsync(s_disk)).DiscardAsync(0, 2 * 5000 + 4096);
-            await store.Copier.CopyAsync(s_disk, s_moved, withSnapshots: true);
+            await store.CopyAsync(s_disk, s_moved, withSnapshots: true);
             Assert.Equal(
                 ["s1", "s2", "s3"],
                 (await store.ListSnapshotsAsync(s_moved)).Select(snapshot => snapshot.Name)

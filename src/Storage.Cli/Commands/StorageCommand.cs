@@ -54,6 +54,7 @@ internal static class StorageCommand
             StatusCommands.Health(),
             StatusCommands.Log(),
             SpaceCommands.Build(),
+            Jobs.JobCommands.Build(),
             MirrorCommands.Build(),
             ProveCommands.Build(),
             OperationCommands.Build(),

@@ -1,16 +1,18 @@
 using System.CommandLine;
-using Storage.Block;
 using Storage.Cli.Commands;
-using Storage.Cli.Data;
+using Storage.Cli.Volumes;
+using Storage.Contracts;
+using Storage.Services;
+using VolumeName = Storage.Block.VolumeName;
 
 namespace Storage.Cli.Jobs;
 
-/// <summary>The verbs of <c>volume</c> whose work is long.</summary>
+/// <summary>The verbs of <c>volume</c> whose work is a job.</summary>
 internal static class VolumeJobCommands
 {
     public static Verb Flatten()
     {
-        Argument<string> name = VolumeCommands.Name();
+        Argument<string> name = VolumeOutput.Name();
         return new Verb(
             "flatten",
             "Copies to a clone what it shares with its parent, so that it needs the parent no longer. Guests may use "
@@ -19,21 +21,16 @@ internal static class VolumeJobCommands
         )
         {
             name,
+            JobCalls.Detach,
         }.Does(
             async (run, cancellation) =>
             {
-                VolumeName wanted = VolumeName.Parse(run.Get(name));
-                VolumeInfo info;
-                using (var progress = new Progress($"flattening {wanted}"))
+                string wanted = VolumeOutput.Shown(run.Get(name));
+                var request = new FlattenVolumeRequest { Volume = run.Get(name) };
+                if (await run.RunJobAsync($"flattening {wanted}", all => all.Flatten, request, cancellation) is { } job)
                 {
-                    info = await VolumeCommands
-                        .RunOnLoopAsync(run, cancellation, volumes =>
-                            volumes.Flattener.FlattenAsync(wanted, progress.Report, cancellation).AsTask()
-                        )
-                        .ConfigureAwait(false);
+                    run.Print(job.Volume, $"volume {wanted} needs no other volume");
                 }
-
-                VolumeCommands.Print(run, info, $"volume {wanted} needs no other volume");
             }
         );
     }
@@ -51,17 +48,132 @@ internal static class VolumeJobCommands
         )
         {
             name,
-        }.Does((run, cancellation) => VolumeCommands.RunAsync(run, cancellation, async volumes =>
+            JobCalls.Detach,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RollBackVolumeRequest { Snapshot = run.Get(name) };
+                if (await run.RunJobAsync("rolling back", all => all.Rollback, request, cancellation) is { } job)
                 {
-                    VolumeInfo info;
-                    using (var progress = new Progress("rolling back"))
-                    {
-                        info = await volumes
-                            .RollBackAsync(VolumeName.Parse(run.Get(name)), progress.Report, cancellation)
-                            .ConfigureAwait(false);
-                    }
+                    run.Print(job.Volume, $"volume {job.Volume.FullName} is what it was at {run.Get(name)}");
+                }
+            }
+        );
+    }
 
-                    VolumeCommands.Print(run, info, $"volume {info.Name} is what it was at {run.Get(name)}");
-                }));
+    public static Verb Move()
+    {
+        Argument<string> name = VolumeOutput.Name();
+        var target = new Argument<string>("NEW") { Description = "Its new name, in another pool: POOL/NAME." };
+        return new Verb(
+            "move",
+            "Moves a volume to another pool. Guests reconnect once, under the old name, and go on while the data "
+                + "follows; they need a reconnect delay. If it is interrupted, repeat it.",
+            "storage volume move vm1 fast/vm1"
+        )
+        {
+            name,
+            target,
+            JobCalls.Detach,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string from = VolumeOutput.Shown(run.Get(name));
+                var request = new MoveVolumeRequest { Volume = run.Get(name), Target = run.Get(target) };
+                if (await run.RunJobAsync($"moving {from}", all => all.Move, request, cancellation) is { } job)
+                {
+                    run.Print(
+                        job.Volume,
+                        $"volume {from} is {job.Volume.FullName} now; its old name leads there until "
+                            + (CallerRights.IsIdentifier(from) ? "it is removed" : $"'storage volume rm {from}'")
+                    );
+                }
+            }
+        );
+    }
+
+    public static Verb Copy()
+    {
+        var name = new Argument<string>("VOLUME")
+        {
+            Description = "The volume, which may be in use, or VOLUME@SNAPSHOT.",
+        };
+        var target = new Argument<string>("NEW") { Description = "The copy; POOL/NAME for another pool." };
+        var snapshots = new Option<bool>("--with-snapshots") { Description = "Copy its snapshots too." };
+        return new Verb(
+            "copy",
+            "Copies a volume, also into another pool. Nobody can open the copy before it is whole.",
+            "storage volume copy vm1 fast/vm2",
+            "storage volume copy vm1@monday vm2",
+            "storage volume copy golden@v1 secret --encrypt --new-key-file FILE"
+        )
+        {
+            name,
+            target,
+            snapshots,
+            PassphraseOptions.Encrypt,
+            PassphraseOptions.KeyFile,
+            PassphraseOptions.NewKeyFile,
+            PassphraseOptions.Sparse,
+            JobCalls.Detach,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string from = VolumeOutput.Shown(run.Get(name));
+                var to = VolumeName.Parse(run.Get(target));
+                var request = new CopyVolumeRequest
+                {
+                    Volume = run.Get(name),
+                    Target = run.Get(target),
+                    WithSnapshots = run.Get(snapshots),
+                    Encrypt = run.Get(PassphraseOptions.Encrypt) || run.Has(PassphraseOptions.NewKeyFile),
+                    Sparse = run.Get(PassphraseOptions.Sparse),
+                };
+                await ReadPassphrasesAsync(run, request, from, to, cancellation);
+                if (await run.RunJobAsync($"copying {from}", all => all.Copy, request, cancellation) is { } job)
+                {
+                    run.Print(job.Volume, $"volume {to} is a copy of {from}");
+                }
+            }
+        );
+    }
+
+    // Nobody is asked for a passphrase that is not needed, or for a request that the service will refuse.
+    private static async Task ReadPassphrasesAsync(
+        Invocation run,
+        CopyVolumeRequest request,
+        string from,
+        VolumeName to,
+        CancellationToken cancellation
+    )
+    {
+        if (!request.Encrypt && run.Has(PassphraseOptions.KeyFile))
+        {
+            throw new OperatorException("a copy needs no passphrase, unless it gets a new key with --encrypt.");
+        }
+
+        if (!request.Encrypt || !from.Contains('@', StringComparison.Ordinal) || request.WithSnapshots)
+        {
+            return;
+        }
+
+        Volume source = await run.CallAsync(
+            (services, caller) =>
+                services.Volumes.GetAsync(new GetVolumeRequest { Volume = request.Volume }, caller, cancellation),
+            cancellation
+        );
+        if (source.Encrypted)
+        {
+            request.Passphrase = PassphraseOptions.Read(
+                run.Get(PassphraseOptions.KeyFile),
+                $"passphrase of volume {from}"
+            );
+        }
+
+        request.NewPassphrase = PassphraseOptions.Read(
+            run.Get(PassphraseOptions.NewKeyFile),
+            $"passphrase for volume {to}",
+            twice: true
+        );
     }
 }

@@ -233,6 +233,7 @@ public sealed class VolumeService(ServiceContext context)
         TimeSpan keep = KeepOf(request);
         try
         {
+            await OrphanedJobs.AbandonFillingAsync(context, name, cancellation);
             TrashedVolume? trashed = await Store.Trash.TrashOrRemoveAsync(
                 name,
                 request.Now ? null : keep,

@@ -149,7 +149,7 @@ internal sealed class MaintenanceLock
                 owner,
                 1,
                 time.GetUtcNow().ToUnixTimeMilliseconds(),
-                $"storage command {owner:x}"
+                steps.Job?.Holder ?? $"storage command {owner:x}"
             );
             if (
                 await steps.TryTakeForMaintenanceAsync(
@@ -228,7 +228,7 @@ internal sealed class MaintenanceLock
     {
         try
         {
-            await _steps.TryReplaceAsync(_record, null, default);
+            await _steps.Unfenced.TryReplaceAsync(_record, null, default);
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
         {

@@ -19,6 +19,12 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
     private long _watchedSince;
     private int _watchedAnswers;
 
+    /// <summary>The job in whose name the steps are taken; null for none.</summary>
+    public JobClient? Job => client as JobClient;
+
+    /// <summary>These steps in the process's own name, for a job that gives a lock up after it was fenced.</summary>
+    public VolumeLockSteps Unfenced => Job is { } job ? new(job.Inner, volume) : this;
+
     /// <summary>Reads who uses the volume.</summary>
     /// <exception cref="VolumeException">The volume is gone.</exception>
     public async ValueTask<VolumeHead> ReadAsync(CancellationToken cancellation)
@@ -162,9 +168,9 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
     /// at least a few answers: while the header cannot be read the owner cannot renew either.</summary>
     public bool SeemsDead(VolumeLockRecord record, TimeProvider time, TimeSpan patience)
     {
-        if (volume.Mirror.IsSome && client.Map?.Blocklist.ContainsKey(record.Owner) == true)
+        if (client.Map?.Blocklist.ContainsKey(record.Owner) == true)
         {
-            return true; // a failover does not wait for the transfer that it has ended
+            return true; // nobody waits for a transfer that a failover has ended, or for a job's last runner
         }
 
         if (_watched is not { } watched || watched.Owner != record.Owner || watched.Renewals != record.Renewals)

@@ -29,16 +29,28 @@ internal sealed class CloneFlattener(VolumeStore store)
     )
     {
         VolumeStore.RefuseSnapshot(name);
+        return await FlattenAsync((await store.OpenAsync(name, null, cancellation)).Info, progress, cancellation);
+    }
 
-        // No lock keeps the name from going to another clone of the same parent meanwhile, so this follows the id.
-        VolumeInfo clone = (await store.OpenAsync(name, null, cancellation)).Info;
+    /// <summary>The same for a volume that was found. It follows the id, because no lock keeps the name from going to
+    /// another clone of the same parent meanwhile.</summary>
+    internal async ValueTask<VolumeInfo> FlattenAsync(
+        VolumeInfo clone,
+        Action<double>? progress,
+        CancellationToken cancellation
+    )
+    {
         while (true)
         {
             var volume = new Volume(store.Client, clone, null, store);
             await store.RefreshAsync(volume, cancellation);
             store.RefuseUnlessWhole(volume.Info);
             VolumeInfo before = volume.Info;
-            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, before), name, cancellation);
+            await store.Openers.WaitForCommandAsync(
+                new VolumeLockSteps(store.Client, before),
+                clone.Name,
+                cancellation
+            );
             if (before.FormerParent is not null)
             {
                 await LeaveFormerParentAsync(volume, cancellation);

@@ -10,56 +10,69 @@ namespace Storage.Volumes;
 /// </summary>
 internal sealed class VolumeCopier(VolumeStore store)
 {
-    /// <summary>Copies a volume, also into another pool. Nobody can open the copy before it is whole.</summary>
-    /// <param name="name">The volume, which may be in use, or a snapshot of it.</param>
+    /// <summary>Creates the copy, also in another pool. Nobody can open it before it is filled.</summary>
+    /// <param name="source">The volume, which may be in use, or a snapshot of it.</param>
     /// <param name="target">The copy, which does not exist, or whose making was interrupted.</param>
-    /// <param name="withSnapshots">Its snapshots too, up to the one that is copied.</param>
-    /// <param name="progress">Told the share done of each snapshot, 0 to 1; may be null.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <returns>The copy.</returns>
-    /// <exception cref="VolumeException">No such volume or snapshot, or the copy's name is taken.</exception>
-    internal async ValueTask<VolumeInfo> CopyAsync(
-        VolumeName name,
+    /// <returns>The unfinished copy.</returns>
+    /// <exception cref="VolumeException">The copy's name is taken.</exception>
+    internal async ValueTask<VolumeInfo> CreateAsync(
+        VolumeInfo source,
         VolumeName target,
-        bool withSnapshots = false,
-        Action<double>? progress = null,
-        CancellationToken cancellation = default
+        CancellationToken cancellation
     )
     {
-        VolumeStore.RefuseSnapshot(target);
-        VolumeInfo source = await store.GetWholeAsync(name, cancellation);
         if (source.DataOffset > 0)
         {
             await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         }
 
         await ClearTargetAsync(source, target, cancellation);
-        if (name.Snapshot is null)
+        if (source.Snapshot is null)
         {
             VolumeStore.RefuseTooManySnapshots(await store.RereadAsync(source, cancellation));
         }
 
-        VolumeInfo copy = await store.CreateAsync(
+        // A caller that gave up in these few steps would not know the volume that it has to remove.
+        cancellation.ThrowIfCancellationRequested();
+        return await store.CreateAsync(
             target,
             source.Size,
             VolumeInfo.DefaultObjectOrder,
             source.DataOffset,
             new VolumeState.Importing(new VolumeMaker(source.Place)),
-            cancellation
+            CancellationToken.None
         );
-        try
-        {
-            return await store.Import.FillAsync(copy, CopyUnderLockAsync, cancellation);
-        }
-        catch (VolumeException error)
-        {
-            await RemoveFailedAsync(copy, error, cancellation);
-            throw;
-        }
+    }
+
+    /// <summary>Fills an unfinished copy, and opens it to others. After a failure the caller removes it.</summary>
+    /// <param name="source">As for <see cref="CreateAsync"/>.</param>
+    /// <param name="copy">The unfinished copy.</param>
+    /// <param name="withSnapshots">The source's snapshots too, up to the one that is copied.</param>
+    /// <param name="progress">Told the share done, 0 to 1; may be null.</param>
+    /// <param name="checkpoints">Lets a later call go on where this one stops; null if there will be none.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The copy.</returns>
+    /// <exception cref="VolumeException">The source or the copy was removed or replaced meanwhile.</exception>
+    internal ValueTask<VolumeInfo> FillAsync(
+        VolumeInfo source,
+        VolumeInfo copy,
+        bool withSnapshots,
+        Action<double>? progress,
+        CopyCheckpoints? checkpoints,
+        CancellationToken cancellation
+    )
+    {
+        RefuseTaken(copy);
+        return store.Import.FillAsync(copy, CopyUnderLockAsync, cancellation);
 
         async ValueTask<long> CopyUnderLockAsync(Volume volume, VolumeWrites writes)
         {
-            Task<long> filling = FillAsync(source, volume, writes, withSnapshots, progress, cancellation);
+            Task<long> filling = new CopyFilling(store, volume, writes, checkpoints, cancellation).RunAsync(
+                source,
+                withSnapshots,
+                progress
+            );
             try
             {
                 await store.Import.WaitAsync(volume, filling, cancellation);
@@ -72,6 +85,27 @@ internal sealed class VolumeCopier(VolumeStore store)
 
             return await filling;
         }
+    }
+
+    /// <summary>Does what is left of a copy whose last checkpoint says that it is filled.</summary>
+    /// <returns>The copy.</returns>
+    internal async ValueTask<VolumeInfo> FinishAsync(VolumeInfo copy, CancellationToken cancellation)
+    {
+        if (!copy.IsImporting)
+        {
+            return copy;
+        }
+
+        RefuseTaken(copy);
+        return await store.Import.FillAsync(
+            copy,
+            async (volume, _) =>
+            {
+                await RemoveSourceSnapshotAsync(volume.Info, cancellation);
+                return volume.Size;
+            },
+            cancellation
+        );
     }
 
     /// <summary>Removes the snapshot that an unfinished copy has taken of its source, if there is one.</summary>
@@ -105,146 +139,13 @@ internal sealed class VolumeCopier(VolumeStore store)
         await store.Removal.RemoveUnfinishedAsync(there, cancellation);
     }
 
-    // A copy that is refused half-way, as when its source is removed, leaves no unfinished volume behind.
-    private async ValueTask RemoveFailedAsync(VolumeInfo copy, VolumeException cause, CancellationToken cancellation)
+    private static void RefuseTaken(VolumeInfo copy)
     {
-        try
+        if (copy.IsRemoving || copy.Maker is null)
         {
-            if (
-                await store.ReadHeaderAsync(copy.PoolId, copy.Name, copy.Id, cancellation) is
-                { IsImporting: true, Maker: not null } unfinished
-            )
-            {
-                await store.Removal.RemoveUnfinishedAsync(unfinished, cancellation);
-            }
+            throw copy.IsRemoving
+                ? new VolumeException(VolumeProblem.Removing, $"volume {copy.Name} is being removed")
+                : new VolumeException(VolumeProblem.Exists, $"an import has taken volume {copy.Name} meanwhile");
         }
-        catch (VolumeException error)
-        {
-            throw new VolumeException(
-                cause.Problem,
-                $"{cause.Message}; the unfinished copy was not removed: {error.Message}"
-            );
-        }
-    }
-
-    // With the copy's lock. Returns the copy's size.
-    private async Task<long> FillAsync(
-        VolumeInfo source,
-        Volume copy,
-        VolumeWrites writes,
-        bool withSnapshots,
-        Action<double>? progress,
-        CancellationToken cancellation
-    )
-    {
-        VolumeName name = source.Name;
-        try
-        {
-            // What is written to the source meanwhile is not to be mixed in.
-            VolumeInfo end = name.Snapshot is not null
-                ? source
-                : await store.CreateSnapshotAsync(
-                    name with
-                    {
-                        Snapshot = VolumeMaker.SnapshotFor(copy.Info),
-                    },
-                    source.Id,
-                    cancellation
-                );
-
-            // Snapshots of mirrors and of other copies are left out: they may go at any moment.
-            VolumeSnapshot[] stages =
-            [
-                .. end.Snapshots.Visible.Where(snapshot =>
-                    withSnapshots
-                    && snapshot.State == SnapshotState.Ready
-                    && snapshot.Id < end.Snapshot!.Id
-                    && !end.Mirror.Owns(snapshot.Name)
-                    && !VolumeMaker.IsSnapshotOfCopy(snapshot.Name)
-                ),
-                end.Snapshot!,
-            ];
-            VolumeSnapshot? before = null;
-            foreach (VolumeSnapshot stage in stages)
-            {
-                // By ids: the source may get another name meanwhile, and its name another volume.
-                var from = new Volume(
-                    store.Client,
-                    VolumeStore.At(await store.RereadAsync(end, cancellation), stage),
-                    null,
-                    store
-                );
-                await store.RefreshAsync(from, cancellation);
-                await CopyStageAsync(from, before, copy, writes, progress, cancellation);
-                if (
-                    before is not null
-                    && !(await store.RereadAsync(end, cancellation)).Snapshots.Named().Contains(before.Id)
-                )
-                {
-                    // What has changed since a snapshot is known only while that snapshot exists.
-                    throw new VolumeException(
-                        VolumeProblem.Conflict,
-                        $"snapshot {before.Name} of volume {name} was removed while it was needed: repeat the copy"
-                    );
-                }
-
-                if (withSnapshots && (name.Snapshot is not null || stage != end.Snapshot))
-                {
-                    await AddSnapshotAsync(copy, stage.Name, cancellation);
-                }
-
-                before = stage;
-            }
-
-            return end.Size;
-        }
-        finally
-        {
-            await RemoveSourceSnapshotAsync(copy.Info, CancellationToken.None);
-        }
-    }
-
-    // Brings the copy from one snapshot of the source to the next, or from nothing to the first.
-    private async ValueTask CopyStageAsync(
-        Volume from,
-        VolumeSnapshot? since,
-        Volume copy,
-        VolumeWrites writes,
-        Action<double>? progress,
-        CancellationToken cancellation
-    )
-    {
-        await store.Import.SetSizeAsync(copy, from.Size, cancellation);
-        await store.Export.ReadPiecesAsync(
-            from,
-            since,
-            0,
-            async (offset, piece) =>
-            {
-                await VolumePieces.AddCopyAsync(writes, offset, piece.Data.Memory);
-                if (since is not null && piece.Data.Length < piece.Length)
-                {
-                    await writes.ZeroAsync(offset + piece.Data.Length, piece.Length - piece.Data.Length);
-                }
-            },
-            progress,
-            cancellation
-        );
-        await writes.EndAsync();
-        writes.ThrowIfFailed();
-    }
-
-    // The holder of the lock is the only writer, and none of its writes is under way: the snapshot is ready at once.
-    private async ValueTask AddSnapshotAsync(Volume copy, string name, CancellationToken cancellation)
-    {
-        VolumeInfo info = copy.Info;
-        ulong id = await store.Authority.CreateAsync(info.PoolId, store.NewNumber(), cancellation);
-        long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
-        VolumeSnapshots snapshots = info.Snapshots.Add(
-            new VolumeSnapshot(id, name, info.Size, now, SnapshotState.Ready)
-        );
-        await store.ReplaceHeaderAsync(info, info with { Snapshots = snapshots }, copy.Maintenance, cancellation);
-        await store.MakeAllLookAsync(copy, cancellation);
-        await store.RefreshAsync(copy, cancellation);
     }
 }

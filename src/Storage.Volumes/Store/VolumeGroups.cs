@@ -411,7 +411,7 @@ internal sealed class VolumeGroups(VolumeStore store)
         {
             int done = after.Count;
             after.Add(
-                await store.RollBackAsync(
+                await store.Rollbacks.RollBackAsync(
                     target,
                     isOfGroup: true,
                     share => progress?.Invoke((done + share) / targets.Count),

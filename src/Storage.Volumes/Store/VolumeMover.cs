@@ -37,7 +37,19 @@ internal sealed class VolumeMover(VolumeStore store)
     {
         VolumeStore.RefuseSnapshot(name);
         VolumeStore.RefuseSnapshot(target);
-        VolumeInfo source = await store.GetAsync(name, cancellation);
+        VolumeInfo moved = await RelocateAsync(await store.GetAsync(name, cancellation), target, cancellation);
+        return await store.Flattener.FlattenAsync(moved, progress, cancellation);
+    }
+
+    /// <summary>The first half of a move: afterwards the volume has its new name and place, and has yet to be
+    /// flattened there.</summary>
+    /// <returns>The volume in its new place.</returns>
+    internal async ValueTask<VolumeInfo> RelocateAsync(
+        VolumeInfo source,
+        VolumeName target,
+        CancellationToken cancellation
+    )
+    {
         if (await FindTargetAsync(source, target, cancellation) is null)
         {
             source = await SwitchAsync(source, target, cancellation);
@@ -46,7 +58,34 @@ internal sealed class VolumeMover(VolumeStore store)
         await store.Groups.ReplaceMemberAsync(source.Place, source.MovedTo!, cancellation);
         VolumeName moved = await store.Moved.FindNameAsync(source, source.MovedTo!, cancellation);
         await store.Creation.RemoveAbandonedAsync(source.MovedTo!.PoolId, moved, cancellation);
-        return await store.Flattener.FlattenAsync(moved, progress, cancellation);
+        return await ReadMovedAsync(source, cancellation) with { Name = moved };
+    }
+
+    /// <summary>Takes an interrupted move back if the volume has no new name yet, so that guests can open it.</summary>
+    internal async ValueTask SettleAsync(VolumeInfo source, CancellationToken cancellation)
+    {
+        if (await IsUnnamedAsync(source))
+        {
+            var volume = new Volume(store.Client, source, null, store);
+            await store.RunLockedAsync(
+                volume,
+                async () =>
+                {
+                    VolumeInfo locked = await store.RereadAsync(source, cancellation);
+                    if (await IsUnnamedAsync(locked))
+                    {
+                        await SwitchBackAsync(volume, locked, cancellation);
+                    }
+                },
+                cancellation
+            );
+        }
+
+        async ValueTask<bool> IsUnnamedAsync(VolumeInfo left) =>
+            left.MovedTo is { } place
+            && await new VolumeNames(store).FindAsync(place.PoolId, place.Id, cancellation) is null
+            && await store.Moved.ReadAsync(place, cancellation) is { IsRemoving: false, Parent: { } parent }
+            && parent.VolumeId == left.Id;
     }
 
     // The name that an earlier call has given to the volume in its new place; null if there is none yet.
@@ -73,8 +112,8 @@ internal sealed class VolumeMover(VolumeStore store)
             );
     }
 
-    // Before a guest is disturbed.
-    private async ValueTask CheckAsync(VolumeInfo source, VolumeName target, CancellationToken cancellation)
+    /// <summary>Refuses a move that cannot succeed, before a guest is disturbed.</summary>
+    internal async ValueTask CheckAsync(VolumeInfo source, VolumeName target, CancellationToken cancellation)
     {
         store.RefuseUnlessWhole(source);
         PoolInfo pool = await store.FindPoolAsync(target, cancellation);

@@ -43,6 +43,9 @@ public sealed partial class VolumeStore
 
     internal VolumeRemoval Removal => field ??= new(this);
 
+    /// <summary>Rolls volumes back to their snapshots.</summary>
+    internal VolumeRollbacks Rollbacks => field ??= new(this);
+
     internal VolumeSettings Settings => field ??= new(this);
 
     internal VolumeTrash Trash => field ??= new(this);

@@ -44,6 +44,17 @@ public sealed partial class VolumeStore
         }
     }
 
+    /// <summary>A store for one attempt at a job; see <see cref="JobClient"/>.</summary>
+    /// <param name="owner">The attempt's number.</param>
+    /// <param name="holder">How others see the attempt's locks.</param>
+    /// <param name="waiting">Told whom the attempt waits for.</param>
+    internal VolumeStore ForJob(ulong owner, string holder, Action<string> waiting) =>
+        new(new JobClient(_client, owner, holder), _time, _random, _authority)
+        {
+            LockTimes = LockTimes,
+            Waiting = waiting,
+        };
+
     /// <summary>Gives up a lock that an earlier life of this process left behind, if somebody wants it.</summary>
     /// <param name="info">The volume.</param>
     /// <param name="holder">The process's name.</param>
@@ -87,7 +98,7 @@ public sealed partial class VolumeStore
             _authority,
             _time,
             LockTimes,
-            MirrorOwner != 0 ? MirrorOwner : NewNumber(),
+            MirrorOwner != 0 ? MirrorOwner : (_client as JobClient)?.Owner ?? NewNumber(),
             Waiting,
             cancellation
         );

@@ -264,88 +264,10 @@ public sealed partial class VolumeStore
         VolumeName name,
         Action<double>? progress = null,
         CancellationToken cancellation = default
-    ) => RollBackAsync(name, isOfGroup: false, progress, cancellation);
+    ) => Rollbacks.RollBackAsync(name, isOfGroup: false, progress, cancellation);
 
-    // A group has marked all of its volumes before. If a mark has changed since, another command rolls the group back
-    // to another snapshot: going on would leave some volumes at that one, and some at this one.
-    internal async ValueTask<VolumeInfo> RollBackAsync(
-        VolumeName name,
-        bool isOfGroup,
-        Action<double>? progress,
-        CancellationToken cancellation
-    )
-    {
-        string wanted = NeedSnapshot(name);
-        VolumeName whole = name with { Snapshot = null };
-        PoolInfo pool = await FindPoolAsync(whole, cancellation);
-        VolumeInfo before = await GetAsync(whole, cancellation);
-        RefuseRollback(before, wanted);
-        var volume = new Volume(
-            _client,
-            before,
-            await MakeContextAsync(before, pool.SnapshotBarrier, cancellation),
-            this
-        );
-        VolumeInfo after = before;
-        await RunLockedAsync(
-            volume,
-            async () =>
-            {
-                VolumeInfo locked = await RereadAsync(before, cancellation);
-                if (isOfGroup && locked.State != new VolumeState.RollingBack(wanted))
-                {
-                    throw new VolumeException(
-                        VolumeProblem.Conflict,
-                        $"another command has rolled volume {whole} back meanwhile: when it has ended, repeat the "
-                            + "rollback of the group"
-                    );
-                }
-
-                await ReserveForRollbackAsync(locked, wanted, cancellation);
-
-                // Until it is done nobody opens the volume, whose data is a mixture, or removes the snapshot. That may
-                // have happened before.
-                VolumeInfo begun = await ChangeHeaderAsync(
-                    whole,
-                    info =>
-                    {
-                        _ = AtSnapshot(info, wanted);
-                        return info with { State = new VolumeState.RollingBack(wanted) };
-                    },
-                    cancellation,
-                    volume.Maintenance
-                );
-                VolumeSnapshot snapshot = begun.Snapshots.Find(wanted)!;
-                await MakeAllLookAsync(volume, cancellation);
-                long objects = Math.Max(begun.ObjectCount, (begun with { Size = snapshot.Size }).ObjectCount);
-                await Objects.ForEachObjectAsync(
-                    volume,
-                    0,
-                    objects,
-                    () => new ObjectOperation().Add(OperationCode.Rollback, (long)snapshot.Id),
-                    "roll back",
-                    progress,
-                    cancellation
-                );
-                after = await ChangeHeaderAsync(
-                    whole,
-                    info =>
-                        info with
-                        {
-                            Size = snapshot.Size,
-                            Parent = ParentAt(info, snapshot),
-                            State = VolumeState.Idle,
-                        },
-                    cancellation,
-                    volume.Maintenance
-                );
-            },
-            cancellation
-        );
-        return after;
-    }
-
-    private static void RefuseRollback(VolumeInfo info, string wanted)
+    /// <summary>Refuses the rollback of a volume that is being removed or made, or lacks the snapshot.</summary>
+    internal static void RefuseRollback(VolumeInfo info, string wanted)
     {
         if (info.IsRemoving)
         {
@@ -408,8 +330,8 @@ public sealed partial class VolumeStore
             Parent = ParentAt(info, snapshot),
         };
 
-    // What the parent showed then.
-    private static VolumeParent? ParentAt(VolumeInfo info, VolumeSnapshot snapshot) =>
+    /// <summary>What the parent showed at a snapshot.</summary>
+    internal static VolumeParent? ParentAt(VolumeInfo info, VolumeSnapshot snapshot) =>
         info.Parent is { } parent ? parent with { Overlap = snapshot.ParentOverlap } : null;
 
     private static VolumeException NoSnapshot(VolumeName volume, string wanted) =>

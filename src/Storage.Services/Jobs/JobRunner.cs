@@ -1,0 +1,262 @@
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.Reactor.Metrics;
+
+namespace Storage.Services;
+
+/// <summary>A gateway's part in jobs: it runs those that it is asked for, those that wait, and those whose runner has
+/// died. While no job is unfinished, it reads one empty list from each pool per <see cref="JobOptions.Poll"/>.
+/// </summary>
+/// <param name="services">The gateway's services.</param>
+public sealed class JobRunner(ClusterServices services)
+{
+    private static readonly TimeSpan s_betweenExpiries = TimeSpan.FromHours(1);
+
+    private readonly SortedDictionary<long, PoolJobs> _pools = [];
+    private readonly Dictionary<string, Slot> _slots = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, long> _ended = new(StringComparer.Ordinal);
+    private Action<string> _log = static _ => { };
+    private TaskCompletionSource _wake = new();
+    private long _starts;
+    private long _takeovers;
+
+    /// <summary>Whether <see cref="RunAsync"/> is under way, and not being stopped.</summary>
+    internal bool IsRunning { get; private set; }
+
+    /// <summary>Stops the jobs of this gateway.</summary>
+    internal CancellationToken Stopping { get; private set; }
+
+    private ServiceContext Context => services.Context;
+
+    /// <summary>Runs jobs until it is cancelled, and then leaves its jobs to other gateways. Call it once, on the loop.
+    /// The process's <see cref="ServiceContext.Name"/> must stay the same after a restart, and be no other
+    /// gateway's.</summary>
+    /// <param name="log">Takes a line for the gateway's log.</param>
+    /// <param name="cancellation">Stops. The task ends when the records are written, so a host whose cluster does not
+    /// answer should not wait for it without a limit.</param>
+    public async Task RunAsync(Action<string> log, CancellationToken cancellation)
+    {
+        (_log, Stopping, IsRunning) = (log, cancellation, true);
+        try
+        {
+            while (true)
+            {
+                _wake = new TaskCompletionSource();
+                PollPools(await Context.Client.WaitForMapAsync(Epoch.None, cancellation));
+                await await Task.WhenAny(_wake.Task, Task.Delay(Context.Jobs.Poll, Context.Time, cancellation));
+                cancellation.ThrowIfCancellationRequested();
+            }
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            IsRunning = false;
+            await Task.WhenAll([.. _slots.Values.Select(slot => slot.Work)]);
+        }
+    }
+
+    /// <summary>Adds this gateway's figures to a page of metrics; on the loop.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        page.Gauge("storage_gateway_jobs_running", "Jobs that this gateway runs.").Add(_slots.Count);
+        page.Counter("storage_gateway_job_takeovers_total", "Jobs that this gateway took from a dead runner.")
+            .Add(_takeovers);
+        MetricFamily ended = page.Counter("storage_gateway_jobs_ended_total", "Jobs that ended at this gateway.");
+        foreach (string state in (string[])[JobStates.Succeeded, JobStates.Failed, JobStates.Cancelled])
+        {
+            ended.Add(_ended.GetValueOrDefault(state), ("state", state));
+        }
+    }
+
+    /// <summary>Whether this gateway may run another job of a namespace.</summary>
+    internal bool HasRoom((long Pool, string Tenant) home) =>
+        IsRunning
+        && _slots.Count < Context.Jobs.MostRunning
+        && _slots.Values.Count(slot => slot.Home == home) < Context.Jobs.MostRunningPerTenant;
+
+    /// <summary>Goes on with a job that this gateway has just begun.</summary>
+    internal void Continue(JobAttempt attempt) => Occupy(attempt.Stored, () => Task.FromResult<JobAttempt?>(attempt));
+
+    /// <summary>Acts on a cancellation now, not with the next renewal or poll.</summary>
+    internal void NoticeCancel(string id)
+    {
+        _slots.GetValueOrDefault(id)?.Attempt?.Interrupt();
+        _wake.TrySetResult();
+    }
+
+    // Each pool has its own poll, so one that does not answer holds up no other.
+    private void PollPools(ClusterMap map)
+    {
+        foreach (long gone in _pools.Keys.Where(id => map.FindPool(id) is null).ToArray())
+        {
+            _pools.Remove(gone);
+        }
+
+        foreach (PoolInfo pool in map.Pools.Where(_ => map.Level >= FormatLevel.OperatorObjects))
+        {
+            PoolJobs jobs = _pools[pool.Id] = _pools.GetValueOrDefault(pool.Id) ?? new PoolJobs();
+            jobs.Polling = jobs.Polling.IsCompleted ? PollAsync(pool, jobs) : jobs.Polling;
+        }
+    }
+
+    private async Task PollAsync(PoolInfo pool, PoolJobs jobs)
+    {
+        var table = new JobTable(Context.Client, pool.Id);
+        try
+        {
+            jobs.Note(await table.ReadActiveAsync(Stopping), Context);
+            TakeJobs();
+            if (jobs.LastExpiry is not { } last || Context.Time.GetElapsedTime(last) >= s_betweenExpiries)
+            {
+                jobs.LastExpiry = Context.Time.GetTimestamp();
+                await table.ExpireAsync(Context.Time.GetUtcNow() - Context.Jobs.Retention, Stopping);
+            }
+
+            jobs.Trouble = null;
+        }
+#pragma warning disable CA1031 // the gateway serves guests, and the next poll tries again
+        catch (Exception failure)
+#pragma warning restore CA1031
+        {
+            if (!Stopping.IsCancellationRequested && jobs.Trouble != failure.Message)
+            {
+                _log($"cannot read the jobs of pool {pool.Name}: {jobs.Trouble = failure.Message}");
+            }
+        }
+    }
+
+    // The next job is the oldest one of the namespace that runs the fewest here, and was served longest ago.
+    private void TakeJobs()
+    {
+        while (
+            _pools
+                .Values.SelectMany(pool => pool.Free.Select(job => (Pool: pool, Job: job)))
+                .Where(free => !_slots.ContainsKey(free.Job.Id) && HasRoom((free.Job.Pool, free.Job.Tenant)))
+                .OrderBy(free => _slots.Values.Count(slot => slot.Home == (free.Job.Pool, free.Job.Tenant)))
+                .ThenBy(free => free.Pool.LastStarts.GetValueOrDefault(free.Job.Tenant))
+                .ThenBy(free => free.Job.Id, StringComparer.Ordinal)
+                .FirstOrDefault()
+                is ({ } pool, { } job)
+        )
+        {
+            pool.Free.Remove(job);
+            if (services.FindJobKind(job.Job.Kind) is { } kind)
+            {
+                Occupy(job, () => TakeAsync(job, kind));
+            }
+        }
+    }
+
+    private async Task<JobAttempt?> TakeAsync(StoredJob job, JobKind kind)
+    {
+        if (await JobLease.TryTakeAsync(Context, job, Stopping) is not { } lease)
+        {
+            return null;
+        }
+
+        if (job.HasRunner)
+        {
+            _takeovers++;
+            _log($"taking over job {job.Id} from {job.Job.Runner}");
+        }
+
+        return new JobAttempt(Context, kind, lease, null, null);
+    }
+
+    private void Occupy(StoredJob job, Func<Task<JobAttempt?>> take)
+    {
+        var slot = new Slot((job.Pool, job.Tenant));
+        _slots[job.Id] = slot;
+        _pools.GetValueOrDefault(job.Pool)?.LastStarts[job.Tenant] = ++_starts;
+        slot.Work = WorkAsync(job, slot, take);
+    }
+
+    private async Task WorkAsync(StoredJob job, Slot slot, Func<Task<JobAttempt?>> take)
+    {
+        string name = $"job {job.Id} ({job.Job.Kind} {job.Job.Description})";
+        try
+        {
+            if ((slot.Attempt = await take()) is not { } attempt)
+            {
+                return;
+            }
+
+            Job? ended = await attempt.RunAsync(Stopping);
+            Exception? failure = attempt.Failure?.SourceException;
+            string cause =
+                failure is null or OperationCanceledException ? ""
+                : ServiceException.CodeOf(failure) == ErrorCode.Internal ? $": {failure}"
+                : $": {failure.Message}";
+            _log($"{name} {ended?.State ?? "is left to the next runner"}{cause}");
+            if (ended is not null)
+            {
+                _ended[ended.State] = _ended.GetValueOrDefault(ended.State) + 1;
+                _wake.TrySetResult();
+            }
+        }
+#pragma warning disable CA1031 // the lease is no longer renewed, so a gateway takes the job again
+        catch (Exception failure)
+#pragma warning restore CA1031
+        {
+            _log($"{name} was given up: {failure.Message}");
+        }
+        finally
+        {
+            if (_slots.GetValueOrDefault(job.Id) == slot)
+            {
+                _slots.Remove(job.Id);
+            }
+        }
+    }
+
+    private sealed class Slot((long Pool, string Tenant) home)
+    {
+        public (long Pool, string Tenant) Home => home;
+
+        public JobAttempt? Attempt { get; set; }
+
+        public Task Work { get; set; } = Task.CompletedTask;
+    }
+
+    /// <summary>What this gateway knows of one pool's unfinished jobs.</summary>
+    private sealed class PoolJobs
+    {
+        private Dictionary<string, RunnerWatch> _watches = [];
+
+        /// <summary>The jobs that may be taken, as of the last poll.</summary>
+        public List<StoredJob> Free { get; } = [];
+
+        /// <summary>For each namespace, the number of its last start at this gateway.</summary>
+        public Dictionary<string, long> LastStarts { get; } = [];
+
+        public Task Polling { get; set; } = Task.CompletedTask;
+
+        public long? LastExpiry { get; set; }
+
+        /// <summary>The last failure that was logged.</summary>
+        public string? Trouble { get; set; }
+
+        public void Note(List<StoredJob> active, ServiceContext context)
+        {
+            JobOptions options = context.Jobs;
+            _watches = active.ToDictionary(
+                job => job.Id,
+                job => _watches.GetValueOrDefault(job.Id) ?? new RunnerWatch(context.Time, options.Poll)
+            );
+            Free.Clear();
+            foreach (StoredJob job in active)
+            {
+                RunnerWatch watch = _watches[job.Id];
+                watch.Note(job);
+                TimeSpan wait =
+                    job.HasRunner ? options.Patience
+                    : job.Job.Error is null || job.Record.IsCancelled ? TimeSpan.Zero
+                    : options.RetryDelay * (1 << Math.Clamp(job.Record.Failures - 1, 0, 5));
+                bool isOfEarlierLife = job.Job.Runner == context.Name && job.Record.Process != context.Client.ClientId;
+                if (watch.Silence >= wait || (isOfEarlierLife && LastExpiry is null))
+                {
+                    Free.Add(job);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+using Storage.Cluster;
+
+namespace Storage.Services;
+
+/// <summary>Names who has asked for a job or a schedule, so that a gateway can check the rights later.</summary>
+internal static class Submitters
+{
+    /// <summary>The identity's name; empty for a caller without one. Such a caller may do everything.</summary>
+    public static string NameOf(ServiceContext context, Caller caller) =>
+        caller.Principal == Principal.Inside || caller.Principal == Principal.Anybody
+            ? (caller.Principal == Principal.Inside ? context.Identity?.Name : null) ?? ""
+            : caller.Principal.Name;
+
+    /// <summary>The caller for a stored name. The work outlives the identity's key, but not the identity.</summary>
+    /// <exception cref="ServiceException">The identity was removed.</exception>
+    public static async ValueTask<Caller> FindAsync(ServiceContext context, string name, CancellationToken cancellation)
+    {
+        if (name.Length == 0)
+        {
+            return Caller.Self;
+        }
+
+        ClusterMap map = await context.Client.WaitForMapAsync(Epoch.None, cancellation);
+        map = map.Security.Entities.ContainsKey(name) ? map : await context.Client.ConfirmMapAsync(cancellation);
+        return map.Security.Entities.GetValueOrDefault(name) is { Keys: [string key, ..] } entity
+            ? new Caller(new Principal(name, key, entity.Rights.Role))
+            : throw new ServiceException(ErrorCode.NotPermitted, $"{name} has asked for this, and was withdrawn since");
+    }
+}

@@ -1,0 +1,187 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Volumes;
+
+/// <summary>Rolls volumes back. First the header is marked (<see cref="VolumeState.RollingBack"/>): from then on nobody
+/// opens the volume, whose data becomes a mixture, or removes the snapshot. The mark goes in the last step.</summary>
+internal sealed class VolumeRollbacks(VolumeStore store)
+{
+    /// <summary>Does all steps under one lock; see <see cref="VolumeStore.RollBackAsync"/>.</summary>
+    /// <param name="name">The volume with the snapshot.</param>
+    /// <param name="isOfGroup">A group has marked all of its volumes before. If a mark has changed since, another
+    /// command rolls the group back to another snapshot: going on would leave some volumes at that one.</param>
+    /// <param name="progress">Told the share done, 0 to 1; may be null.</param>
+    /// <param name="cancellation">Stops.</param>
+    internal async ValueTask<VolumeInfo> RollBackAsync(
+        VolumeName name,
+        bool isOfGroup,
+        Action<double>? progress,
+        CancellationToken cancellation
+    )
+    {
+        string wanted = VolumeStore.NeedSnapshot(name);
+        VolumeInfo before = await store.GetAsync(name with { Snapshot = null }, cancellation);
+        VolumeStore.RefuseRollback(before, wanted);
+        VolumeInfo after = before;
+        await RunLockedAsync(
+            before,
+            async (volume, locked) =>
+            {
+                if (isOfGroup && locked.State != new VolumeState.RollingBack(wanted))
+                {
+                    throw new VolumeException(
+                        VolumeProblem.Conflict,
+                        $"another command has rolled volume {before.Name} back meanwhile: when it has ended, repeat "
+                            + "the rollback of the group"
+                    );
+                }
+
+                VolumeInfo marked = await MarkAsync(volume, locked, wanted, null, cancellation);
+                after = await FinishAsync(volume, marked, wanted, progress, null, cancellation);
+            },
+            cancellation
+        );
+        return after;
+    }
+
+    /// <summary>Does the first step only.</summary>
+    /// <exception cref="VolumeException">The snapshot is gone, or somebody has the volume open.</exception>
+    internal ValueTask MarkAsync(VolumeInfo info, ulong snapshotId, CancellationToken cancellation) =>
+        RunLockedAsync(
+            info,
+            async (volume, locked) =>
+            {
+                string wanted = locked.Snapshots.Visible.FirstOrDefault(one => one.Id == snapshotId)?.Name
+                    ?? throw Removed(locked);
+                await MarkAsync(volume, locked, wanted, snapshotId, cancellation);
+            },
+            cancellation
+        );
+
+    /// <summary>Does the other steps, if the volume is still marked for this snapshot.</summary>
+    /// <param name="info">The volume.</param>
+    /// <param name="snapshotId">The snapshot.</param>
+    /// <param name="progress">Told the share done, 0 to 1.</param>
+    /// <param name="beforeLastStep">Awaited when all data is rolled back.</param>
+    /// <param name="cancellation">Stops.</param>
+    /// <returns>The volume; null if the mark is gone or is another snapshot's, and nothing was changed.</returns>
+    internal async ValueTask<VolumeInfo?> TryFinishAsync(
+        VolumeInfo info,
+        ulong snapshotId,
+        Action<double> progress,
+        Func<ValueTask> beforeLastStep,
+        CancellationToken cancellation
+    )
+    {
+        // Without the mark a guest may have the volume, and the lock would be refused.
+        if (MarkOf(info) is null)
+        {
+            return null;
+        }
+
+        VolumeInfo? after = null;
+        await RunLockedAsync(
+            info,
+            async (volume, locked) =>
+            {
+                if (MarkOf(locked) is { } wanted)
+                {
+                    await store.ReserveForRollbackAsync(locked, wanted, cancellation);
+                    after = await FinishAsync(volume, locked, wanted, progress, beforeLastStep, cancellation);
+                }
+            },
+            cancellation
+        );
+        return after;
+
+        string? MarkOf(VolumeInfo header) =>
+            header.State is VolumeState.RollingBack mark && header.Snapshots.Find(mark.Snapshot)?.Id == snapshotId
+                ? mark.Snapshot
+                : null;
+    }
+
+    private static VolumeException Removed(VolumeInfo info) =>
+        new(VolumeProblem.NotFound, $"the snapshot of volume {info.Name} was removed meanwhile");
+
+    private async ValueTask RunLockedAsync(
+        VolumeInfo info,
+        Func<Volume, VolumeInfo, ValueTask> work,
+        CancellationToken cancellation
+    )
+    {
+        // The barrier before the snapshots: none that was published up to it is left out.
+        PoolInfo pool = await store.FindPoolAsync(info.Name, cancellation);
+        info = await store.RereadAsync(info, cancellation);
+        var volume = new Volume(
+            store.Client,
+            info,
+            await store.MakeContextAsync(info, pool.SnapshotBarrier, cancellation),
+            store
+        );
+        await store.RunLockedAsync(
+            volume,
+            async () => await work(volume, await store.RereadAsync(info, cancellation)),
+            cancellation
+        );
+    }
+
+    private async ValueTask<VolumeInfo> MarkAsync(
+        Volume volume,
+        VolumeInfo locked,
+        string wanted,
+        ulong? snapshotId,
+        CancellationToken cancellation
+    )
+    {
+        await store.ReserveForRollbackAsync(locked, wanted, cancellation);
+        return await store.ChangeHeaderAsync(
+            locked.Name,
+            info =>
+                VolumeStore.AtSnapshot(info, wanted).Snapshot!.Id is var id && id == (snapshotId ?? id)
+                    ? info with
+                    {
+                        State = new VolumeState.RollingBack(wanted),
+                    }
+                    : throw Removed(info),
+            cancellation,
+            volume.Maintenance
+        );
+    }
+
+    private async ValueTask<VolumeInfo> FinishAsync(
+        Volume volume,
+        VolumeInfo marked,
+        string wanted,
+        Action<double>? progress,
+        Func<ValueTask>? beforeLastStep,
+        CancellationToken cancellation
+    )
+    {
+        VolumeSnapshot snapshot = marked.Snapshots.Find(wanted)!;
+        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Objects.ForEachObjectAsync(
+            volume,
+            0,
+            Math.Max(marked.ObjectCount, (marked with { Size = snapshot.Size }).ObjectCount),
+            () => new ObjectOperation().Add(OperationCode.Rollback, (long)snapshot.Id),
+            "roll back",
+            progress,
+            cancellation
+        );
+        await (beforeLastStep?.Invoke() ?? default);
+        return await store.ChangeHeaderAsync(
+            marked.Name,
+            info =>
+                info with
+                {
+                    Size = snapshot.Size,
+                    Parent = VolumeStore.ParentAt(info, snapshot),
+                    State = VolumeState.Idle,
+                },
+            cancellation,
+            volume.Maintenance
+        );
+    }
+}
