@@ -2,6 +2,7 @@ using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Contracts;
+using Storage.Services;
 using VolumeName = Storage.Block.VolumeName;
 
 namespace Storage.Cli.Volumes;
@@ -10,11 +11,14 @@ namespace Storage.Cli.Volumes;
 internal static class VolumeOutput
 {
     public static Argument<string> Name() =>
-        new("VOLUME") { Description = "NAME, POOL/NAME for another pool than 'volumes', or POOL/NAMESPACE/NAME." };
+        new("VOLUME")
+        {
+            Description = "NAME, POOL/NAME for another pool than 'volumes', POOL/NAMESPACE/NAME, or id:UUID.",
+        };
 
     /// <summary>A volume as the user wrote it, without the default pool.</summary>
     public static string Shown(string text) =>
-        text.Contains(':', StringComparison.Ordinal) ? text : VolumeName.Parse(text).ToString();
+        CallerRights.IsIdentifier(text) ? text : VolumeName.Parse(text).ToString();
 
     /// <summary>Prints a line, or with --json the volume.</summary>
     public static void Print(Invocation run, Volume volume, string text) => run.Print(volume, text);

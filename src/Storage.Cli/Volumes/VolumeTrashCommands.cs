@@ -113,7 +113,12 @@ internal static class VolumeTrashCommands
         }.Does(
             async (run, cancellation) =>
             {
-                string? wanted = run.Get(name) is { } text ? InPool(text, run.Get(pool)).ToString() : null;
+                string? wanted = run.Get(name) switch
+                {
+                    null => null,
+                    string text when CallerRights.IsIdentifier(text) => text,
+                    string text => InPool(text, run.Get(pool)).ToString(),
+                };
                 PurgeResult result = await run.CallAsync(
                     $"removing {wanted ?? "what has expired"}",
                     (services, caller) =>

@@ -20,7 +20,8 @@ public sealed class CloneService(ServiceContext context)
     )
     {
         VolumeName source = await context.Rights.RequireAsync(caller, request.Snapshot, Access.All, cancellation);
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
+        var name = VolumeName.Parse(request.Volume);
+        await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
         VolumeMetadata.Check(request.Metadata);
         VolumeInfo info;
         try

@@ -8,8 +8,9 @@ namespace Storage.Services;
 internal static class Removals
 {
     /// <summary>Requires the right to write a volume.</summary>
-    /// <returns>Its name; null if the request names it by an identifier that no volume has, and may do so.</returns>
-    public static async ValueTask<VolumeName?> RequireAsync(
+    /// <returns>As <see cref="CallerRights.ResolveAsync"/>; null if no volume has the identifier and the request
+    /// accepts that.</returns>
+    public static async ValueTask<(VolumeName Name, string? Id)?> ResolveAsync(
         ServiceContext context,
         Caller caller,
         string volume,
@@ -19,7 +20,7 @@ internal static class Removals
     {
         try
         {
-            return await context.Rights.RequireAsync(caller, volume, Access.All, cancellation);
+            return await context.Rights.ResolveAsync(caller, volume, Access.All, cancellation);
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !mustExist)
         {

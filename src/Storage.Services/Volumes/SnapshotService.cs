@@ -18,10 +18,15 @@ public sealed class SnapshotService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Snapshot, Access.All, cancellation);
+        (VolumeName name, string? id) = await context.Rights.ResolveAsync(
+            caller,
+            request.Snapshot,
+            Access.All,
+            cancellation
+        );
         try
         {
-            return VolumeMessages.Describe(await context.Store.CreateSnapshotAsync(name, cancellation));
+            return VolumeMessages.Describe(await context.Store.CreateSnapshotAsync(name, id, cancellation));
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !request.Exclusive)
         {
@@ -61,11 +66,17 @@ public sealed class SnapshotService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        if (await Removals.RequireAsync(context, caller, request.Snapshot, request.MustExist, cancellation) is { } name)
+        if (
+            await Removals.ResolveAsync(context, caller, request.Snapshot, request.MustExist, cancellation) is
+            (var name, var id)
+        )
         {
             try
             {
-                await context.Store.RemoveSnapshotAsync(name, cancellation);
+                string wanted = VolumeStore.NeedSnapshot(name);
+                VolumeInfo info = await context.Store.GetAsync(name with { Snapshot = null }, cancellation);
+                LookUps.ExpectId(info.Name, info, id);
+                await context.Store.RemoveSnapshotAsync(info, wanted, cancellation);
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)
             {

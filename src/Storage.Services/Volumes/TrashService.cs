@@ -56,13 +56,13 @@ public sealed class TrashService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        var wanted = VolumeName.Parse(request.Volume);
+        VolumeName wanted = await ParseAsync(request.Volume, caller, cancellation) ?? throw Missing(request.Volume);
         if (await FindAsync(wanted, caller, cancellation) is not { } found)
         {
             VolumeInfo? restored = request.MustExist
                 ? null
                 : await FindRestoredAsync(wanted, request.NewName, caller, cancellation);
-            return VolumeMessages.Describe(restored ?? throw Missing(wanted));
+            return VolumeMessages.Describe(restored ?? throw Missing(wanted.ToString()));
         }
 
         VolumeName name = request.NewName.Length == 0 ? found.Name : found.Name.ParseBeside(request.NewName);
@@ -80,10 +80,10 @@ public sealed class TrashService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        var wanted = VolumeName.Parse(request.Volume);
-        if (await FindAsync(wanted, caller, cancellation) is not { } found)
+        VolumeName? wanted = await ParseAsync(request.Volume, caller, cancellation);
+        if (wanted is null || await FindAsync(wanted, caller, cancellation) is not { } found)
         {
-            return request.MustExist ? throw Missing(wanted) : new PurgeResult();
+            return request.MustExist ? throw Missing(wanted?.ToString() ?? request.Volume) : new PurgeResult();
         }
 
         await Store.Trash.PurgeAsync(found, caller.Progress, cancellation);
@@ -115,10 +115,22 @@ public sealed class TrashService(ServiceContext context)
         return result;
     }
 
-    private static ServiceException Missing(VolumeName wanted) =>
+    private static ServiceException Missing(string wanted) =>
         new(ErrorCode.NotFound, $"no volume {wanted} in the trash; 'storage volume trash ls' shows it.");
 
     private static bool IsId(VolumeName wanted) => VolumeObjects.TryParseId(wanted.Name, out _);
+
+    // Turns id:UUID into POOL/ID; null if no volume that the caller may read has that identifier.
+    private async Task<VolumeName?> ParseAsync(string text, Caller caller, CancellationToken cancellation)
+    {
+        if (!CallerRights.IsIdentifier(text))
+        {
+            return VolumeName.Parse(text);
+        }
+
+        (FoundVolume? found, string? snapshot) = await context.Rights.FindAsync(caller, text, cancellation);
+        return found is null ? null : new VolumeName(found.Info.Name.Pool, found.Info.Id, snapshot);
+    }
 
     // Requires the right to write what it finds. An id tells no namespace, so what the caller may not read is missing.
     private async Task<TrashedVolume?> FindAsync(VolumeName wanted, Caller caller, CancellationToken cancellation)

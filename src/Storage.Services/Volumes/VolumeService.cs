@@ -28,7 +28,8 @@ public sealed class VolumeService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
+        var name = VolumeName.Parse(request.Volume);
+        await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
         VolumeStore.RefuseSnapshot(name);
         VolumeStore.CheckSize(request.Size);
         VolumeMetadata.Check(request.Metadata);
@@ -160,10 +161,16 @@ public sealed class VolumeService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
+        (VolumeName name, string? id) = await context.Rights.ResolveAsync(
+            caller,
+            request.Volume,
+            Access.All,
+            cancellation
+        );
         VolumeStore.RefuseSnapshot(name);
         VolumeStore.CheckSize(request.Size);
         VolumeInfo before = await Store.GetWholeAsync(name, cancellation);
+        LookUps.ExpectId(name, before, id);
         long size = before.SizeFor(request.Size);
         if (size < before.Size && !request.AllowShrink)
         {
@@ -186,7 +193,12 @@ public sealed class VolumeService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName from = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
+        (VolumeName from, string? id) = await context.Rights.ResolveAsync(
+            caller,
+            request.Volume,
+            Access.All,
+            cancellation
+        );
         VolumeName to = from.ParseBeside(request.NewName);
         await context.Rights.RequireAsync(caller, to.Pool, to.Namespace, Access.All, cancellation);
         VolumeStore.RefuseSnapshot(from);
@@ -194,6 +206,7 @@ public sealed class VolumeService(ServiceContext context)
         try
         {
             VolumeInfo info = await Store.GetAsync(from, cancellation);
+            LookUps.ExpectId(from, info, id);
             if (from != to || request.MustExist)
             {
                 await FormerNames.NoteAsync(Store, info.Place, from, cancellation);
@@ -223,8 +236,9 @@ public sealed class VolumeService(ServiceContext context)
     )
     {
         if (
-            await Removals.RequireAsync(context, caller, request.Volume, request.MustExist, cancellation)
-            is not { } name
+            await Removals.ResolveAsync(context, caller, request.Volume, request.MustExist, cancellation)
+            is not
+            (var name, var id)
         )
         {
             return new VolumeRemovalResult();
@@ -236,6 +250,7 @@ public sealed class VolumeService(ServiceContext context)
             await OrphanedJobs.AbandonFillingAsync(context, name, cancellation);
             TrashedVolume? trashed = await Store.Trash.TrashOrRemoveAsync(
                 name,
+                id,
                 request.Now ? null : keep,
                 request.WithSnapshots,
                 caller.Progress,

@@ -151,7 +151,10 @@ public sealed class VolumeUsageService(ServiceContext context)
         var names = new List<VolumeName>();
         foreach (string text in texts)
         {
-            string whole = text.AsSpan().ContainsAny('/', ':') ? text : $"{pool}/{text}";
+            string whole =
+                text.Contains('/', StringComparison.Ordinal) || CallerRights.IsIdentifier(text)
+                    ? text
+                    : $"{pool}/{text}";
             VolumeName name = await context.Rights.RequireAsync(caller, whole, Access.Read, cancellation);
             names.Add(
                 name.Snapshot is null

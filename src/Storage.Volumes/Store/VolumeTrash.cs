@@ -21,19 +21,30 @@ internal sealed class VolumeTrash(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The volume in the trash; null if it is gone.</returns>
     /// <exception cref="VolumeException">No such volume, or it has snapshots, or somebody has it open.</exception>
-    internal async ValueTask<TrashedVolume?> TrashOrRemoveAsync(
+    internal ValueTask<TrashedVolume?> TrashOrRemoveAsync(
         VolumeName name,
         TimeSpan? keep,
         bool withSnapshots,
         Action<double>? progress = null,
         CancellationToken cancellation = default
+    ) => TrashOrRemoveAsync(name, null, keep, withSnapshots, progress, cancellation);
+
+    /// <summary>The same, provided that the name still belongs to the volume with an id; null for any.</summary>
+    internal async ValueTask<TrashedVolume?> TrashOrRemoveAsync(
+        VolumeName name,
+        string? id,
+        TimeSpan? keep,
+        bool withSnapshots,
+        Action<double>? progress,
+        CancellationToken cancellation
     )
     {
         VolumeStore.RefuseSnapshot(name);
         VolumeInfo? info = await store.GetAsync(name, cancellation).OrNullAsync();
+        LookUps.ExpectId(name, info, id);
         if (keep is { } time && info is not null && IsWorthKeeping(info))
         {
-            return await TrashAsync(name, time, withSnapshots, cancellation);
+            return await TrashAsync(info, time, withSnapshots, cancellation);
         }
 
         // Only the volume that was looked at skips the trash, and only if its import has not ended meanwhile.
@@ -63,10 +74,19 @@ internal sealed class VolumeTrash(VolumeStore store)
     )
     {
         VolumeStore.RefuseSnapshot(name);
-        VolumeInfo info = await store.GetAsync(name, cancellation);
+        return await TrashAsync(await store.GetAsync(name, cancellation), keep, withSnapshots, cancellation);
+    }
+
+    private async ValueTask<TrashedVolume> TrashAsync(
+        VolumeInfo info,
+        TimeSpan keep,
+        bool withSnapshots,
+        CancellationToken cancellation
+    )
+    {
         Check(info);
         DateTimeOffset now = store.Time.GetUtcNow();
-        var trashed = new TrashedVolume(name, info.Id, now, now + keep);
+        var trashed = new TrashedVolume(info.Name, info.Id, now, now + keep);
         var volume = new Volume(store.Client, info, null, store);
         await store.RunLockedAsync(
             volume,
