@@ -66,10 +66,10 @@ public sealed partial class VolumeStore
             RefuseTooManySnapshots(info);
 
             // Ids of other volumes' snapshots lie between; but within a volume a later entry has a larger id.
-            if (id <= info.Snapshots.Newest)
+            // The header need not be read again afterwards: its replacement fails if it has changed meanwhile.
+            while (id <= info.Snapshots.Newest)
             {
                 id = await Authority.CreateAsync(info.PoolId, (ulong)_random.NextInt64(1, long.MaxValue), cancellation);
-                continue;
             }
 
             var snapshot = new VolumeSnapshot(
