@@ -22,6 +22,10 @@ public sealed class PortTests(FuzzedCluster cluster, ITestOutputHelper output) :
     public async Task NoAdminSessionHarmsOthers() => await RunAsync("admin", await AdminFuzzer.CreateAsync(cluster));
 
     [Fact]
+    [Trait("Port", "api")]
+    public async Task NoApiSessionHarmsOthers() => await RunAsync("api", await ApiFuzzer.CreateAsync(cluster));
+
+    [Fact]
     [Trait("Port", "web")]
     public async Task NoWebSessionHarmsOthers() => await RunAsync("web", await WebFuzzer.CreateAsync(cluster));
 
