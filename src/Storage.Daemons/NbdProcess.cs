@@ -113,14 +113,18 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, address);
     }
 
-    public Task<byte[]> HandOverAsync() =>
-        _session!.Thread.InvokeAsync(async () =>
+    public async Task<byte[]> HandOverAsync()
+    {
+        await _api!.DisposeAsync();
+        _api = null;
+        return await _session!.Thread.InvokeAsync(async () =>
         {
             _volumes!.Stop();
             NbdHandOver sockets = await _server!.HandOverAsync(s_lastWrites);
             await EndVolumesAsync();
             return JsonSerializer.SerializeToUtf8Bytes(sockets, HandOverJson.Default.NbdHandOver);
         });
+    }
 
     public async ValueTask DisposeAsync()
     {
@@ -264,7 +268,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
     private void WriteMetrics(MetricPage page)
     {
         _session!.WriteMetrics(page);
-        _api!.WriteMetrics(page);
+        _api?.WriteMetrics(page);
         _volumes!.Meters.Write(page);
         page.Gauge("storage_nbd_connections", "Clients").Add(_server!.Connections);
         page.Counter("storage_nbd_failures_total", "Exceptions that ended a volume's connections")

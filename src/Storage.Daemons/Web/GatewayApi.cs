@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging;
 using Storage.Api;
 using Storage.Api.Hosting;
 using Storage.Block;
@@ -15,9 +16,15 @@ using Storage.Services;
 
 namespace Storage.Daemons.Web;
 
-/// <summary>The services of a gateway, and the API that serves them on a port and on a Unix socket.</summary>
+/// <summary>The services of a gateway: the API that serves them on a port and on a Unix socket, and the runner of the
+/// cluster's jobs.</summary>
 internal sealed class GatewayApi : IAsyncDisposable
 {
+    // A runner that is not done by then is replaced as a dead one is.
+    private static readonly TimeSpan s_lastRecords = TimeSpan.FromSeconds(2);
+
+    private readonly CancellationTokenSource _ending = new();
+    private readonly Task _jobs;
     private readonly DaemonContext _context;
     private readonly ClientSession _session;
     private readonly MapAdmin _admin;
@@ -61,13 +68,19 @@ internal sealed class GatewayApi : IAsyncDisposable
             .. ((Socket?[])[WebPort.OpenApi(context, usual)?.Socket, OpenSocket(role)]).OfType<Socket>(),
         ];
         _server = sockets.Length == 0 ? null : new OnDemandServer(sockets, () => Build(sockets), context.Warn);
+        _jobs = RunJobsAsync();
     }
 
     private bool AllowsPlain => _context.Home.Identity.AllowsPlain && _session.Inner.Map?.Security.IsEnforced != true;
 
-    /// <summary>Adds the figures of the API; on the loop.</summary>
-    public void WriteMetrics(MetricPage page) => _recorder.WriteMetrics(page);
+    /// <summary>Adds the figures of calls and jobs; on the loop.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        _recorder.WriteMetrics(page);
+        _services.Runner.WriteMetrics(page);
+    }
 
+    /// <summary>Ends the calls that are under way, and leaves this gateway's jobs to others.</summary>
     public async ValueTask DisposeAsync()
     {
         if (_server is not null)
@@ -75,7 +88,32 @@ internal sealed class GatewayApi : IAsyncDisposable
             await _server.DisposeAsync();
         }
 
+        await _session.Thread.InvokeAsync(_ending.Cancel);
+        if (await Task.WhenAny(_jobs, Task.Delay(s_lastRecords)) != _jobs)
+        {
+            _context.Warn(
+                "the cluster has not noted that this gateway's jobs are free; others take them a little later"
+            );
+        }
+
         _admin.Dispose();
+        _ending.Dispose();
+    }
+
+    private async Task RunJobsAsync()
+    {
+        CancellationToken ending = _ending.Token;
+        try
+        {
+            await _session.Thread.InvokeAsync(() =>
+                _services.Runner.RunAsync(line => _context.Log.LogInformation("{Line}", line), ending)
+            );
+        }
+        catch (Exception e) when (!ending.IsCancellationRequested)
+        {
+            // Guests' disks matter more than this gateway's share of the jobs.
+            _context.Log.LogError(e, "this gateway runs no more jobs until it is started again");
+        }
     }
 
     private WebApplication Build(Socket[] sockets)

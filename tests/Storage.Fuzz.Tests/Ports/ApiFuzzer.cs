@@ -57,18 +57,31 @@ internal sealed partial class ApiFuzzer(int port, JsonNode document) : IFuzzer
         // A schedule would go on taking snapshots beside all later sessions.
         foreach (string name in (string[])[own, $"{own}b", $"{own}c"])
         {
-            await PostAsync("volumes/remove", new JsonObject { ["volume"] = name, ["now"] = true, ["withSnapshots"] = true });
+            await PostAsync(
+                "volumes/remove",
+                new JsonObject
+                {
+                    ["volume"] = name,
+                    ["now"] = true,
+                    ["withSnapshots"] = true,
+                }
+            );
         }
 
         RawConnection stalled = session.Keep(await RawConnection.OpenAsync(port));
-        await stalled.OfferAsync((byte[])[.. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8[..random.Next(25)], .. random.Bytes(random.Length(100))]);
+        await stalled.OfferAsync(
+            (byte[])[.. "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8[..random.Next(25)], .. random.Bytes(random.Length(100))]
+        );
     }
 
     [GeneratedRegex("^(url|endpoint|address(es)?|token|site)$|Url$")]
     private static partial Regex Place();
 
     private Task<HttpAnswer> PostAsync(string route, JsonObject request) =>
-        new HttpCall(port, "POST", $"/v1/{route}") { Body = Encoding.UTF8.GetBytes(request.ToJsonString()) }.SendAsync();
+        new HttpCall(port, "POST", $"/v1/{route}")
+        {
+            Body = Encoding.UTF8.GetBytes(request.ToJsonString()),
+        }.SendAsync();
 
     private JsonNode Resolve(JsonNode schema) =>
         (schema["allOf"]?[0] ?? schema)["$ref"] is { } reference
@@ -87,11 +100,13 @@ internal sealed partial class ApiFuzzer(int port, JsonNode document) : IFuzzer
                 select KeyValuePair.Create(inner.Key, (JsonNode?)ValueOf(inner.Key, inner.Value!, own, random))
             ),
             ("object", _) => new JsonObject(
-                Enumerable.Range(0, count).Select(i => KeyValuePair.Create(random.Mostly("key") + i, (JsonNode?)random.Mostly("a")))
+                Enumerable
+                    .Range(0, count)
+                    .Select(i => KeyValuePair.Create(random.Mostly("key") + i, (JsonNode?)random.Mostly("a")))
             ),
-            ("array", _) => new JsonArray(
-                [.. Enumerable.Range(0, count).Select(_ => ValueOf(field, schema["items"]!, own, random))]
-            ),
+            ("array", _) => new JsonArray([
+                .. Enumerable.Range(0, count).Select(_ => ValueOf(field, schema["items"]!, own, random)),
+            ]),
             ("boolean", _) => random.OneIn(2),
             ("integer", _) => random.Mostly(random.Pick(1, 20, 3600, 16 << 20), 2),
             ("number", _) => random.Pick(0, 0.001, 3600, -1, 1e-300, 1e300, random.Number()),
@@ -112,6 +127,8 @@ internal sealed partial class ApiFuzzer(int port, JsonNode document) : IFuzzer
             "pageToken" or "month" or "since" or "id" or "document" => random.Mostly(random.Word("a 2026-01 {}"), 2),
             "namespace" => random.Word("volumes/ volumes/ /") + own + random.Mostly(""),
             "snapshot" => own + random.Mostly(random.Word("@a @b b@a")),
-            _ => random.Pick("", "", "", "", $"volumes/{own}/", "id:") + own + random.Mostly(random.Pick("", "", "b", "c", "@a")),
+            _ => random.Pick("", "", "", "", $"volumes/{own}/", "id:")
+                + own
+                + random.Mostly(random.Pick("", "", "b", "c", "@a")),
         };
 }
