@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Storage.Block;
@@ -73,6 +74,29 @@ public sealed class VolumeKeyServiceTests
                 Keys.RemoveAsync(new() { Volume = Disk, Slot = 0 }, tenant, default)
             );
             Assert.Equal([0], (await Keys.ListAsync(new() { Volume = Disk }, Caller.Self, default)).Slots);
+        });
+
+    [Fact]
+    public void ATenantCannotHideDataFromItsQuotaInALongHeader() =>
+        _world.Run(async () =>
+        {
+            Caller tenant = await _world.AddTenantAsync("shop");
+            var name = VolumeName.Parse(Disk);
+            await _world.Store.CreateAsync(name, 33 << 20);
+            LuksChange container = LuksHeader.Create(LuksHeader.NewKey(), s_old.Span, s_cheap);
+            foreach ((_, byte[] copy) in container.Writes.Where(write => write.Data.AsSpan().IndexOf("segments"u8) > 0))
+            {
+                // The data begins at 32 MiB instead of 16, and the copy's checksum is made anew.
+                "33554432"u8.CopyTo(copy.AsSpan(copy.AsSpan().IndexOf("16777216"u8)));
+                copy.AsSpan(448, 64).Clear();
+                SHA256.HashData(copy).CopyTo(copy, 448);
+            }
+
+            await LuksContainers.ChangeContainerAsync(await _world.Store.OpenAsync(name), container);
+            var adopt = new AdoptContainerRequest { Volume = Disk };
+            await FailsAsync(ErrorCode.NotPermitted, Keys.AdoptAsync(adopt, tenant, default));
+            Assert.Equal(1 << 20, (await Keys.AdoptAsync(adopt, Caller.Self, default)).Size);
+            Assert.True((await Keys.AdoptAsync(adopt, Caller.Self, default)).Encrypted);
         });
 
     [Fact]
