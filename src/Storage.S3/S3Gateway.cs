@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
-using System.Security.Cryptography;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
@@ -10,18 +9,12 @@ using Storage.Reactor.Metrics;
 using Storage.S3.Access;
 using Storage.S3.Authentication;
 using Storage.S3.Backend;
-using Storage.S3.Buckets;
-using Storage.S3.Encryption;
-using Storage.S3.Events;
 using Storage.S3.Iam;
-using Storage.S3.Import;
-using Storage.S3.Inventory;
-using Storage.S3.Lifecycle;
-using Storage.S3.Metering;
+using Storage.S3.Kms;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
-using Storage.S3.Replication;
-using Storage.S3.Settings;
+using Storage.S3.Sns;
+using Storage.S3.Sts;
 using Storage.S3.Users;
 using Storage.S3.Websites;
 
@@ -33,33 +26,23 @@ namespace Storage.S3;
 /// </summary>
 public sealed partial class S3Gateway
 {
-    private static readonly AuthenticatedRequest s_unsigned = new("", PayloadMode.Unsigned, "", [], "", "", "");
-
     private readonly S3Options _options;
     private readonly ILogger _logger;
+    private readonly TimeProvider _time;
+    private readonly ForwardedHeaders _forwarded;
+    private readonly UserStore _users;
+    private readonly ICallerDirectory _callers;
     private readonly SignatureV4 _signatures;
     private readonly SignatureV2 _oldSignatures;
-    private readonly UserStore _users;
-    private readonly CallerStore _callers;
+    private readonly SnsService _sns;
     private readonly IamRequests _iam;
-    private readonly BucketStore _store;
+    private readonly ObjectStack _stack;
     private readonly OperationDispatcher _dispatcher;
     private readonly AccessListRequest _lists;
     private readonly FormRequests _forms;
     private readonly WebsiteRequests _websites;
-    private readonly AccessLog _log;
-    private readonly Notifier _notifier;
-    private readonly EventSender _events;
-    private readonly TimeProvider _time;
-    private readonly GarbageCollector _garbage;
-    private readonly LifecycleRunner _lifecycle;
-    private readonly IBucketChore[] _reports;
-    private readonly BucketRounds _rounds;
-    private readonly PendingCounts _counts;
-    private readonly RequestMeter _meter;
-    private readonly Replicator _replicator;
+    private readonly BackgroundWork _background;
     private readonly MemoryRelease _release;
-    private readonly ForwardedHeaders _forwarded;
 
     /// <summary>Creates a gateway.</summary>
     /// <param name="client">A client that may be called from any thread; see <see cref="LoopObjectClient"/>.</param>
@@ -72,81 +55,27 @@ public sealed partial class S3Gateway
         _logger = logger;
         _time = time;
         _forwarded = new ForwardedHeaders(client);
-        var indexPool = Pool.OfIndex(client, options);
-        var dataPool = Pool.OfData(client, options);
-        _store = new BucketStore(indexPool, options, time);
-        _users = new UserStore(client, options, time);
-        var quotas = new QuotaKeeper(indexPool, _users, new OwnedBuckets(indexPool), time);
-        var index = new BucketIndex(indexPool) { Logged = note => _replicator!.Wake(note), Quotas = quotas };
-        var identities = new IdentityStore(indexPool, time);
-        var tokens = new SessionTokens(indexPool);
-        var topics = new TopicStore(indexPool);
-        var webhooks = new AllowedAddresses(options.Webhooks);
-        _callers = new CallerStore(_users, identities, tokens, time);
+
+        var iam = new IamService(client, options, time);
+        var kms = new KeyService(client, options, time);
+        _sns = new SnsService(Pool.OfIndex(client, options), iam, options, time, logger);
+        _iam = new IamRequests(iam, new StsService(iam, options, time), _sns.Actions);
+        _users = iam.Users;
+        _callers = iam.Callers;
         _signatures = new SignatureV4(options.Region, time, _callers.FindSecretAsync);
         _oldSignatures = new SignatureV2(options, time, _callers.FindSecretAsync);
-        var issuers = new AllowedAddresses(options.IdentityProviders);
-        var providers = new IdentityProviders(indexPool, time);
-        _iam = new IamRequests(
-            providers,
-            new IdentityActions(_users, identities, _callers),
-            new AccessKeyActions(_users, identities, _callers),
-            new SessionActions(_users, identities, tokens, new WebTokens(providers, issuers, time), time),
-            new TopicActions(topics, identities, webhooks, options.Region)
-        );
-        _events = new EventSender(indexPool, topics, webhooks, time, logger);
-        _notifier = new Notifier(indexPool, _events, options.Region, time);
-        Memory = new MemoryBudget(Math.Max(options.MemoryBytes, options.ChunkBytes * 2L), options.ClientPatience, time);
-        _release = new MemoryRelease(Memory, time, Release);
-        var data = new ObjectData(dataPool, Memory, options, new ImportSources(indexPool, time));
-        var changes = new ObjectChanges(index, options, time);
-        var secret = new ClusterSecret(indexPool);
-        var encryption = new ObjectEncryption(secret, new KeyService(client, options, time));
-        var classes = new StorageClasses(dataPool);
-        var objects = new ObjectRequests(changes, data, encryption, classes, time);
-        var copies = new ObjectCopies(index, _store, objects, data, encryption, classes, time);
-        var remotes = new RemoteStores(indexPool);
-        _replicator = new Replicator(
-            indexPool,
-            index,
-            new LocalReplicas(_store, index, copies, data, secret, encryption, time),
-            new RemoteReplicas(remotes, data, secret, time),
-            time,
-            logger
-        );
-        var uploads = new Multipart(indexPool, index, time, options);
-        var mover = new ObjectMover(index, data, time);
-        _lifecycle = new LifecycleRunner(indexPool, changes, uploads, mover, classes, time, logger);
-        _reports = [new InventoryWriter(indexPool, _store, _callers, PutAsync, time), new SizeMeter(indexPool, time)];
-        _rounds = new BucketRounds(indexPool, options, time, logger);
-        _counts = new PendingCounts(indexPool, time, logger);
-        _meter = new RequestMeter(indexPool, time, logger);
-        var handlers = new OperationHandlers
-        {
-            Buckets = new BucketRequests(_store, quotas, options),
-            Lists = new ListRequests(indexPool),
-            Settings = new SettingRequests(_store, classes, options.Region),
-            Access = new AccessRequests(_store, identities),
-            Logging = new LoggingRequests(_store, options.Region),
-            Inventories = new InventoryRequests(_store, _callers),
-            Notifications = new NotificationRequests(_store, topics, options.Region),
-            Replication = new ReplicationRequests(_store, remotes, _callers, time),
-            Objects = objects,
-            Reads = new ObjectReads(index, data, encryption),
-            Copies = copies,
-            Acls = new ObjectAcls(changes),
-            MultiDelete = new MultiDelete(changes),
-            Multipart = new MultipartRequests(uploads, index, copies, data, encryption, classes, time),
-        };
-        _dispatcher = new OperationDispatcher(_store, handlers);
+
+        _stack = new ObjectStack(client, _users, kms, _sns, options, time, logger);
+        var handlers = new OperationHandlers(_stack, _callers, _sns);
+        _dispatcher = new OperationDispatcher(_stack.Buckets, handlers);
         _lists = new AccessListRequest(_users);
         _forms = new FormRequests(_dispatcher, _callers, _lists, options, time);
-        _websites = new WebsiteRequests(_store, _lists, _dispatcher);
-        _log = new AccessLog(_store, PutAsync, options, time, logger);
-        _garbage = new GarbageCollector(indexPool, dataPool, options, time, logger) { Changed = index.ChangedShards };
+        _websites = new WebsiteRequests(_stack.Buckets, _lists, _dispatcher, handlers.Reads);
+        _background = new BackgroundWork(_stack, _callers, logger);
+        _release = new MemoryRelease(Memory, time, Release);
     }
 
-    internal MemoryBudget Memory { get; }
+    internal MemoryBudget Memory => _stack.Data.Memory;
 
     /// <summary>The actions of IAM, STS and SNS that it serves, as policies name them.</summary>
     internal IEnumerable<string> IamActions => _iam.Names;
@@ -154,7 +83,7 @@ public sealed partial class S3Gateway
     /// <summary>Adds what it has served, under our names or under Ceph's. On any thread.</summary>
     public void WriteMetrics(MetricPage page, bool asCeph)
     {
-        _meter.WriteMetrics(page, asCeph);
+        _background.Meter.WriteMetrics(page, asCeph);
         if (!asCeph)
         {
             page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(Memory.InUse);
@@ -166,35 +95,23 @@ public sealed partial class S3Gateway
     /// <param name="cancellation">Ends it.</param>
     /// <returns>Ends with the cancellation.</returns>
     public Task CollectGarbageAsync(CancellationToken cancellation) =>
-        Task.WhenAll(
-            _garbage.RunAsync(_options.GarbageInterval, cancellation),
-            _rounds.RunAsync([_lifecycle, .. _reports], cancellation),
-            _counts.RunAsync(cancellation),
-            _meter.RunAsync(cancellation),
-            _replicator.RunAsync(cancellation),
-            _events.RunAsync(cancellation),
-            _log.RunAsync(cancellation)
-        );
+        Task.WhenAll(_background.RunAsync(cancellation), _sns.RunAsync(cancellation));
 
     /// <summary>Copies what replication rules of a bucket want copied and was not yet.</summary>
     /// <param name="bucket">Its name.</param>
     /// <param name="cancellation">Gives up; what is left is done later.</param>
     /// <returns>When it was tried.</returns>
     public ValueTask ReplicateOnceAsync(string bucket, CancellationToken cancellation) =>
-        _replicator.SendAsync(bucket, cancellation);
+        _background.Replicator.SendAsync(bucket, cancellation);
 
     /// <summary>Carries out buckets' lifecycle rules once.</summary>
     /// <param name="cancellation">Gives up; what is left is done in the next round.</param>
     /// <returns>When it is done.</returns>
     public ValueTask RunLifecycleOnceAsync(CancellationToken cancellation) =>
-        _rounds.RunOnceAsync([_lifecycle], cancellation);
+        _background.RunLifecycleOnceAsync(cancellation);
 
     /// <summary>Writes inventories and usage once; not beside <see cref="CollectGarbageAsync"/>.</summary>
-    internal async ValueTask ReportOnceAsync(CancellationToken cancellation)
-    {
-        await _rounds.RunOnceAsync(_reports, cancellation);
-        await _meter.WriteAsync(cancellation);
-    }
+    internal ValueTask ReportOnceAsync(CancellationToken cancellation) => _background.ReportOnceAsync(cancellation);
 
     /// <summary>Gives memory that busy times needed back to the system.</summary>
     /// <param name="cancellation">Ends it.</param>
@@ -205,7 +122,7 @@ public sealed partial class S3Gateway
     /// <param name="cancellation">Gives up; what is left is done in the next round.</param>
     /// <returns>Data objects removed.</returns>
     public ValueTask<long> CollectGarbageOnceAsync(CancellationToken cancellation) =>
-        _garbage.CollectAsync(cancellation);
+        _background.Garbage.CollectAsync(cancellation);
 
     /// <summary>Serves one request.</summary>
     /// <param name="context">The request.</param>
@@ -232,7 +149,7 @@ public sealed partial class S3Gateway
         try
         {
             await ServeAsync(context, outcome);
-            await _notifier.StoreAsync(context, outcome);
+            await _stack.Notifier.StoreAsync(context, outcome);
         }
         catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
         {
@@ -254,8 +171,8 @@ public sealed partial class S3Gateway
                 .SetTag("http.response.status_code", context.Response.StatusCode);
         }
 
-        _meter.Add(context, outcome, began);
-        _log.Add(context, outcome, began);
+        _background.Meter.Add(context, outcome, began);
+        _stack.Log.Add(context, outcome, began);
     }
 
     // For answers with a document, which leave before their request's work returns.
@@ -264,7 +181,7 @@ public sealed partial class S3Gateway
         {
             try
             {
-                await _notifier.StoreAsync(context, outcome);
+                await _stack.Notifier.StoreAsync(context, outcome);
             }
             catch (S3Exception error)
             {
@@ -288,7 +205,7 @@ public sealed partial class S3Gateway
         if (HttpMethods.IsOptions(context.Request.Method))
         {
             CorsRules.ExpectPreflight(context.Request);
-            CorsRules.AnswerPreflight(context, await _store.FindNowAsync(bucketName, cancellation));
+            CorsRules.AnswerPreflight(context, await _stack.Buckets.FindNowAsync(bucketName, cancellation));
             return;
         }
 
@@ -304,14 +221,10 @@ public sealed partial class S3Gateway
             return;
         }
 
-        // Only code of this process can set a feature: see OperatorBuckets.
-        Caller? inside = context.Features.Get<Caller>();
         AuthenticatedRequest authenticated =
-            inside is not null ? s_unsigned
-            : SignatureV2.Signs(context.Request) ? await _oldSignatures.AuthenticateAsync(context.Request, cancellation)
+            SignatureV2.Signs(context.Request) ? await _oldSignatures.AuthenticateAsync(context.Request, cancellation)
             : await _signatures.AuthenticateAsync(context.Request, form: null, cancellation);
-        Caller caller = inside
-            ?? await _callers.FindCallerAsync(
+        Caller caller = await _callers.FindCallerAsync(
                 authenticated.AccessKey,
                 SignatureV4.TokenOf(context.Request),
                 cancellation
@@ -429,7 +342,7 @@ public sealed partial class S3Gateway
 
         if (answer.Error == S3Error.InsufficientStorage)
         {
-            _garbage.Hurry();
+            _background.Garbage.Hurry();
         }
 
         if (LongAnswer.IsWaiting(context))
@@ -461,23 +374,6 @@ public sealed partial class S3Gateway
 
         await S3Xml.WriteErrorAsync(context, answer, requestId);
         return answer.Error.Code;
-    }
-
-    // Writes an object for the gateway itself; whether that may be was judged before.
-    private async Task PutAsync(string bucketName, string key, byte[] content, CancellationToken cancellation)
-    {
-        var context = new DefaultHttpContext { RequestAborted = cancellation };
-        context.Request.Method = HttpMethods.Put;
-        context.Request.ContentType = Path.GetExtension(key) switch
-        {
-            ".json" => "application/json",
-            ".gz" => "application/gzip",
-            _ => "text/plain",
-        };
-        context.Request.ContentLength = content.Length;
-        using var body = new PayloadReader(new MemoryStream(content), s_unsigned, content.Length, "", null);
-        var call = new S3Call(S3Action.PutObject, context, Caller.Anonymous, body, _lists, new RequestOutcome());
-        await _dispatcher.RunAsync(call.To(bucketName, key), await _store.FindNowAsync(bucketName, cancellation));
     }
 
     private static void Release()

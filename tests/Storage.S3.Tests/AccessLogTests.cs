@@ -1,5 +1,7 @@
 using System.Diagnostics;
 using Amazon.S3.Model;
+using Storage.S3.Tests.Kit;
+using Storage.S3.Users;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -24,6 +26,18 @@ public sealed class AccessLogTests : IAsyncLifetime
         string[] lines = await WaitForAsync("missing");
         Assert.Contains(lines, line => line.Contains(" REST.PUT.OBJECT a%20b ", StringComparison.Ordinal));
         Assert.Contains(lines, line => line.Contains(" 404 NoSuchKey ", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task AnOperatorsRequestsAreLoggedInTheOwnersName()
+    {
+        await BeginAsync(TimeSpan.FromSeconds(0.1));
+        var buckets = new OperatorBuckets(_gateway.Cluster, new TestClock(default, 1, timerSpeed: 100), _gateway.Log);
+        OwnedBucket source = await buckets.FindAsync(_source, default);
+        await buckets.PutAsync(source, "cat", new MemoryStream([1, 2, 3]), 3, default);
+        await buckets.GetAsync(source, "cat", () => Stream.Null, default);
+        string line = (await WaitForAsync("REST.GET.OBJECT")).Single(one => one.Contains("REST.GET.OBJECT", StringComparison.Ordinal));
+        Assert.Matches($" {source.Owner} [0-9a-fA-F]+ REST.GET.OBJECT cat \"GET /{_source}/cat\" 200 - 3 3 ", line);
     }
 
     [Fact]

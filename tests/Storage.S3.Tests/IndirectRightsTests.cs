@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using Storage.S3.Encryption;
+using Storage.S3.Kms;
 using Storage.S3.Tests.Kit;
 using Xunit;
 using static Storage.S3.Tests.Kit.TwoAccounts;

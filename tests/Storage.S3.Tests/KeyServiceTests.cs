@@ -1,6 +1,7 @@
 using Amazon.S3;
 using Amazon.S3.Model;
 using Storage.S3.Encryption;
+using Storage.S3.Kms;
 using Storage.S3.Tests.Kit;
 using Xunit;
 

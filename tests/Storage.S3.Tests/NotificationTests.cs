@@ -6,7 +6,9 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
 using Storage.Messaging;
 using Storage.S3.Events;
+using Storage.S3.Sns;
 using Storage.S3.Tests.Kit;
+using Storage.S3.Users;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -63,6 +65,20 @@ public sealed class NotificationTests : IAsyncLifetime
         Assert.Equal("ObjectCreated:Put", record.GetProperty("eventName").GetString());
         Assert.Equal("a%20b.jpg", record.GetProperty("s3").GetProperty("object").GetProperty("key").GetString());
         Assert.Equal(5, record.GetProperty("s3").GetProperty("object").GetProperty("size").GetInt64());
+    }
+
+    [Fact]
+    public async Task AnOperatorsChangesAreToldOf()
+    {
+        string name = await Gateway.NewBucketAsync();
+        await TellAsync(name, "s3:*", "");
+        var buckets = new OperatorBuckets(Gateway.Cluster, TimeProvider.System, Gateway.Log);
+        OwnedBucket bucket = await buckets.FindAsync(name, default);
+        await buckets.PutAsync(bucket, "cat", new MemoryStream([1, 2, 3]), 3, default);
+        await buckets.RemoveAsync(bucket, "cat", default);
+        _refusals = 0;
+        await using IAsyncDisposable sending = GatewayFixture.Upkeep(new S3Gateway(Gateway.Cluster, Gateway.Options, new TestClock(default, 1, timerSpeed: 20), Gateway.Log));
+        Assert.Equal(["s3:ObjectCreated:Put", "s3:ObjectRemoved:Delete"], (await HearAsync(2)).Select(heard => heard.GetProperty("EventName").GetString()));
     }
 
     [Fact]

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Storage.S3.Encryption;
+using Storage.S3.Kms;
 using Storage.S3.Tests.Kit;
 using Xunit;
 using static Storage.S3.Tests.Kit.TwoAccounts;

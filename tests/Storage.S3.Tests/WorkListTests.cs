@@ -6,6 +6,7 @@ using Storage.Messaging;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Events;
+using Storage.S3.Sns;
 using Storage.S3.Tests.Kit;
 using Storage.Tests.Kit.Client;
 using Xunit;

@@ -2,14 +2,13 @@ using System.Text;
 using System.Xml.Linq;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
-using Storage.S3.Iam;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
 
 namespace Storage.S3.Access;
 
 /// <summary>Requests on who may use a bucket: its access control list and its policy.</summary>
-internal sealed class AccessRequests(BucketStore buckets, IdentityStore identities)
+internal sealed class AccessRequests(BucketStore buckets, ICallerDirectory callers)
 {
     private const int LargestPolicy = 20 << 10;
 
@@ -69,7 +68,7 @@ internal sealed class AccessRequests(BucketStore buckets, IdentityStore identiti
         string text = Encoding.UTF8.GetString(await call.Body.ReadAllAsync(LargestPolicy, call.Cancellation));
         bool binds = call.Header("x-amz-confirm-remove-self-bucket-access")
             .Equals("true", StringComparison.OrdinalIgnoreCase);
-        string? ids = await identities.FindPrincipalIdsAsync(text, PolicyKind.Bucket, call.Cancellation);
+        string? ids = await callers.FindPrincipalIdsAsync(text, call.Cancellation);
         await buckets.ChangeAsync(
             bucket,
             settings =>

@@ -38,6 +38,12 @@ internal sealed class RequestFacts(
     /// tags. A Deny counts if it may hit one of them, and an Allow if it holds for all.</summary>
     internal bool IsAboutPrefix { get; init; }
 
+    /// <summary>For a copy that the gateway makes by itself: the headers of the PUT that would make it, whose names have no
+    /// case. Conditions judge the copy as that PUT.</summary>
+    internal IReadOnlyDictionary<string, string?>? Headers { get; init; }
+
+    private bool IsSigned => IsOfAccount && (request is not null || Headers is not null);
+
     private (string Key, string Value)[] RequestTags =>
         _requestTags ??= TagsOf(extra?.GetValueOrDefault("s3:x-amz-tagging") ?? Header("x-amz-tagging"));
 
@@ -142,8 +148,8 @@ internal sealed class RequestFacts(
             "aws:sourceip" => request?.HttpContext.Connection.RemoteIpAddress is { } address ? Plain(address) : null,
             "aws:sourceowner" => ValueOf("aws:sourceaccount"),
             "aws:useragent" => Header("User-Agent"),
-            "s3:authtype" when IsOfAccount && request is not null => IsPresigned ? "REST-QUERY-STRING" : "REST-HEADER",
-            "s3:signatureversion" when IsOfAccount && request is not null => SignatureV2.Signs(request)
+            "s3:authtype" when IsSigned => IsPresigned ? "REST-QUERY-STRING" : "REST-HEADER",
+            "s3:signatureversion" when IsSigned => request is not null && SignatureV2.Signs(request)
                 ? "AWS"
                 : "AWS4-HMAC-SHA256",
             "s3:signatureage" when IsOfAccount && IsPresigned => AgeOfPresignedAddress(),
@@ -194,7 +200,7 @@ internal sealed class RequestFacts(
         return [.. tags.Where(tag => tag.Key.Equals(key, comparison)).Select(tag => tag.Value)];
     }
 
-    private string? Header(string name) => request?.Headers[name].ToString() is { Length: > 0 } value ? value : null;
+    private string? Header(string name) => (request?.Headers[name].ToString() ?? Headers?.GetValueOrDefault(name)) is { Length: > 0 } value ? value : null;
 
     private string? Query(string name) => request?.Query.ContainsKey(name) == true ? $"{request.Query[name]}" : null;
 

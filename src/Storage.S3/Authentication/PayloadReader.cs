@@ -17,6 +17,7 @@ public sealed class PayloadReader : IDisposable
     private const int BufferBytes = 16 << 10;
     private const int LongestLine = 8 << 10;
     private const string EmptySha256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
+    private static readonly AuthenticatedRequest s_unsigned = new("", PayloadMode.Unsigned, "", [], "", "", "");
     private readonly Stream _body;
     private readonly AuthenticatedRequest _request;
     private readonly bool _chunked;
@@ -91,6 +92,9 @@ public sealed class PayloadReader : IDisposable
     /// <summary>The additional checksum, or null; verified once <see cref="ReadAsync"/> returned 0. To be set before
     /// anything is read.</summary>
     public ChecksumVerifier? Checksum { get; set; }
+
+    /// <summary>Reads so many bytes of a stream that no signature and no checksum vouch for.</summary>
+    internal static PayloadReader Unsigned(Stream body, long length) => new(body, s_unsigned, length, "", null);
 
     /// <summary>Waits until <see cref="ReadAsync"/> can return at once, holding no memory of the caller's
     /// meanwhile.</summary>

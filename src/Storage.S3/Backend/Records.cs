@@ -8,6 +8,7 @@ using Storage.S3.Import;
 using Storage.S3.Metering;
 using Storage.S3.Replication;
 using Storage.S3.Settings;
+using Storage.S3.Sns;
 using Storage.S3.Users;
 
 namespace Storage.S3.Backend;
@@ -175,7 +176,7 @@ internal sealed record EncryptionRecord(
     public bool IsOfCluster => CustomerKeyMd5 is null && KeyId is null;
 }
 
-/// <summary>A key of the key service (<see cref="Storage.S3.Encryption.KeyService"/>).</summary>
+/// <summary>A key of the key service (<see cref="Kms.KeyService"/>).</summary>
 internal sealed record EncryptionKeyRecord : IVersioned
 {
     public int Version { get; init; } = 1;

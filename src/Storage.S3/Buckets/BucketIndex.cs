@@ -38,7 +38,7 @@ internal sealed class BucketIndex(Pool pool)
     private readonly BucketNames _names = new(pool);
 
     /// <summary>Hears of versions that are to be copied to other buckets.</summary>
-    internal Action<LoggedChange>? Logged { get; init; }
+    internal Action<LoggedChange>? Logged { get; set; }
 
     /// <summary>The shards that were changed through it, with their buckets' names. The garbage collector takes them
     /// out.</summary>
@@ -49,6 +49,15 @@ internal sealed class BucketIndex(Pool pool)
 
     internal static string ShardOf(BucketRecord bucket, string key) =>
         bucket.Layout.ShardOf(Encoding.UTF8.GetBytes(key));
+
+    /// <summary>Refuses a key of more than 1024 bytes.</summary>
+    internal static void CheckLength(string key)
+    {
+        if (Encoding.UTF8.GetByteCount(key) > 1024)
+        {
+            throw new S3Exception(S3Error.KeyTooLong);
+        }
+    }
 
     /// <summary>Refuses keys that cannot be stored: a NUL ends the key in an upload's entry.</summary>
     internal static void CheckKey(string key)

@@ -41,10 +41,10 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         && !(name.Count(c => c == '.') == 3 && System.Net.IPAddress.TryParse(name, out _));
 
     /// <summary>Finds a bucket and checks that the caller may do what is asked. The record may be some seconds old: the
-    /// first operation on the index tells.</summary>
-    internal async ValueTask<BucketRecord> OpenAsync(BucketAccess access, CancellationToken cancellation)
+    /// first operation on the index tells. A request that cannot be served again says <c>readsAnew</c>.</summary>
+    internal async ValueTask<BucketRecord> OpenAsync(BucketAccess access, CancellationToken cancellation, bool readsAnew = false)
     {
-        if (!OperationTable.Of(access.Action).UsesIndex)
+        if (readsAnew || !OperationTable.Of(access.Action).UsesIndex)
         {
             Forget(access.Bucket); // no operation would show that the record is too old
         }
@@ -107,15 +107,26 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
             }
             catch (StaleBucketException stale)
             {
-                Forget(stale.Bucket.Name);
-                if (attempt == MostRepetitions || !isRepeatable())
-                {
-                    // A bucket with new settings or a new index is not gone; a tool that mirrors it would believe that.
-                    throw (await FindAsync(stale.Bucket.Name, cancellation))?.Id == stale.Bucket.Id
-                        ? new S3Exception(S3Error.ServiceUnavailable, "The bucket was changed meanwhile. Try again.")
-                        : new S3Exception(S3Error.NoSuchBucket);
-                }
+                await PrepareRepetitionAsync(stale, attempt, isRepeatable(), cancellation);
             }
+        }
+    }
+
+    /// <summary>Forgets the record that a request has found out of date, so that the request can be served again.</summary>
+    /// <param name="stale">What the index has answered.</param>
+    /// <param name="attempt">How often the request was served, from 1.</param>
+    /// <param name="isRepeatable">False if a part of its body was read and is gone.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="S3Exception">The request cannot be served again.</exception>
+    internal async ValueTask PrepareRepetitionAsync(StaleBucketException stale, int attempt, bool isRepeatable, CancellationToken cancellation)
+    {
+        Forget(stale.Bucket.Name);
+        if (attempt == MostRepetitions || !isRepeatable)
+        {
+            // A bucket with new settings or a new index is not gone; a tool that mirrors it would believe that.
+            throw (await FindAsync(stale.Bucket.Name, cancellation))?.Id == stale.Bucket.Id
+                ? new S3Exception(S3Error.ServiceUnavailable, "The bucket was changed meanwhile. Try again.")
+                : new S3Exception(S3Error.NoSuchBucket);
         }
     }
 

@@ -3,7 +3,6 @@ using System.Text;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.S3.Backend;
-using Storage.S3.Events;
 using Storage.S3.Import;
 using Storage.S3.Lifecycle;
 using Storage.S3.Replication;
@@ -25,6 +24,9 @@ internal sealed class WorkLists(Pool pool)
 
     /// <summary>The list of topics that have had events of late.</summary>
     internal const string Events = "events";
+
+    /// <summary>What the names of the objects begin with that hold the events of topics.</summary>
+    internal const string EventQueuePrefix = "events.";
 
     /// <summary>The list of index shards that may have garbage. The collector keeps it, and not the sweep.</summary>
     internal const string Garbage = "garbage";
@@ -51,7 +53,7 @@ internal sealed class WorkLists(Pool pool)
     [
         (Buckets, BucketNames.Prefix),
         (Shards, IndexLayout.Prefix),
-        (Events, EventQueue.Prefix),
+        (Events, EventQueuePrefix),
         (Keys, UserStore.KeyPrefix),
         (Imports, ImportSources.Prefix),
     ];

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Xml.Linq;
+using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
@@ -15,10 +16,16 @@ internal sealed record Protection(EncryptionRecord Kind, byte[] Secret);
 /// What requests say of server-side encryption: with a key that the customer sends each time (SSE-C), with the
 /// cluster's (SSE-S3), or with one of the key service (SSE-KMS).
 /// </summary>
-internal sealed class ObjectEncryption(ClusterSecret cluster, KeyService keys)
+internal sealed class ObjectEncryption(ClusterSecret cluster, IEncryptionKeys keys, string region)
 {
     /// <summary>The setting of buckets that encrypts what nobody says anything about.</summary>
     internal const string Setting = "encryption";
+
+    /// <summary>What policies call reading with a key.</summary>
+    private const string Decrypt = "kms:Decrypt";
+
+    /// <summary>What policies call writing with a key.</summary>
+    private const string GenerateDataKey = "kms:GenerateDataKey";
 
     private const string Algorithm = "AES256";
     private const string KeyServiceAlgorithm = "aws:kms";
@@ -82,7 +89,7 @@ internal sealed class ObjectEncryption(ClusterSecret cluster, KeyService keys)
         // Users copy an object, whole or in parts, to put it under the secret of a key that they have just rotated.
         bool readsAnew = call.Action != S3Action.PutObject;
         Protection? protection = await OfAsync(wanted, keyId, bucket.Settings, readsAnew, call.Cancellation);
-        keys.ExpectUse(call, KeyService.GenerateDataKey, protection?.Kind);
+        ExpectUse(call, GenerateDataKey, protection?.Kind);
         return protection;
     }
 
@@ -105,9 +112,7 @@ internal sealed class ObjectEncryption(ClusterSecret cluster, KeyService keys)
             null => null,
             KeyServiceAlgorithm => await keys.OfNewAsync(
                 keyId.Length > 0 ? keyId : usual?.KeyId,
-                cancellation,
-                readsAnew
-            ),
+readsAnew, cancellation            ),
             _ => new Protection(new EncryptionRecord(null), await cluster.GetAsync(cancellation)),
         };
     }
@@ -146,34 +151,36 @@ internal sealed class ObjectEncryption(ClusterSecret cluster, KeyService keys)
         if (call.Action != S3Action.HeadObject)
         {
             bool writes = !isCopySource && call.Action is S3Action.UploadPart or S3Action.UploadPartCopy;
-            keys.ExpectUse(call, writes ? KeyService.GenerateDataKey : KeyService.Decrypt, kind);
+            ExpectUse(call, writes ? GenerateDataKey : Decrypt, kind);
         }
 
         Protection? customer = CustomerOf(call, isCopySource ? CopySource : Customer);
-        if (kind?.CustomerKeyMd5 is not { } md5)
+        if (customer is null)
         {
-            return customer is not null
-                    ? throw new S3Exception(
-                        S3Error.InvalidRequest,
-                        "The encryption parameters are not applicable to this object."
-                    )
-                : kind is null ? null
-                : kind.KeyId is not null ? await keys.OpenAsync(kind, call.Cancellation)
-                : await cluster.GetAsync(call.Cancellation);
+            return await OpenWithoutCustomerKeyAsync(kind, call.Cancellation);
         }
 
-        return customer is null
-                ? throw new S3Exception(
-                    S3Error.InvalidRequest,
-                    "The object was stored using a form of Server Side Encryption. The correct parameters must be "
-                        + "provided to retrieve the object."
-                )
+        return kind?.CustomerKeyMd5 is not { } md5
+            ? throw new S3Exception(S3Error.InvalidRequest, "The encryption parameters are not applicable to this object.")
             : customer.Kind.CustomerKeyMd5 == md5 ? customer.Secret
             : throw new S3Exception(
                 S3Error.InvalidRequest,
                 "The provided encryption parameters did not match the ones used originally."
             );
     }
+
+    /// <summary>The same for a reader who brings no key.</summary>
+    /// <exception cref="S3Exception">The data needs a customer's key, or its key cannot be used.</exception>
+    internal async ValueTask<byte[]?> OpenWithoutCustomerKeyAsync(EncryptionRecord? kind, CancellationToken cancellation) =>
+        kind is null ? null
+        : kind.CustomerKeyMd5 is not null
+            ? throw new S3Exception(
+                S3Error.InvalidRequest,
+                "The object was stored using a form of Server Side Encryption. The correct parameters must be "
+                    + "provided to retrieve the object."
+            )
+        : kind.KeyId is not null ? await keys.OpenAsync(kind, cancellation)
+        : await cluster.GetAsync(cancellation);
 
     /// <summary>Checks the customer's key of a request that can do without it, if it has one.</summary>
     /// <exception cref="S3Exception">It is another one.</exception>
@@ -198,6 +205,28 @@ internal sealed class ObjectEncryption(ClusterSecret cluster, KeyService keys)
         foreach ((string name, string? value) in HeadersOf(kind))
         {
             call.Response.Headers[name] = value;
+        }
+    }
+
+    /// <summary>Refuses a request whose caller is denied the use of a key. Keys have no policies of their own and serve
+    /// every account, so the use needs no Allow.</summary>
+    /// <param name="call">The request.</param>
+    /// <param name="action"><see cref="Decrypt"/> or <see cref="GenerateDataKey"/>.</param>
+    /// <param name="kind">How the data is encrypted; nothing is refused unless it names a key.</param>
+    /// <exception cref="S3Exception">A policy denies it.</exception>
+    private void ExpectUse(S3Call call, string action, EncryptionRecord? kind)
+    {
+        if (kind?.KeyId is not { } id)
+        {
+            return;
+        }
+
+        string key = $"{KeyNames.ArnPrefix}{region}:{call.Owner}:key/{id}";
+        if (
+            Authorizer.Denies(new PolicyQuestion(call.Caller, action, key, new RequestFacts(call.Caller, call.Request)))
+        )
+        {
+            throw new S3Exception(S3Error.AccessDenied, $"Access Denied: a policy denies {action} on {key}.");
         }
     }
 

@@ -61,6 +61,15 @@ internal sealed partial class AccessLog(
     /// <summary>Notes a request that was answered, if its bucket has a log.</summary>
     internal void Add(HttpContext context, RequestOutcome outcome, DateTimeOffset began)
     {
+        if (outcome.Bucket is { } source && LoggingSetting.Of(source.Settings) is not null)
+        {
+            Add(RequestSummary.Of(context), outcome, began);
+        }
+    }
+
+    /// <summary>The same for a request that did not come over HTTP.</summary>
+    internal void Add(RequestSummary request, RequestOutcome outcome, DateTimeOffset began)
+    {
         if (
             outcome is not { Access: not null, Bucket: { } source }
             || LoggingSetting.Of(source.Settings) is not { } setting
@@ -71,7 +80,7 @@ internal sealed partial class AccessLog(
 
         // Sources that share a target and a prefix share its objects, unless each has a folder of its own.
         (LoggingSetting, string) name = (setting, setting.IsPartitioned ? source.Name : "");
-        string lines = string.Concat(LogRecord.Of(context, outcome, began, time.GetUtcNow() - began));
+        string lines = string.Concat(LogRecord.Of(request, outcome, began, time.GetUtcNow() - began));
         Batch? begun = null;
         lock (_open)
         {

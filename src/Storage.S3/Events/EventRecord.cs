@@ -1,11 +1,16 @@
 using System.Globalization;
+using System.Net;
 using System.Text.Json;
-using Microsoft.AspNetCore.Http;
-using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Events;
+
+/// <summary>The request that has caused an event.</summary>
+/// <param name="RequestId">Its id.</param>
+/// <param name="Client">Its sender's address; null if it did not come over the network.</param>
+/// <param name="IsForm">It is a browser's form.</param>
+internal readonly record struct EventOrigin(string RequestId, IPAddress? Client, bool IsForm);
 
 /// <summary>Events as JSON ("Event message structure" of the S3 user guide), after two fields that MinIO's listeners
 /// read.</summary>
@@ -13,10 +18,10 @@ internal static class EventRecord
 {
     /// <summary>What happened to an object, as rules call it without <c>s3:</c>; null for what none can be
     /// about.</summary>
-    internal static string? NameOf(HttpRequest request, S3Action action, TouchedObject touched) =>
+    internal static string? NameOf(EventOrigin origin, S3Action action, TouchedObject touched) =>
         action switch
         {
-            S3Action.PutObject => PostForm.Is(request) ? "ObjectCreated:Post" : "ObjectCreated:Put",
+            S3Action.PutObject => origin.IsForm ? "ObjectCreated:Post" : "ObjectCreated:Put",
             S3Action.CopyObject => "ObjectCreated:Copy",
             S3Action.CompleteMultipartUpload => "ObjectCreated:CompleteMultipartUpload",
             S3Action.DeleteObject or S3Action.DeleteObjects => touched.IsNewMarker
@@ -26,7 +31,7 @@ internal static class EventRecord
         };
 
     /// <summary>Describes an event.</summary>
-    /// <param name="context">The request that caused it.</param>
+    /// <param name="origin">The request that caused it.</param>
     /// <param name="outcome">What became of the request.</param>
     /// <param name="name">What <see cref="NameOf"/> returned.</param>
     /// <param name="ruleId">The rule that asks for it.</param>
@@ -34,7 +39,7 @@ internal static class EventRecord
     /// <param name="region">The gateway's region.</param>
     /// <param name="now">The time.</param>
     internal static byte[] Write(
-        HttpContext context,
+        EventOrigin origin,
         RequestOutcome outcome,
         string name,
         string ruleId,
@@ -58,12 +63,12 @@ internal static class EventRecord
             writer.WriteString("eventTime", S3Xml.Time(now));
             writer.WriteString("eventName", name);
             Write(writer, "userIdentity", "principalId", outcome.Access!.Caller.Account);
-            Write(writer, "requestParameters", "sourceIPAddress", $"{context.Connection.RemoteIpAddress}");
+            Write(writer, "requestParameters", "sourceIPAddress", $"{origin.Client}");
             Write(
                 writer,
                 "responseElements",
                 "x-amz-request-id",
-                context.Response.Headers["x-amz-request-id"].ToString()
+                origin.RequestId
             );
             writer.WriteStartObject("s3");
             writer.WriteString("s3SchemaVersion", "1.0");

@@ -1,7 +1,5 @@
 using System.Globalization;
-using Microsoft.AspNetCore.Http;
 using Storage.S3.Access;
-using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
 
@@ -13,7 +11,7 @@ internal static class LogRecord
 {
     /// <summary>Describes a request: a line, or one for each object if it removed several.</summary>
     internal static IEnumerable<string> Of(
-        HttpContext context,
+        RequestSummary request,
         RequestOutcome outcome,
         DateTimeOffset began,
         TimeSpan taken
@@ -23,7 +21,7 @@ internal static class LogRecord
         if (access.Action != S3Action.DeleteObjects)
         {
             yield return Line(
-                context,
+                request,
                 outcome,
                 access.Key,
                 outcome.Objects is [var first, ..] ? first.Entry : null,
@@ -35,12 +33,12 @@ internal static class LogRecord
 
         foreach (TouchedObject removed in outcome.Objects)
         {
-            yield return Line(context, outcome, removed.Key, removed.Entry, began, taken);
+            yield return Line(request, outcome, removed.Key, removed.Entry, began, taken);
         }
     }
 
     private static string Line(
-        HttpContext context,
+        RequestSummary request,
         RequestOutcome outcome,
         string key,
         ObjectEntry? entry,
@@ -48,41 +46,35 @@ internal static class LogRecord
         TimeSpan taken
     )
     {
-        HttpRequest request = context.Request;
-        HttpResponse response = context.Response;
         BucketAccess access = outcome.Access!;
-        bool byHeader = request.Headers.Authorization.Count > 0;
-        bool isOld = SignatureV2.Signs(request);
         string milliseconds = Number((long)taken.TotalMilliseconds);
         string[] fields =
         [
             outcome.Bucket!.Owner,
             outcome.Bucket.Name,
             $"[{began.UtcDateTime.ToString("dd/MMM/yyyy:HH:mm:ss +0000", CultureInfo.InvariantCulture)}]",
-            Word(context.Connection.RemoteIpAddress?.ToString()),
+            Word(request.ClientAddress),
             access.Caller.IsAnonymous ? "-" : access.Caller.Identity?.Arn ?? access.Caller.Account,
-            Word(response.Headers["x-amz-request-id"].ToString()),
+            Word(request.Id),
             OperationOf(access.Action, request.Method),
             key.Length > 0 ? S3Uri.Encode(key, keepSlash: true) : "-",
-            Quoted($"{request.Method} {S3Uri.RawPath(request)}{request.QueryString.Value} {request.Protocol}"),
-            Number(response.StatusCode),
+            Quoted(request.Line),
+            Number(request.Status),
             Word(outcome.Error),
-            response.ContentLength is > 0 and var sent ? Number(sent) : "-",
+            request.BytesSent > 0 ? Number(request.BytesSent) : "-",
             entry is null ? "-" : Number(entry.Size),
             milliseconds,
             milliseconds,
-            Quoted(request.Headers.Referer.ToString()),
-            Quoted(request.Headers.UserAgent.ToString()),
-            Word(request.Query["versionId"].ToString()),
+            Quoted(request.Referer),
+            Quoted(request.UserAgent),
+            Word(request.VersionId),
             "-",
             access.Caller.IsAnonymous ? "-"
-            : isOld ? "SigV2"
-            : "SigV4",
+            : Word(request.Signature),
             "-",
             access.Caller.IsAnonymous ? "-"
-            : byHeader ? "AuthHeader"
-            : "QueryString",
-            Word(request.Host.Value),
+            : Word(request.SignedBy),
+            Word(request.Host),
             "-",
             "-",
             access.NeededList ? "Yes" : "-",

@@ -1,5 +1,4 @@
 using System.Xml.Linq;
-using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Protocol;
@@ -8,7 +7,7 @@ using Storage.S3.Settings;
 namespace Storage.S3.Events;
 
 /// <summary>Sets which events of a bucket are told to whom.</summary>
-internal sealed class NotificationRequests(BucketStore buckets, TopicStore topics, string region)
+internal sealed class NotificationRequests(BucketStore buckets, ITopics topics)
 {
     private const int MostRules = 100;
     private const int LongestId = 255;
@@ -44,41 +43,11 @@ internal sealed class NotificationRequests(BucketStore buckets, TopicStore topic
 
         foreach (string topic in rules.Select(rule => rule.Topic).Distinct())
         {
-            await CheckAsync(call, bucket, topic);
+            await topics.ExpectTakesEventsAsync(topic, call, bucket);
         }
 
         string? text = document.HasElements ? StoredXml.Write(document) : null;
         await buckets.ChangeAsync(bucket, settings => settings.With(NotificationRule.Setting, text), call.Cancellation);
         return true;
-    }
-
-    private async ValueTask CheckAsync(S3Call call, BucketRecord bucket, string name)
-    {
-        if (
-            TopicArn.Read(name) is not { } arn
-            || await topics.FindAsync(arn.Account, arn.Name, call.Cancellation) is not { } topic
-        )
-        {
-            throw new S3Exception(S3Error.InvalidArgument, $"There is no topic {name}: create it by SNS.");
-        }
-
-        // A topic that does not invite the service takes events on the word of somebody who may publish to it.
-        var delivery = new TopicDelivery(arn, topic);
-        var facts = new RequestFacts(call.Caller, call.Request);
-        var question = new PolicyQuestion(call.Caller, TopicDelivery.Action, arn.In(region), facts);
-        if (
-            !delivery.AllowsService(bucket.Name, bucket.Owner, region)
-            && !(
-                delivery.Takes(bucket.Name, bucket.Owner, region)
-                && Authorizer.Allows(question, arn.Account, topic.ReadPolicy())
-            )
-        )
-        {
-            throw new S3Exception(
-                S3Error.AccessDenied,
-                $"The topic {name} does not take events from here. Its policy has to allow sns:Publish to the service "
-                    + "s3.amazonaws.com, or both the caller and the bucket's owner need that right."
-            );
-        }
     }
 }

@@ -1,76 +1,56 @@
-using System.Collections.Concurrent;
 using Microsoft.AspNetCore.Http;
-using Storage.S3.Backend;
-using Storage.S3.Buckets;
+using Storage.S3.Authentication;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Events;
 
 /// <summary>Puts the events of a request into their topics' queues before the request is answered. So a client that has
 /// an answer knows that they will be sent, whichever gateway dies.</summary>
-internal sealed class Notifier(Pool pool, EventSender sender, string region, TimeProvider time)
+internal sealed class Notifier(ITopics topics, string region, TimeProvider time)
 {
-    // Far less than the hour for which an unused entry of the work lists stays.
-    private static readonly TimeSpan s_listingLife = TimeSpan.FromMinutes(10);
-
-    private readonly ConcurrentDictionary<string, long> _listed = new(StringComparer.Ordinal);
     private readonly Lock _lock = new();
     private long _lastTicks;
 
     /// <summary>Stores the events of what a request has done since the last call.</summary>
     /// <exception cref="S3Exception">They may not be stored: the request must not be answered well.</exception>
     internal ValueTask StoreAsync(HttpContext context, RequestOutcome outcome) =>
-        outcome is { Access: not null, Bucket: { } bucket }
-        && NotificationRule.Of(bucket.Settings) is { Length: > 0 } rules
-            ? StoreAsync(context, outcome, rules)
-            : default;
+        RulesOf(outcome).Length == 0
+            ? default
+            : StoreAsync(
+                new EventOrigin(
+                    context.Response.Headers["x-amz-request-id"].ToString(),
+                    context.Connection.RemoteIpAddress,
+                    PostForm.Is(context.Request)
+                ),
+                outcome
+            );
 
-    private async ValueTask StoreAsync(HttpContext context, RequestOutcome outcome, NotificationRule[] rules)
+    /// <summary>The same for a request that did not come over HTTP.</summary>
+    internal async ValueTask StoreAsync(EventOrigin origin, RequestOutcome outcome)
     {
-        var events = new List<(string Topic, QueuedEvent Event)>();
+        var events = new List<(string Topic, (DateTimeOffset, byte[]) Event)>();
         foreach (TouchedObject touched in outcome.TakeUntold())
         {
-            if (EventRecord.NameOf(context.Request, outcome.Access!.Action, touched) is not { } name)
+            if (EventRecord.NameOf(origin, outcome.Access!.Action, touched) is not { } name)
             {
                 continue;
             }
 
-            foreach (NotificationRule rule in rules.Where(rule => rule.Matches("s3:" + name, touched.Key)))
+            foreach (NotificationRule rule in RulesOf(outcome).Where(rule => rule.Matches("s3:" + name, touched.Key)))
             {
                 DateTimeOffset now = NextTime();
-                byte[] text = EventRecord.Write(context, outcome, name, rule.Id, touched, region, now);
-                events.Add((rule.Topic, QueuedEvent.Of(now.UtcTicks, text)));
+                events.Add((rule.Topic, (now, EventRecord.Write(origin, outcome, name, rule.Id, touched, region, now))));
             }
         }
 
-        foreach (IGrouping<string, QueuedEvent> topic in events.GroupBy(one => one.Topic, one => one.Event))
+        foreach (IGrouping<string, (DateTimeOffset, byte[])> topic in events.GroupBy(one => one.Topic, one => one.Event))
         {
-            // Also if the client has gone: the objects have changed.
-            await ListAsync(topic.Key);
-            await new EventQueue(pool, topic.Key).AddAsync(topic, CancellationToken.None);
-            sender.Wake(topic.Key);
+            await topics.PublishAsync(topic.Key, topic);
         }
     }
 
-    // Lets other gateways find the topic's queue if this one dies.
-    private async ValueTask ListAsync(string topic)
-    {
-        if (_listed.TryGetValue(topic, out long since) && time.GetElapsedTime(since) < s_listingLife)
-        {
-            return;
-        }
-
-        foreach (
-            KeyValuePair<string, long> old in _listed.Where(one => time.GetElapsedTime(one.Value) >= s_listingLife)
-        )
-        {
-            _listed.TryRemove(old);
-        }
-
-        long now = time.GetTimestamp();
-        await new WorkLists(pool).AddAsync([WorkLists.EntryOf(WorkLists.Events, topic)], CancellationToken.None);
-        _listed[topic] = now;
-    }
+    private static NotificationRule[] RulesOf(RequestOutcome outcome) =>
+        outcome is { Access: not null, Bucket: { } bucket } ? NotificationRule.Of(bucket.Settings) : [];
 
     // Rises even if the clock is set back.
     private DateTimeOffset NextTime()

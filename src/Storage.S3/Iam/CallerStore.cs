@@ -7,7 +7,7 @@ using Storage.S3.Users;
 namespace Storage.S3.Iam;
 
 /// <summary>Finds out who holds credentials, and what policies apply; answers are remembered for 10 seconds.</summary>
-internal sealed class CallerStore(UserStore users, IdentityStore identities, SessionTokens sessions, TimeProvider time)
+internal sealed class CallerStore(UserStore users, IdentityStore identities, SessionTokens sessions, TimeProvider time) : ICallerDirectory
 {
     /// <summary>The account of what administrators make: policies of users, and roles for everybody.</summary>
     internal const string Everybody = "";
@@ -24,26 +24,20 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
     /// <summary>Forgets everything, after something was changed by this gateway.</summary>
     internal void Forget() => _remembered.Clear();
 
-    /// <summary>Finds the secret of an access key.</summary>
-    /// <param name="accessKey">The key.</param>
-    /// <param name="token">The session token beside it, or empty.</param>
-    /// <param name="cancellation">Gives up.</param>
-    /// <returns>Null if there is no such key.</returns>
-    /// <exception cref="S3Exception">The token is invalid or has expired.</exception>
-    internal async ValueTask<string?> FindSecretAsync(string accessKey, string token, CancellationToken cancellation) =>
+    public async ValueTask<string?> FindSecretAsync(string accessKey, string token, CancellationToken cancellation) =>
         (await FindAsync(accessKey, token, cancellation))?.Secret;
 
-    /// <summary>Finds who has credentials that were checked; an empty key stands for an unsigned request.</summary>
-    internal async ValueTask<Caller> FindCallerAsync(string accessKey, string token, CancellationToken cancellation) =>
+    public async ValueTask<Caller> FindCallerAsync(string accessKey, string token, CancellationToken cancellation) =>
         accessKey.Length == 0
             ? Caller.Anonymous
             : (await FindAsync(accessKey, token, cancellation))?.Caller
                 ?? throw new S3Exception(S3Error.InvalidAccessKeyId);
 
-    /// <summary>An account as the caller of work that is done in its name, with what administrators have allowed and
-    /// denied it; null if there is no such account.</summary>
-    internal async ValueTask<Caller?> FindAccountAsync(string account, CancellationToken cancellation) =>
+    public async ValueTask<Caller?> FindAccountAsync(string account, CancellationToken cancellation) =>
         await users.FindAsync(account, cancellation) is { } owner ? await OfUserAsync(owner, null, cancellation) : null;
+
+    public ValueTask<string?> FindPrincipalIdsAsync(string bucketPolicy, CancellationToken cancellation) =>
+        identities.FindPrincipalIdsAsync(bucketPolicy, PolicyKind.Bucket, cancellation);
 
     private async ValueTask<Known?> FindAsync(string accessKey, string token, CancellationToken cancellation)
     {
@@ -109,7 +103,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
         {
             IsTemporary = true,
             TokenIssued = DateTimeOffset.FromUnixTimeSeconds(
-                grant.IssuedUnixSeconds ?? grant.ExpiresUnixSeconds - SessionActions.LongestSession
+                grant.IssuedUnixSeconds ?? grant.ExpiresUnixSeconds - SessionGrant.LongestSession
             ),
             Session = grant.Policy is null ? null : PolicyDocument.Parse(grant.Policy, PolicyKind.Identity),
         };
@@ -192,10 +186,7 @@ internal sealed class CallerStore(UserStore users, IdentityStore identities, Ses
         };
     }
 
-    /// <summary>A role as the gateway would take it to work for a bucket.</summary>
-    /// <returns>Null unless the role exists in the account of the bucket's owner, and trusts the service
-    /// <c>s3.amazonaws.com</c>.</returns>
-    internal async ValueTask<Caller?> FindRoleOfServiceAsync(
+    public async ValueTask<Caller?> FindRoleOfServiceAsync(
         string arn,
         BucketRecord bucket,
         CancellationToken cancellation

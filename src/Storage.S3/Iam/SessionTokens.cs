@@ -9,6 +9,9 @@ namespace Storage.S3.Iam;
 /// <summary>What temporary credentials stand for.</summary>
 internal sealed record SessionGrant
 {
+    /// <summary>Seconds that temporary credentials last at most.</summary>
+    internal const int LongestSession = 129_600;
+
     public required string AccessKey { get; init; }
 
     public required string Secret { get; init; }

@@ -1,4 +1,3 @@
-using Microsoft.AspNetCore.Http;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Encryption;
@@ -27,7 +26,7 @@ internal sealed class ImportAdmission(Caller owner, string[] ownSettings, TimePr
             {
                 Settings = bucket.Settings.With(BucketPolicy.Setting, null),
             };
-        var facts = new RequestFacts(owner, UploadOf(entry, bucket));
+        var facts = new RequestFacts(owner, null) { Headers = HeadersOf(entry, bucket) };
         if (
             NeedsOf(entry).FirstOrDefault(one => !Authorizer.Allows(owner, one, judged, key, null, facts)) is { } denied
         )
@@ -66,21 +65,19 @@ internal sealed class ImportAdmission(Caller owner, string[] ownSettings, TimePr
     }
 
     // What the conditions of policies see: the request that would make this version.
-    private static HttpRequest UploadOf(ObjectEntry entry, BucketRecord bucket)
+    private static Dictionary<string, string?> HeadersOf(ObjectEntry entry, BucketRecord bucket)
     {
-        HttpRequest request = new DefaultHttpContext().Request;
-        request.IsHttps = true;
-        request.Headers[ObjectTags.Header] = entry.Tags;
+        var headers = new Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase) { [ObjectTags.Header] = entry.Tags };
         if (entry.Encryption is not null || bucket.Settings.Documents.ContainsKey(ObjectEncryption.Setting))
         {
-            request.Headers["x-amz-server-side-encryption"] = "AES256";
+            headers["x-amz-server-side-encryption"] = "AES256";
         }
 
         foreach ((string name, string value) in ObjectLock.HeadersOf(entry))
         {
-            request.Headers[name] = value;
+            headers[name] = value;
         }
 
-        return request;
+        return headers;
     }
 }

@@ -87,7 +87,7 @@ public sealed class S3Import
         CancellationToken cancellation
     )
     {
-        var callers = new CallerStore(_users, new IdentityStore(_pool, _time), new SessionTokens(_pool), _time);
+        ICallerDirectory callers = new IamService(_pool.Client, _options, _time).Callers;
         Caller owner = await callers.FindAccountAsync(request.Owner, cancellation)
             ?? throw new InvalidOperationException($"There is no user '{request.Owner}'.");
         var wanted = new ImportSource

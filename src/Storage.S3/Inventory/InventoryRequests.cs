@@ -2,14 +2,13 @@ using System.Xml.Linq;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
-using Storage.S3.Iam;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
 
 namespace Storage.S3.Inventory;
 
 /// <summary>Sets, reads, lists and removes a bucket's inventories.</summary>
-internal sealed class InventoryRequests(BucketStore buckets, CallerStore callers)
+internal sealed class InventoryRequests(BucketStore buckets, ICallerDirectory callers)
 {
     // They stand in the bucket's record, which requests read every few seconds.
     private const int Most = 20;

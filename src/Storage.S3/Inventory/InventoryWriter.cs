@@ -7,7 +7,6 @@ using System.Text.Json.Nodes;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
-using Storage.S3.Iam;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Inventory;
@@ -25,7 +24,7 @@ namespace Storage.S3.Inventory;
 internal sealed class InventoryWriter(
     Pool pool,
     BucketStore buckets,
-    CallerStore callers,
+    ICallerDirectory callers,
     Func<string, string, byte[], CancellationToken, Task> put,
     TimeProvider time
 ) : IBucketChore

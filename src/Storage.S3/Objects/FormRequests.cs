@@ -2,7 +2,6 @@ using System.Xml.Linq;
 using Microsoft.AspNetCore.Http;
 using Storage.S3.Access;
 using Storage.S3.Authentication;
-using Storage.S3.Iam;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
 
@@ -11,7 +10,7 @@ namespace Storage.S3.Objects;
 /// <summary>Uploads by browsers' forms: each becomes a PUT of the object that its fields describe.</summary>
 internal sealed class FormRequests(
     OperationDispatcher dispatcher,
-    CallerStore callers,
+    ICallerDirectory callers,
     AccessListRequest lists,
     S3Options options,
     TimeProvider time

@@ -295,7 +295,7 @@ internal sealed class MultipartRequests(
         byte[]? secret
     )
     {
-        ObjectRequests.CheckLength(call);
+        PutHandler.CheckLength(call.Body);
         if (upload.ChecksumAlgorithm is { } wanted)
         {
             call.Body.Checksum ??= ChecksumVerifier.Begin(wanted);

@@ -9,6 +9,7 @@ using Storage.S3.Buckets;
 using Storage.S3.Encryption;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
+using Storage.S3.Users;
 
 namespace Storage.S3.Objects;
 
@@ -16,7 +17,7 @@ namespace Storage.S3.Objects;
 internal sealed class ObjectCopies(
     BucketIndex index,
     BucketStore buckets,
-    ObjectRequests objects,
+    CommitProtocol protocol,
     ObjectData data,
     ObjectEncryption encryption,
     StorageClasses classes,
@@ -37,7 +38,8 @@ internal sealed class ObjectCopies(
         string? algorithm = ChecksumVerifier.Known(call.Header("x-amz-checksum-algorithm"));
         Ownership ownership = await Ownership.OfAsync(call, bucket);
         StorageClass storage = await classes.OfAsync(call);
-        await objects.JudgeAsync(call, bucket, key);
+        WriteCondition condition = WriteCondition.Of(call.Request);
+        await protocol.CheckConditionAsync(bucket, key, condition, call.Cancellation);
         CopyOrigin origin = await OpenSourceAsync(call);
         (BucketRecord sourceBucket, ObjectEntry source, _) = origin;
         if (!replacesTags && source.Tags is { } copied)
@@ -77,34 +79,12 @@ internal sealed class ObjectCopies(
         Dictionary<string, string> headers = replacesHeaders
             ? StoredHeaders.Of(call.Request)
             : StoredHeaders.OfCopy(call.Request, source.Headers);
-        ObjectEntry entry = await objects.AddAsync(call, bucket, key, protection, storage, source.Size, async segment =>
-        {
-            Copy copy = await CopyAsync(
-                bucket,
-                (segment, protection?.Secret),
-                origin,
-                (0, source.Size),
-                algorithm,
-                call.Cancellation
-            );
-            return new ObjectEntry
-            {
-                Size = source.Size,
-                ETag = copy.ETag,
-                ModifiedUnixMilliseconds = time.GetUtcNow().ToUnixTimeMilliseconds(),
-                Owner = ownership.Owner,
-                Acl = ownership.Acl,
-                Headers = headers,
-                Tags = replacesTags ? tags : source.Tags,
-                StorageClass = storage.Name,
-                Retention = retention,
-                LegalHold = hold,
-                Encryption = protection?.Kind,
-                Segments = source.Size > 0 || copy.Segment.IsSmall ? [copy.Segment] : [],
-                ChecksumAlgorithm = algorithm,
-                Checksum = copy.Checksum,
-            };
-        });
+        var settings = new NewObjectSettings(headers, replacesTags ? tags : source.Tags, retention, hold, protection, ownership, storage);
+        using QuotaReservation room = await index.ReserveAsync(bucket, key, source.Size, call.Cancellation);
+        await using NotedData noted = await protocol.NoteAsync(bucket, key, settings, source.Size, call.Cancellation);
+        Copy copy = await CopyAsync(bucket, (noted.Segment, settings.Secret), origin, (0, source.Size), algorithm, call.Cancellation);
+        ObjectEntry entry = settings.EntryOf(copy.Segment, copy.ETag, (algorithm, copy.Checksum), time.GetUtcNow());
+        entry = await protocol.CommitAsync(bucket, key, entry, noted, condition, call.Cancellation);
         call.Outcome.Add(key, entry);
         XElement document = S3Xml.Element(
             "CopyObjectResult",

@@ -100,6 +100,15 @@ internal sealed class ObjectReads(BucketIndex index, ObjectData data, ObjectEncr
         }
     }
 
+    /// <summary>Fails as a HEAD of the object without further headers would fail.</summary>
+    /// <exception cref="S3Exception">There is no such object, or the caller cannot read it.</exception>
+    internal async Task ExpectReadableAsync(BucketRecord bucket, string key, CancellationToken cancellation)
+    {
+        BucketIndex.CheckLength(key);
+        ObjectEntry entry = await ObjectLookup.OpenAsync(index, bucket, key, null, cancellation, hasContent: false);
+        await encryption.OpenWithoutCustomerKeyAsync(entry.Encryption, cancellation);
+    }
+
     private async ValueTask WriteReplicationAsync(S3Call call, BucketRecord bucket, string key, ObjectEntry entry)
     {
         if (await ReplicationStatus.OfAsync(index, bucket, key, entry, call.Cancellation) is { } status)

@@ -1,4 +1,3 @@
-using System.Text;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -9,8 +8,6 @@ namespace Storage.S3.Protocol;
 /// Signed and presigned requests, forms and visits to websites all pass here.</summary>
 internal sealed class OperationDispatcher(BucketStore buckets, OperationHandlers handlers)
 {
-    private const int LongestKey = 1024;
-
     /// <summary>Serves a request, if its caller may.</summary>
     /// <exception cref="S3Exception">It is refused, or has failed.</exception>
     internal async Task ServeAsync(S3Call call)
@@ -24,16 +21,22 @@ internal sealed class OperationDispatcher(BucketStore buckets, OperationHandlers
 
         call.Outcome.Access = call.Access;
         call = await WithFactsAsync(row, call);
+        if (row.JudgedBy == JudgedBy.Handler)
+        {
+            await row.Serve(handlers, call, null!, call.Access.Key);
+            return;
+        }
+
         await buckets.UseAsync(call, call.Access, bucket =>
             row.JudgedBy == JudgedBy.Upload ? ContinueUploadAsync(call, bucket) : RunAsync(call, bucket)
         );
     }
 
-    /// <summary>Serves a request that was judged already.</summary>
-    internal async Task RunAsync(S3Call call, BucketRecord bucket)
+    // Serves a request that was judged already.
+    private async Task RunAsync(S3Call call, BucketRecord bucket)
     {
         ServedOperation row = OperationTable.Of(call.Action);
-        ExpectKey(call);
+        BucketIndex.CheckLength(call.Access.Key);
         bucket.TakesCopies = row.Scope == S3Scope.Key && Need.IsReplica(call.Access);
         await row.Serve(handlers, call, bucket, call.Access.Key);
         if (row.Scope == S3Scope.Key)
@@ -64,14 +67,6 @@ internal sealed class OperationDispatcher(BucketStore buckets, OperationHandlers
         return ReferenceEquals(access, call.Access) ? call : call with { Access = access };
     }
 
-    private static void ExpectKey(S3Call call)
-    {
-        if (Encoding.UTF8.GetByteCount(call.Access.Key) > LongestKey)
-        {
-            throw new S3Exception(S3Error.KeyTooLong);
-        }
-    }
-
     private async Task ServeAccountAsync(ServedOperation row, S3Call call)
     {
         // Anybody may list the buckets of nobody: load balancers ask for that to see whether the gateway lives.
@@ -87,7 +82,7 @@ internal sealed class OperationDispatcher(BucketStore buckets, OperationHandlers
 
     private async Task ContinueUploadAsync(S3Call call, BucketRecord bucket)
     {
-        ExpectKey(call);
+        BucketIndex.CheckLength(call.Access.Key);
         call = await handlers.Multipart.WithUploadAsync(call, bucket);
         call.Access.Expect(bucket);
         await RunAsync(call, bucket);

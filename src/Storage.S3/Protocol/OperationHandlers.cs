@@ -9,33 +9,35 @@ using Storage.S3.Settings;
 namespace Storage.S3.Protocol;
 
 /// <summary>The parts of a gateway that the rows of <see cref="OperationTable"/> hand their requests to.</summary>
-internal sealed class OperationHandlers
+internal sealed class OperationHandlers(ObjectStack stack, ICallerDirectory callers, ITopics topics)
 {
-    internal required BucketRequests Buckets { get; init; }
+    internal BucketRequests Buckets { get; } = new(stack.Buckets, stack.Quotas, stack.Options);
 
-    internal required ListRequests Lists { get; init; }
+    internal ListRequests Lists { get; } = new(stack.IndexPool);
 
-    internal required SettingRequests Settings { get; init; }
+    internal SettingRequests Settings { get; } = new(stack.Buckets, stack.Classes, stack.Options.Region);
 
-    internal required AccessRequests Access { get; init; }
+    internal AccessRequests Access { get; } = new(stack.Buckets, callers);
 
-    internal required LoggingRequests Logging { get; init; }
+    internal LoggingRequests Logging { get; } = new(stack.Buckets, stack.Options.Region);
 
-    internal required InventoryRequests Inventories { get; init; }
+    internal InventoryRequests Inventories { get; } = new(stack.Buckets, callers);
 
-    internal required NotificationRequests Notifications { get; init; }
+    internal NotificationRequests Notifications { get; } = new(stack.Buckets, topics);
 
-    internal required ReplicationRequests Replication { get; init; }
+    internal ReplicationRequests Replication { get; } = new(stack.Buckets, new RemoteStores(stack.IndexPool), callers, stack.Time);
 
-    internal required ObjectRequests Objects { get; init; }
+    internal PutHandler Put { get; } = stack.Put;
 
-    internal required ObjectReads Reads { get; init; }
+    internal ObjectRequests Objects { get; } = new(stack.Changes, stack.Encryption, stack.Time);
 
-    internal required ObjectCopies Copies { get; init; }
+    internal ObjectReads Reads { get; } = new(stack.Index, stack.Data, stack.Encryption);
 
-    internal required ObjectAcls Acls { get; init; }
+    internal ObjectCopies Copies { get; } = stack.Copies;
 
-    internal required MultiDelete MultiDelete { get; init; }
+    internal ObjectAcls Acls { get; } = new(stack.Changes);
 
-    internal required MultipartRequests Multipart { get; init; }
+    internal MultiDelete MultiDelete { get; } = new(stack.Changes);
+
+    internal MultipartRequests Multipart { get; } = new(stack.Uploads, stack.Index, stack.Copies, stack.Data, stack.Encryption, stack.Classes, stack.Time);
 }

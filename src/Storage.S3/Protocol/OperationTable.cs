@@ -411,10 +411,11 @@ internal static class OperationTable
             Key,
             "",
             [Permission.PutObject, .. Need.OfNewObject, Need.OfCondition, s_replica],
-            (h, call, bucket, key) => h.Objects.PutAsync(call, bucket, key),
+            (h, call, _, _) => h.Put.ServeAsync(call),
             headers: $"{s_body} {Meta} {Write} {Traits} {Lists}"
         ) with
         {
+            JudgedBy = JudgedBy.Handler,
             CreatesObject = true,
         },
         // A form becomes a PutObject before it is looked up here (FormRequests); this row gets what is no form.

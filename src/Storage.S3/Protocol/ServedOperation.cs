@@ -28,12 +28,15 @@ internal enum JudgedBy
 
     /// <summary>The request's document: each key in it is judged as a request of its own.</summary>
     EachKey,
+
+    /// <summary>The bucket's record, which the handler opens itself as its first step.</summary>
+    Handler,
 }
 
 /// <summary>Serves a request that was allowed.</summary>
 /// <param name="handlers">The gateway's parts.</param>
 /// <param name="call">The request.</param>
-/// <param name="bucket">Its bucket; null for the operations that are judged by the account.</param>
+/// <param name="bucket">Its bucket; null for the operations that are judged by the account or by their handler.</param>
 /// <param name="key">Its key, or empty.</param>
 internal delegate Task Handler(OperationHandlers handlers, S3Call call, BucketRecord bucket, string key);
 

@@ -1,4 +1,3 @@
-using Microsoft.AspNetCore.Http;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Encryption;
@@ -22,7 +21,7 @@ internal sealed class ReplicaRights(Caller caller, BucketRecord target, string k
         new("s3:GetObjectVersionForReplication", PermissionScope.Object),
     ];
 
-    private readonly HttpRequest _request = RequestOf(written);
+    private readonly Dictionary<string, string?> _headers = HeadersOf(written);
 
     /// <summary>See <see cref="RequestFacts.IsAboutPrefix"/>.</summary>
     internal bool IsAboutPrefix { get; init; }
@@ -40,7 +39,7 @@ internal sealed class ReplicaRights(Caller caller, BucketRecord target, string k
     internal static void ExpectReadable(BucketRecord source, string key, ObjectEntry entry, bool keepsOwner)
     {
         var owner = new Caller(source.Owner);
-        var facts = new RequestFacts(owner, RequestOf(null), entry);
+        var facts = new RequestFacts(owner, null, entry) { Headers = HeadersOf(null) };
         Verdict[] verdicts = [.. Reading.Select(one => Authorizer.Judge(owner, one, source, key, entry, facts))];
         if (!entry.IsMarker && (verdicts.Contains(Verdict.Denied) || !(keepsOwner || verdicts.Any(IsAllowed))))
         {
@@ -71,7 +70,7 @@ internal sealed class ReplicaRights(Caller caller, BucketRecord target, string k
 
     private bool Allows(Permission ordinary, Permission replicating, ObjectEntry? there)
     {
-        var facts = new RequestFacts(caller, _request, there) { IsAboutPrefix = IsAboutPrefix };
+        var facts = new RequestFacts(caller, null, there) { Headers = _headers, IsAboutPrefix = IsAboutPrefix };
         Verdict[] verdicts =
         [
             Authorizer.Judge(caller, ordinary, target, key, there, facts),
@@ -83,29 +82,28 @@ internal sealed class ReplicaRights(Caller caller, BucketRecord target, string k
     private static bool IsAllowed(Verdict verdict) => verdict is Verdict.Allowed or Verdict.AllowedByList;
 
     // What conditions of policies see: the PUT that would make the copy. Nothing leaves the cluster, so it is secure.
-    private static HttpRequest RequestOf(ObjectEntry? written)
+    private static Dictionary<string, string?> HeadersOf(ObjectEntry? written)
     {
-        HttpRequest request = new DefaultHttpContext().Request;
-        request.IsHttps = true;
+        var headers = new Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase);
         if (written is not null)
         {
-            request.Headers[ObjectTags.Header] = written.Tags;
+            headers[ObjectTags.Header] = written.Tags;
             foreach ((string name, string? value) in ObjectEncryption.HeadersOf(written.Encryption))
             {
-                request.Headers[name] = value;
+                headers[name] = value;
             }
 
             foreach ((string name, string value) in ObjectLock.HeadersOf(written))
             {
-                request.Headers[name] = value;
+                headers[name] = value;
             }
 
             if (AccessList.Read(written.Acl, written.Owner).IsPublic)
             {
-                request.Headers["x-amz-acl"] = "public-read";
+                headers["x-amz-acl"] = "public-read";
             }
         }
 
-        return request;
+        return headers;
     }
 }

@@ -2,7 +2,6 @@ using System.Xml.Linq;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
-using Storage.S3.Iam;
 using Storage.S3.Protocol;
 using Storage.S3.Settings;
 
@@ -12,7 +11,7 @@ namespace Storage.S3.Replication;
 internal sealed class ReplicationRequests(
     BucketStore buckets,
     RemoteStores remotes,
-    CallerStore callers,
+    ICallerDirectory callers,
     TimeProvider time
 )
 {

@@ -1,15 +1,14 @@
-using System.Xml.Linq;
-using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
-using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
+using Storage.S3.Iam;
+using Storage.S3.Kms;
 using Storage.S3.Objects;
 using Storage.S3.Protocol;
 using Storage.S3.Replication;
+using Storage.S3.Sns;
 
 namespace Storage.S3.Users;
 
@@ -20,7 +19,7 @@ public sealed record OwnedBucket(string Name, string Owner, DateTimeOffset Creat
 public sealed record ListedObject(string Key, long? Size, string Modified);
 
 /// <summary>
-/// Buckets for who holds the cluster's own rights, and so needs no key. Requests run through a gateway's code in the
+/// Buckets for an operator, who has the cluster's own rights and needs no key. Requests are made in the
 /// owner's name: locks, policies, quotas and versions apply. What is refused is an <see cref="IOException"/> with S3's
 /// message, a <see cref="FileNotFoundException"/> for status 404. Safe for concurrent use.
 /// </summary>
@@ -30,7 +29,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
 
     private static readonly S3Options s_options = new() { MemoryBytes = 32 << 20 };
 
-    private readonly S3Gateway _gateway = new(client, s_options, time, logger);
+    private readonly OwnerRequests _requests = NewRequests(client, time, logger);
     private readonly Pool _index = Pool.OfIndex(client, s_options);
 
     /// <summary>The users of S3.</summary>
@@ -169,41 +168,28 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
 
     /// <summary>Makes a bucket, unless its owner has it.</summary>
     public Task CreateAsync(OwnedBucket bucket, CancellationToken cancellation) =>
-        AskAsync(Request(HttpMethods.Put, bucket, "", cancellation));
+        _requests.CreateBucketAsync(bucket, cancellation);
 
     /// <summary>Removes an object, or with an empty key an empty bucket.</summary>
     public Task RemoveAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
-        AskAsync(Request(HttpMethods.Delete, bucket, key, cancellation));
+        key.Length == 0 ? _requests.RemoveBucketAsync(bucket, cancellation) : _requests.RemoveObjectAsync(bucket, key, cancellation);
 
     /// <summary>Stores an object of up to 5 GiB.</summary>
     public Task PutAsync(OwnedBucket bucket, string key, Stream content, long length, CancellationToken cancellation)
     {
         ArgumentException.ThrowIfNullOrEmpty(key);
-        HttpContext call = Request(HttpMethods.Put, bucket, key, cancellation);
-        (call.Request.Body, call.Request.ContentLength) = (content, length);
-        return AskAsync(call);
+        return _requests.PutAsync(bucket, key, content, length, cancellation);
     }
 
-    /// <summary>Reads an object. If that fails halfway, the stream has got something else at its end.</summary>
+    /// <summary>Reads an object. If that fails halfway, the stream has only a part of it.</summary>
     /// <param name="bucket">Its bucket.</param>
     /// <param name="key">Its key.</param>
     /// <param name="open">Called once it is found; returns where it goes.</param>
     /// <param name="cancellation">Gives up.</param>
-    public async Task GetAsync(OwnedBucket bucket, string key, Func<Stream> open, CancellationToken cancellation)
+    public Task GetAsync(OwnedBucket bucket, string key, Func<Stream> open, CancellationToken cancellation)
     {
         ArgumentException.ThrowIfNullOrEmpty(key);
-        HttpContext head = Request(HttpMethods.Head, bucket, key, cancellation),
-            call = Request(HttpMethods.Get, bucket, key, cancellation);
-        await AskAsync(head);
-        call.Request.Headers.IfMatch = head.Response.Headers.ETag;
-        call.Response.Body = open();
-        await _gateway.HandleAsync(call);
-        await call.Response.CompleteAsync();
-        cancellation.ThrowIfCancellationRequested();
-        if (call.Response.StatusCode != StatusCodes.Status200OK)
-        {
-            throw new IOException($"'{key}' was not read to its end: status {call.Response.StatusCode}");
-        }
+        return _requests.GetAsync(bucket, key, open, cancellation);
     }
 
     /// <summary>Up to 1000 folders and objects that begin with a prefix, and where to go on if there are
@@ -215,24 +201,13 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         CancellationToken cancellation
     )
     {
-        HttpContext call = Request(HttpMethods.Get, bucket, "", cancellation);
-        call.Request.QueryString = new QueryString("?delimiter=%2F&encoding-type=url")
-            .Add("prefix", prefix)
-            .Add("marker", after);
-        XElement page = (await AskAsync(call))!;
-        XNamespace s3 = page.Name.Namespace;
+        ListingPage page = await _requests.ListAsync(bucket, prefix, after, cancellation);
         List<ListedObject> entries =
         [
-            .. page.Elements(s3 + "CommonPrefixes")
-                .Select(folder => new ListedObject(S3Uri.Decode(folder.Value), null, "")),
-            .. page.Elements(s3 + "Contents")
-                .Select(one => new ListedObject(
-                    S3Uri.Decode(one.Element(s3 + "Key")!.Value),
-                    (long)one.Element(s3 + "Size")!,
-                    one.Element(s3 + "LastModified")!.Value
-                )),
+            .. page.Prefixes.Select(folder => new ListedObject(folder, null, "")),
+            .. page.Objects.Select(one => new ListedObject(one.Key, one.Entry.Size, S3Xml.Time(one.Entry.ModifiedUnixMilliseconds))),
         ];
-        return (entries, page.Element(s3 + "NextMarker") is { } next ? S3Uri.Decode(next.Value) : null);
+        return (entries, page.More ? page.Last : null);
     }
 
     /// <summary>How far each replicated bucket is.</summary>
@@ -256,56 +231,16 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     private static OwnedBucket Describe(BucketRecord bucket) =>
         new(bucket.Name, bucket.Owner, DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds));
 
-    private static DefaultHttpContext Request(
-        string method,
-        OwnedBucket bucket,
-        string key,
-        CancellationToken cancellation
-    )
+    // Nothing runs in the background here. Gateways find the events and the changes to replicate in the work lists.
+    private static OwnerRequests NewRequests(IObjectClient client, TimeProvider time, ILogger logger)
     {
-        if (bucket.Name.Length == 0 || bucket.Name.AsSpan().ContainsAny('/', ':'))
-        {
-            throw new IOException(
-                $"'{bucket.Name}' is no name of a bucket",
-                new S3Exception(S3Error.InvalidBucketName)
-            );
-        }
-
-        var call = new DefaultHttpContext { RequestAborted = cancellation };
-        call.Features.Set(new Caller(bucket.Owner));
-        IHttpRequestFeature request = call.Features.GetRequiredFeature<IHttpRequestFeature>();
-        request.Method = method;
-        request.Path = request.RawTarget = S3Uri.Encode($"/{bucket.Name}/{key}", keepSlash: true);
-        request.Headers.Host = "localhost";
-        request.Headers.ContentLength = 0;
-        if (method != HttpMethods.Put || key.Length > 0)
-        {
-            request.Headers["x-amz-expected-bucket-owner"] = bucket.Owner;
-        }
-
-        return call;
+        var iam = new IamService(client, s_options, time);
+        var sns = new SnsService(Pool.OfIndex(client, s_options), iam, s_options, time, logger);
+        var kms = new KeyService(client, s_options, time);
+        return new OwnerRequests(new ObjectStack(client, iam.Users, kms, sns, s_options, time, logger));
     }
 
     private async Task<BucketRecord> ReadAsync(string name, CancellationToken cancellation) =>
         (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket
         ?? throw new FileNotFoundException($"there is no bucket '{name}'");
-
-    private async Task<XElement?> AskAsync(HttpContext call)
-    {
-        using var answer = new MemoryStream();
-        call.Response.Body = answer;
-        await _gateway.HandleAsync(call);
-        await call.Response.CompleteAsync();
-        call.RequestAborted.ThrowIfCancellationRequested();
-        XElement? xml = answer.Length == 0 ? null : XElement.Load(new MemoryStream(answer.ToArray()));
-        string message = xml?.Element("Message")?.Value
-            ?? $"{S3Uri.DecodedPath(call.Request)}: status {call.Response.StatusCode}";
-        var error = new S3Error(xml?.Element("Code")?.Value ?? "", call.Response.StatusCode, message);
-        return call.Response.StatusCode switch
-        {
-            < 300 => xml,
-            404 => throw new FileNotFoundException(message),
-            _ => throw new IOException(message, new S3Exception(error)),
-        };
-    }
 }

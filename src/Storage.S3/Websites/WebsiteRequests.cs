@@ -1,10 +1,10 @@
 using System.Net;
 using System.Text;
-using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http;
 using Storage.S3.Access;
 using Storage.S3.Authentication;
 using Storage.S3.Buckets;
+using Storage.S3.Objects;
 using Storage.S3.Protocol;
 
 namespace Storage.S3.Websites;
@@ -14,7 +14,8 @@ namespace Storage.S3.Websites;
 /// <param name="buckets">Finds the buckets.</param>
 /// <param name="lists">For the requests that it makes of these.</param>
 /// <param name="dispatcher">Serves those requests.</param>
-internal sealed class WebsiteRequests(BucketStore buckets, AccessListRequest lists, OperationDispatcher dispatcher)
+/// <param name="reads">Tells whether a folder has an index page.</param>
+internal sealed class WebsiteRequests(BucketStore buckets, AccessListRequest lists, OperationDispatcher dispatcher, ObjectReads reads)
 {
     internal async Task HandleAsync(HttpContext context, string bucketName, string path, RequestOutcome outcome)
     {
@@ -126,26 +127,19 @@ internal sealed class WebsiteRequests(BucketStore buckets, AccessListRequest lis
     private async Task GetAsync(HttpContext context, string bucketName, string key, RequestOutcome outcome)
     {
         S3Action action = HttpMethods.IsHead(context.Request.Method) ? S3Action.HeadObject : S3Action.GetObject;
-        var unsigned = new AuthenticatedRequest("", PayloadMode.Unsigned, "", [], "", "", "");
-        using var body = new PayloadReader(Stream.Null, unsigned, 0, "", null);
+        using var body = PayloadReader.Unsigned(Stream.Null, 0);
         var call = new S3Call(action, context, Caller.Anonymous, body, lists, outcome) { IsOfWebsite = true };
         await dispatcher.ServeAsync(call.To(bucketName, key));
     }
 
     private async ValueTask<bool> ExistsAsync(HttpContext context, string bucketName, string key)
     {
-        var look = new DefaultHttpContext { RequestAborted = context.RequestAborted };
-        look.Request.Method = HttpMethods.Head;
-
-        // What conditions of policies ask of a visitor, so that the answer tells no more than a visit would.
-        look.Request.Scheme = context.Request.Scheme;
-        look.Request.Headers.Referer = context.Request.Headers.Referer;
-        look.Request.Headers.UserAgent = context.Request.Headers.UserAgent;
-        look.Connection.RemoteIpAddress = context.Connection.RemoteIpAddress;
-        look.Features.Set(context.Features.Get<ITlsHandshakeFeature>());
+        // Policies judge the visitor's own request, so that the answer tells no more than a visit would.
+        var access = new BucketAccess(Caller.Anonymous, S3Action.HeadObject, bucketName, key) { Request = context.Request };
+        CancellationToken cancellation = context.RequestAborted;
         try
         {
-            await GetAsync(look, bucketName, key, new RequestOutcome());
+            await buckets.UseAsync(access, bucket => reads.ExpectReadableAsync(bucket, key, cancellation), () => true, cancellation);
             return true;
         }
         catch (S3Exception)

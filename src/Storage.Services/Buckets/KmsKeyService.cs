@@ -1,6 +1,6 @@
 using System.Globalization;
 using Storage.Contracts;
-using Storage.S3.Encryption;
+using Storage.S3.Kms;
 using Storage.S3.Users;
 
 namespace Storage.Services;

@@ -3,12 +3,12 @@ using System.Security.Cryptography;
 using System.Text;
 using Storage.Client;
 using Storage.Messaging;
-using Storage.S3.Access;
 using Storage.S3.Backend;
+using Storage.S3.Encryption;
 using Storage.S3.Protocol;
 using Storage.S3.Users;
 
-namespace Storage.S3.Encryption;
+namespace Storage.S3.Kms;
 
 /// <summary>A key of the key service, without its secrets.</summary>
 /// <param name="Id">What requests and buckets name it by.</param>
@@ -18,20 +18,14 @@ namespace Storage.S3.Encryption;
 public sealed record ServiceKey(string Id, DateTimeOffset Created, bool IsEnabled, int Version);
 
 /// <summary>
-/// Keys of server-side encryption with a key service (SSE-KMS): entries of the omap object <c>kms</c> in the pool of
+/// The entry point of KMS, which has the keys of server-side encryption (SSE-KMS): entries of the omap object <c>kms</c> in the pool of
 /// indexes. Rotating a key gives it another secret; the earlier ones stay, for what was encrypted with them. Gateways
 /// remember a key for 10 seconds.
 /// </summary>
-public sealed class KeyService
+public sealed class KeyService : IEncryptionKeys
 {
-    /// <summary>The key of who names none, made when it is first needed.</summary>
+    /// <summary>Requests that name no key use this one. It is made when it is first needed.</summary>
     internal const string DefaultKey = "aws/s3";
-
-    /// <summary>What policies call reading with a key.</summary>
-    internal const string Decrypt = "kms:Decrypt";
-
-    /// <summary>What policies call writing with a key.</summary>
-    internal const string GenerateDataKey = "kms:GenerateDataKey";
 
     private const string Container = "kms";
     private const int LongestId = 128;
@@ -39,21 +33,19 @@ public sealed class KeyService
     private static readonly TimeSpan s_life = TimeSpan.FromSeconds(10);
     private readonly Pool _pool;
     private readonly TimeProvider _time;
-    private readonly string _region;
     private readonly ConcurrentDictionary<string, (EncryptionKeyRecord Key, long Since)> _remembered = new(
         StringComparer.Ordinal
     );
 
     /// <summary>Opens the keys of a cluster.</summary>
     /// <param name="client">A client that may be called from any thread.</param>
-    /// <param name="options">The index pool's name, and the region.</param>
+    /// <param name="options">The index pool's name.</param>
     /// <param name="time">The clock.</param>
     public KeyService(IObjectClient client, S3Options options, TimeProvider time)
     {
         ArgumentNullException.ThrowIfNull(options);
         _pool = Pool.OfIndex(client, options);
         _time = time;
-        _region = options.Region;
     }
 
     /// <summary>Makes a key.</summary>
@@ -126,12 +118,7 @@ public sealed class KeyService
     public ValueTask<ServiceKey> EnableAsync(string id, bool isEnabled, CancellationToken cancellation) =>
         ChangeAsync(id, key => key with { IsDisabled = !isEnabled }, cancellation);
 
-    /// <summary>The key that new data is to be encrypted with.</summary>
-    /// <param name="id">Its id or ARN; null for the default one.</param>
-    /// <param name="cancellation">Gives up.</param>
-    /// <param name="readsAnew">Whether a rotation of the last 10 seconds counts too.</param>
-    /// <exception cref="S3Exception">There is no such key, or it is disabled.</exception>
-    internal async ValueTask<Protection> OfNewAsync(string? id, CancellationToken cancellation, bool readsAnew = false)
+    async ValueTask<Protection> IEncryptionKeys.OfNewAsync(string? id, bool readsAnew, CancellationToken cancellation)
     {
         id = string.IsNullOrEmpty(id) ? DefaultKey : KeyNames.IdOf(id);
         EncryptionKeyRecord? key = await FindAsync(id, cancellation, readsAnew ? int.MaxValue : 1);
@@ -151,32 +138,8 @@ public sealed class KeyService
         return new Protection(new EncryptionRecord(null, id, version), SecretOf(key, version));
     }
 
-    /// <summary>The secret that data was encrypted with.</summary>
-    /// <exception cref="S3Exception">There is no such key, or it is disabled.</exception>
-    internal async ValueTask<byte[]> OpenAsync(EncryptionRecord kind, CancellationToken cancellation) =>
+    async ValueTask<byte[]> IEncryptionKeys.OpenAsync(EncryptionRecord kind, CancellationToken cancellation) =>
         SecretOf(await FindAsync(kind.KeyId!, cancellation, kind.KeyVersion), kind.KeyVersion);
-
-    /// <summary>Refuses a request whose caller is denied the use of a key. Keys have no policies of their own and serve
-    /// every account, so the use needs no Allow.</summary>
-    /// <param name="call">The request.</param>
-    /// <param name="action"><see cref="Decrypt"/> or <see cref="GenerateDataKey"/>.</param>
-    /// <param name="kind">How the data is encrypted; nothing is refused unless it names a key.</param>
-    /// <exception cref="S3Exception">A policy denies it.</exception>
-    internal void ExpectUse(S3Call call, string action, EncryptionRecord? kind)
-    {
-        if (kind?.KeyId is not { } id)
-        {
-            return;
-        }
-
-        string key = $"{KeyNames.ArnPrefix}{_region}:{call.Owner}:key/{id}";
-        if (
-            Authorizer.Denies(new PolicyQuestion(call.Caller, action, key, new RequestFacts(call.Caller, call.Request)))
-        )
-        {
-            throw new S3Exception(S3Error.AccessDenied, $"Access Denied: a policy denies {action} on {key}.");
-        }
-    }
 
     private static byte[] SecretOf(EncryptionKeyRecord? key, int version) =>
         key is null || version > key.Secrets.Length ? throw new S3Exception(S3Error.KeyNotFound)

@@ -1,8 +1,9 @@
 using System.Text.Json;
 using Microsoft.IdentityModel.JsonWebTokens;
 using Microsoft.IdentityModel.Tokens;
+using Storage.S3.Iam;
 
-namespace Storage.S3.Iam;
+namespace Storage.S3.Sts;
 
 /// <summary>Somebody whom a provider vouches for.</summary>
 /// <param name="Provider">The provider.</param>

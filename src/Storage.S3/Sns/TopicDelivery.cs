@@ -2,7 +2,7 @@ using System.Text.Json;
 using Storage.S3.Access;
 using Storage.S3.Protocol;
 
-namespace Storage.S3.Events;
+namespace Storage.S3.Sns;
 
 /// <summary>Whether a topic takes the events of a bucket. That is asked when a rule is set and again before an event is
 /// sent, so a topic's owner can take the right back.</summary>
@@ -24,7 +24,7 @@ internal sealed class TopicDelivery(TopicArn arn, Topic? topic)
             && Authorizer.Allows(Question(new Caller(owner), bucket, owner, region), arn.Account, _policy)
         );
 
-    /// <summary>Whether the topic takes an event that <see cref="EventRecord"/> wrote.</summary>
+    /// <summary>Whether the topic takes an event that <see cref="Events.EventRecord"/> wrote.</summary>
     internal bool Takes(byte[] queued)
     {
         try

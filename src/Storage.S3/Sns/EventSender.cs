@@ -4,7 +4,7 @@ using Microsoft.Extensions.Logging;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 
-namespace Storage.S3.Events;
+namespace Storage.S3.Sns;
 
 /// <summary>
 /// Calls the addresses of topics with the events in their queues, one after the other, and one gateway at a time. An

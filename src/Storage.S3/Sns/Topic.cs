@@ -6,7 +6,7 @@ using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Iam;
 
-namespace Storage.S3.Events;
+namespace Storage.S3.Sns;
 
 /// <summary>Where notifications go.</summary>
 internal sealed record Topic : IVersioned

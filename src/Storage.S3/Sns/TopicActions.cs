@@ -3,7 +3,7 @@ using Storage.S3.Access;
 using Storage.S3.Iam;
 using Storage.S3.Protocol;
 
-namespace Storage.S3.Events;
+namespace Storage.S3.Sns;
 
 /// <summary>The part of SNS that notifications of buckets need: topics, each with an address to call.</summary>
 internal sealed class TopicActions(

@@ -3,8 +3,9 @@ using System.Text;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.S3.Backend;
+using Storage.S3.Buckets;
 
-namespace Storage.S3.Events;
+namespace Storage.S3.Sns;
 
 /// <summary>An event that waits.</summary>
 /// <param name="Name">Its place in the queue.</param>
@@ -23,7 +24,7 @@ internal readonly record struct QueuedEvent(byte[] Name, byte[] Text)
 /// <c>TICKS:RANDOM</c>. The object is there only while it has some.</summary>
 internal sealed class EventQueue(Pool pool, string topic)
 {
-    internal const string Prefix = "events.";
+    internal const string Prefix = WorkLists.EventQueuePrefix;
 
     private const int PageSize = 100;
 

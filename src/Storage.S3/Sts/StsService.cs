@@ -2,27 +2,20 @@ using System.Security.Cryptography;
 using System.Xml.Linq;
 using Storage.S3.Access;
 using Storage.S3.Backend;
+using Storage.S3.Iam;
 using Storage.S3.Protocol;
-using Storage.S3.Users;
 
-namespace Storage.S3.Iam;
+namespace Storage.S3.Sts;
 
-/// <summary>STS: temporary credentials, and who a caller is.</summary>
-internal sealed class SessionActions(
-    UserStore users,
-    IdentityStore identities,
-    SessionTokens tokens,
-    WebTokens webTokens,
-    TimeProvider time
-) : IIamActions
+/// <summary>The entry point of STS: temporary credentials, and who a caller is.</summary>
+internal sealed class StsService(IamService iam, S3Options options, TimeProvider time) : IIamActions
 {
-    /// <summary>Seconds that temporary credentials last at most.</summary>
-    internal const int LongestSession = 129_600;
-
     private const int ShortestSession = 900;
 
     // A role's session that takes a role gets no longer one, whatever that role allows.
     private const int LongestChainedSession = 3600;
+
+    private readonly WebTokens _webTokens = new(iam.Providers, new AllowedAddresses(options.IdentityProviders), time);
 
     public string Service => "sts";
 
@@ -57,7 +50,7 @@ internal sealed class SessionActions(
             Account = caller.Account,
             User = caller.Identity?.Id,
         };
-        return [await GrantAsync(call, grant, call.Number("DurationSeconds", ShortestSession, LongestSession, 43_200))];
+        return [await GrantAsync(call, grant, call.Number("DurationSeconds", ShortestSession, SessionGrant.LongestSession, 43_200))];
     }
 
     private static (string Account, string Name) RoleOf(string arn) =>
@@ -69,7 +62,7 @@ internal sealed class SessionActions(
     private async ValueTask<object[]> AssumeByTokenAsync(IamCall call)
     {
         string account = RoleOf(call.Need("RoleArn")).Account;
-        WebIdentity who = await webTokens.CheckAsync(
+        WebIdentity who = await _webTokens.CheckAsync(
             account,
             call.Need("WebIdentityToken", IamRequests.LargestForm),
             call.Cancellation
@@ -91,7 +84,7 @@ internal sealed class SessionActions(
         string arn = call.Need("RoleArn");
         string session = call.NeedName("RoleSessionName", 64);
         (string account, string name) = RoleOf(arn);
-        Identity? role = await identities.TryFindAsync(account, IdentityKind.Role, name, call.Cancellation);
+        Identity? role = await iam.Identities.TryFindAsync(account, IdentityKind.Role, name, call.Cancellation);
         call = call.Knowing("sts:rolesessionname", session).Knowing("sts:externalid", call.Value("ExternalId"));
         if (role is null || role.ArnIn(account) != arn || !IsTrusted(who?.Claims))
         {
@@ -155,7 +148,7 @@ internal sealed class SessionActions(
     private async ValueTask<XElement> GrantAsync(IamCall call, SessionGrant grant, int seconds)
     {
         DateTimeOffset now = time.GetUtcNow();
-        S3User owner = await users.FindAsync(grant.Account, call.Cancellation)
+        S3User owner = await iam.Users.FindAsync(grant.Account, call.Cancellation)
             ?? throw IamException.Denied($"sts:{call.Action} for an account that was removed");
         grant = grant with
         {
@@ -169,7 +162,7 @@ internal sealed class SessionActions(
             "Credentials",
             new XElement("AccessKeyId", grant.AccessKey),
             new XElement("SecretAccessKey", grant.Secret),
-            new XElement("SessionToken", await tokens.WriteAsync(grant, call.Cancellation)),
+            new XElement("SessionToken", await iam.Tokens.WriteAsync(grant, call.Cancellation)),
             new XElement("Expiration", IamCall.Time(grant.ExpiresUnixSeconds * 1000))
         );
     }

@@ -1,0 +1,69 @@
+using Microsoft.Extensions.Logging;
+using Storage.S3.Access;
+using Storage.S3.Backend;
+using Storage.S3.Buckets;
+using Storage.S3.Inventory;
+using Storage.S3.Lifecycle;
+using Storage.S3.Metering;
+using Storage.S3.Objects;
+using Storage.S3.Replication;
+
+namespace Storage.S3;
+
+/// <summary>Creates and runs a gateway's work on buckets that no client waits for.</summary>
+internal sealed class BackgroundWork
+{
+    private readonly ObjectStack _stack;
+    private readonly LifecycleRunner _lifecycle;
+    private readonly IBucketChore[] _reports;
+    private readonly BucketRounds _rounds;
+    private readonly PendingCounts _counts;
+
+    internal BackgroundWork(ObjectStack stack, ICallerDirectory callers, ILogger logger)
+    {
+        (Pool pool, TimeProvider time) = (stack.IndexPool, stack.Time);
+        _stack = stack;
+        var mover = new ObjectMover(stack.Index, stack.Data, time);
+        _lifecycle = new LifecycleRunner(pool, stack.Changes, stack.Uploads, mover, stack.Classes, time, logger);
+        _reports = [new InventoryWriter(pool, stack.Buckets, callers, stack.Put.StoreReportAsync, time), new SizeMeter(pool, time)];
+        _rounds = new BucketRounds(pool, stack.Options, time, logger);
+        _counts = new PendingCounts(pool, time, logger);
+        Meter = new RequestMeter(pool, time, logger);
+        Garbage = new GarbageCollector(pool, stack.Data.Pool, stack.Options, time, logger) { Changed = stack.Index.ChangedShards };
+        Replicator = new Replicator(
+            pool,
+            stack.Index,
+            new LocalReplicas(stack.Buckets, stack.Index, stack.Copies, stack.Data, stack.Secret, stack.Encryption, time),
+            new RemoteReplicas(new RemoteStores(pool), stack.Data, stack.Secret, time),
+            time,
+            logger
+        );
+        stack.Index.Logged = Replicator.Wake;
+    }
+
+    internal RequestMeter Meter { get; }
+
+    internal GarbageCollector Garbage { get; }
+
+    internal Replicator Replicator { get; }
+
+    /// <summary>Does all of it, round after round, until it is told to end.</summary>
+    internal Task RunAsync(CancellationToken cancellation) =>
+        Task.WhenAll(
+            Garbage.RunAsync(_stack.Options.GarbageInterval, cancellation),
+            _rounds.RunAsync([_lifecycle, .. _reports], cancellation),
+            _counts.RunAsync(cancellation),
+            Meter.RunAsync(cancellation),
+            Replicator.RunAsync(cancellation),
+            _stack.Log.RunAsync(cancellation)
+        );
+
+    internal ValueTask RunLifecycleOnceAsync(CancellationToken cancellation) => _rounds.RunOnceAsync([_lifecycle], cancellation);
+
+    /// <summary>Writes inventories and usage once; not beside <see cref="RunAsync"/>.</summary>
+    internal async ValueTask ReportOnceAsync(CancellationToken cancellation)
+    {
+        await _rounds.RunOnceAsync(_reports, cancellation);
+        await Meter.WriteAsync(cancellation);
+    }
+}

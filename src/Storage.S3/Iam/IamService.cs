@@ -1,0 +1,42 @@
+using Storage.Client;
+using Storage.S3.Access;
+using Storage.S3.Backend;
+using Storage.S3.Users;
+
+namespace Storage.S3.Iam;
+
+/// <summary>The entry point of IAM: the users, groups, roles and identity providers of accounts, with their keys and
+/// policies. It also says who has sent a request.</summary>
+internal sealed class IamService : IIamActions
+{
+    private readonly IIamActions[] _parts;
+
+    internal IamService(IObjectClient client, S3Options options, TimeProvider time)
+    {
+        var pool = Pool.OfIndex(client, options);
+        Users = new UserStore(client, options, time);
+        Identities = new IdentityStore(pool, time);
+        Providers = new IdentityProviders(pool, time);
+        Tokens = new SessionTokens(pool);
+        var callers = new CallerStore(Users, Identities, Tokens, time);
+        Callers = callers;
+        _parts = [Providers, new IdentityActions(Users, Identities, callers), new AccessKeyActions(Users, Identities, callers)];
+    }
+
+    public string Service => "iam";
+
+    public IEnumerable<IamAction> Actions => _parts.SelectMany(part => part.Actions);
+
+    /// <summary>All that the code of buckets and objects sees of IAM.</summary>
+    internal ICallerDirectory Callers { get; }
+
+    /// <summary>The accounts, which operators create.</summary>
+    internal UserStore Users { get; }
+
+    internal IdentityStore Identities { get; }
+
+    internal IdentityProviders Providers { get; }
+
+    /// <summary>The tokens of temporary credentials. STS issues them, and IAM reads them.</summary>
+    internal SessionTokens Tokens { get; }
+}
