@@ -25,15 +25,30 @@ internal sealed class BackgroundWork
         _stack = stack;
         var mover = new ObjectMover(stack.Index, stack.Data, time);
         _lifecycle = new LifecycleRunner(pool, stack.Changes, stack.Uploads, mover, stack.Classes, time, logger);
-        _reports = [new InventoryWriter(pool, stack.Buckets, callers, stack.Put.StoreReportAsync, time), new SizeMeter(pool, time)];
+        _reports =
+        [
+            new InventoryWriter(pool, stack.Buckets, callers, stack.Put.StoreReportAsync, time),
+            new SizeMeter(pool, time),
+        ];
         _rounds = new BucketRounds(pool, stack.Options, time, logger);
         _counts = new PendingCounts(pool, time, logger);
         Meter = new RequestMeter(pool, time, logger);
-        Garbage = new GarbageCollector(pool, stack.Data.Pool, stack.Options, time, logger) { Changed = stack.Index.ChangedShards };
+        Garbage = new GarbageCollector(pool, stack.Data.Pool, stack.Options, time, logger)
+        {
+            Changed = stack.Index.ChangedShards,
+        };
         Replicator = new Replicator(
             pool,
             stack.Index,
-            new LocalReplicas(stack.Buckets, stack.Index, stack.Copies, stack.Data, stack.Secret, stack.Encryption, time),
+            new LocalReplicas(
+                stack.Buckets,
+                stack.Index,
+                stack.Copies,
+                stack.Data,
+                stack.Secret,
+                stack.Encryption,
+                time
+            ),
             new RemoteReplicas(new RemoteStores(pool), stack.Data, stack.Secret, time),
             time,
             logger
@@ -58,7 +73,8 @@ internal sealed class BackgroundWork
             _stack.Log.RunAsync(cancellation)
         );
 
-    internal ValueTask RunLifecycleOnceAsync(CancellationToken cancellation) => _rounds.RunOnceAsync([_lifecycle], cancellation);
+    internal ValueTask RunLifecycleOnceAsync(CancellationToken cancellation) =>
+        _rounds.RunOnceAsync([_lifecycle], cancellation);
 
     /// <summary>Writes inventories and usage once; not beside <see cref="RunAsync"/>.</summary>
     internal async ValueTask ReportOnceAsync(CancellationToken cancellation)

@@ -14,7 +14,15 @@ namespace Storage.S3;
 /// requests and background work all run on them. It starts nothing.</summary>
 internal sealed class ObjectStack
 {
-    internal ObjectStack(IObjectClient client, UserStore users, IEncryptionKeys keys, ITopics topics, S3Options options, TimeProvider time, ILogger logger)
+    internal ObjectStack(
+        IObjectClient client,
+        UserStore users,
+        IEncryptionKeys keys,
+        ITopics topics,
+        S3Options options,
+        TimeProvider time,
+        ILogger logger
+    )
     {
         Options = options;
         Time = time;
@@ -25,7 +33,11 @@ internal sealed class ObjectStack
         Changes = new ObjectChanges(Index, options, time);
         Uploads = new Multipart(IndexPool, Index, time, options);
 
-        var memory = new MemoryBudget(Math.Max(options.MemoryBytes, options.ChunkBytes * 2L), options.ClientPatience, time);
+        var memory = new MemoryBudget(
+            Math.Max(options.MemoryBytes, options.ChunkBytes * 2L),
+            options.ClientPatience,
+            time
+        );
         Data = new ObjectData(Pool.OfData(client, options), memory, options, new ImportSources(IndexPool, time));
         Classes = new StorageClasses(Data.Pool);
         Secret = new ClusterSecret(IndexPool);
@@ -69,5 +81,4 @@ internal sealed class ObjectStack
     internal Notifier Notifier { get; }
 
     internal AccessLog Log { get; }
-
 }

@@ -221,14 +221,14 @@ public sealed partial class S3Gateway
             return;
         }
 
-        AuthenticatedRequest authenticated =
-            SignatureV2.Signs(context.Request) ? await _oldSignatures.AuthenticateAsync(context.Request, cancellation)
+        AuthenticatedRequest authenticated = SignatureV2.Signs(context.Request)
+            ? await _oldSignatures.AuthenticateAsync(context.Request, cancellation)
             : await _signatures.AuthenticateAsync(context.Request, form: null, cancellation);
         Caller caller = await _callers.FindCallerAsync(
-                authenticated.AccessKey,
-                SignatureV4.TokenOf(context.Request),
-                cancellation
-            );
+            authenticated.AccessKey,
+            SignatureV4.TokenOf(context.Request),
+            cancellation
+        );
         HeaderText.TakeFromQuery(context.Request);
 
         S3Scope scope =

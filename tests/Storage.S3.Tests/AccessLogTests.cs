@@ -36,7 +36,9 @@ public sealed class AccessLogTests : IAsyncLifetime
         OwnedBucket source = await buckets.FindAsync(_source, default);
         await buckets.PutAsync(source, "cat", new MemoryStream([1, 2, 3]), 3, default);
         await buckets.GetAsync(source, "cat", () => Stream.Null, default);
-        string line = (await WaitForAsync("REST.GET.OBJECT")).Single(one => one.Contains("REST.GET.OBJECT", StringComparison.Ordinal));
+        string line = (await WaitForAsync("REST.GET.OBJECT")).Single(one =>
+            one.Contains("REST.GET.OBJECT", StringComparison.Ordinal)
+        );
         Assert.Matches($" {source.Owner} [0-9a-fA-F]+ REST.GET.OBJECT cat \"GET /{_source}/cat\" 200 - 3 3 ", line);
     }
 

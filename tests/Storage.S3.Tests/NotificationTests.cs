@@ -77,8 +77,13 @@ public sealed class NotificationTests : IAsyncLifetime
         await buckets.PutAsync(bucket, "cat", new MemoryStream([1, 2, 3]), 3, default);
         await buckets.RemoveAsync(bucket, "cat", default);
         _refusals = 0;
-        await using IAsyncDisposable sending = GatewayFixture.Upkeep(new S3Gateway(Gateway.Cluster, Gateway.Options, new TestClock(default, 1, timerSpeed: 20), Gateway.Log));
-        Assert.Equal(["s3:ObjectCreated:Put", "s3:ObjectRemoved:Delete"], (await HearAsync(2)).Select(heard => heard.GetProperty("EventName").GetString()));
+        await using IAsyncDisposable sending = GatewayFixture.Upkeep(
+            new S3Gateway(Gateway.Cluster, Gateway.Options, new TestClock(default, 1, timerSpeed: 20), Gateway.Log)
+        );
+        Assert.Equal(
+            ["s3:ObjectCreated:Put", "s3:ObjectRemoved:Delete"],
+            (await HearAsync(2)).Select(heard => heard.GetProperty("EventName").GetString())
+        );
     }
 
     [Fact]

@@ -17,7 +17,10 @@ public sealed class OperatorBucketTests : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _world = await S3World.CreateAsync();
-        _owner = RawClient.Of(new S3Gateway(_world.Cluster, _world.Options, TimeProvider.System, NullLogger.Instance), _world.User);
+        _owner = RawClient.Of(
+            new S3Gateway(_world.Cluster, _world.Options, TimeProvider.System, NullLogger.Instance),
+            _world.User
+        );
         _operator = new OperatorBuckets(_world.Cluster, TimeProvider.System, NullLogger.Instance);
         await _operator.CreateAsync(s_bucket, default);
     }
@@ -41,7 +44,11 @@ public sealed class OperatorBucketTests : IAsyncLifetime
         using var read = new MemoryStream();
         await _operator.GetAsync(s_bucket, "a b/c+d", () => read, default);
         Assert.True(content.AsSpan().SequenceEqual(read.ToArray()));
-        await new S3Admin(_world.Cluster, _world.Options, TimeProvider.System).EncryptionKeys.EnableAsync("aws/s3", false, default);
+        await new S3Admin(_world.Cluster, _world.Options, TimeProvider.System).EncryptionKeys.EnableAsync(
+            "aws/s3",
+            false,
+            default
+        );
         var later = new OperatorBuckets(_world.Cluster, TimeProvider.System, NullLogger.Instance);
         await Assert.ThrowsAsync<IOException>(() => later.GetAsync(s_bucket, "a b/c+d", () => read, default));
         Assert.Equal("a b/", Assert.Single((await _operator.BrowseAsync(s_bucket, "", "", default)).Entries).Key);
@@ -51,8 +58,12 @@ public sealed class OperatorBucketTests : IAsyncLifetime
     [Fact]
     public async Task AnUploadThatEndsEarlyStoresNothing()
     {
-        await Assert.ThrowsAsync<IOException>(() => _operator.PutAsync(s_bucket, "cat", new MemoryStream([1, 2]), 100_000, default));
-        await Assert.ThrowsAsync<FileNotFoundException>(() => _operator.GetAsync(s_bucket, "cat", () => Stream.Null, default));
+        await Assert.ThrowsAsync<IOException>(() =>
+            _operator.PutAsync(s_bucket, "cat", new MemoryStream([1, 2]), 100_000, default)
+        );
+        await Assert.ThrowsAsync<FileNotFoundException>(() =>
+            _operator.GetAsync(s_bucket, "cat", () => Stream.Null, default)
+        );
         Assert.Empty(_world.Cluster.Names(2));
     }
 

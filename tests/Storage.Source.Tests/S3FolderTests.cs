@@ -54,10 +54,15 @@ public sealed class S3FolderTests
 
     [Fact]
     public void NoCodeOfTheGatewayMakesUpAnHttpRequest() =>
-        Repository.ExpectNone(Files().Where(file => Code(file).Contains("DefaultHttpContext", StringComparison.Ordinal)));
+        Repository.ExpectNone(
+            Files().Where(file => Code(file).Contains("DefaultHttpContext", StringComparison.Ordinal))
+        );
 
     private static IEnumerable<string> Files() =>
-        Repository.Files(".cs").Where(file => file.StartsWith(Root, StringComparison.Ordinal)).Select(file => file[Root.Length..]);
+        Repository
+            .Files(".cs")
+            .Where(file => file.StartsWith(Root, StringComparison.Ordinal))
+            .Select(file => file[Root.Length..]);
 
     private static string FolderOf(string file) => Path.GetDirectoryName(file)!;
 
@@ -67,7 +72,10 @@ public sealed class S3FolderTests
     private static List<(string File, string Folder)> Uses() =>
         [
             .. from file in Files()
-            from match in Regex.Matches(Code(file), @"Storage\.S3\.(?<folder>\w+)|(?<![\w.])(?<folder>Iam|Sts|Sns|Kms)\.[A-Z]")
+            from match in Regex.Matches(
+                Code(file),
+                @"Storage\.S3\.(?<folder>\w+)|(?<![\w.])(?<folder>Iam|Sts|Sns|Kms)\.[A-Z]"
+            )
             let folder = match.Groups["folder"].Value
             where folder != FolderOf(file)
             select (file, folder),

@@ -38,8 +38,8 @@ internal sealed class RequestFacts(
     /// tags. A Deny counts if it may hit one of them, and an Allow if it holds for all.</summary>
     internal bool IsAboutPrefix { get; init; }
 
-    /// <summary>For a copy that the gateway makes by itself: the headers of the PUT that would make it, whose names have no
-    /// case. Conditions judge the copy as that PUT.</summary>
+    /// <summary>For a copy that the gateway makes by itself: the headers of the PUT that would make it, whose names
+    /// have no case. Conditions judge the copy as that PUT.</summary>
     internal IReadOnlyDictionary<string, string?>? Headers { get; init; }
 
     private bool IsSigned => IsOfAccount && (request is not null || Headers is not null);
@@ -200,7 +200,8 @@ internal sealed class RequestFacts(
         return [.. tags.Where(tag => tag.Key.Equals(key, comparison)).Select(tag => tag.Value)];
     }
 
-    private string? Header(string name) => (request?.Headers[name].ToString() ?? Headers?.GetValueOrDefault(name)) is { Length: > 0 } value ? value : null;
+    private string? Header(string name) =>
+        (request?.Headers[name].ToString() ?? Headers?.GetValueOrDefault(name)) is { Length: > 0 } value ? value : null;
 
     private string? Query(string name) => request?.Query.ContainsKey(name) == true ? $"{request.Query[name]}" : null;
 

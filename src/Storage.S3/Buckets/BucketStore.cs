@@ -42,7 +42,11 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
 
     /// <summary>Finds a bucket and checks that the caller may do what is asked. The record may be some seconds old: the
     /// first operation on the index tells. A request that cannot be served again says <c>readsAnew</c>.</summary>
-    internal async ValueTask<BucketRecord> OpenAsync(BucketAccess access, CancellationToken cancellation, bool readsAnew = false)
+    internal async ValueTask<BucketRecord> OpenAsync(
+        BucketAccess access,
+        CancellationToken cancellation,
+        bool readsAnew = false
+    )
     {
         if (readsAnew || !OperationTable.Of(access.Action).UsesIndex)
         {
@@ -112,13 +116,19 @@ internal sealed class BucketStore(Pool pool, S3Options options, TimeProvider tim
         }
     }
 
-    /// <summary>Forgets the record that a request has found out of date, so that the request can be served again.</summary>
+    /// <summary>Forgets the record that a request has found out of date, so that the request can be served
+    /// again.</summary>
     /// <param name="stale">What the index has answered.</param>
     /// <param name="attempt">How often the request was served, from 1.</param>
     /// <param name="isRepeatable">False if a part of its body was read and is gone.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="S3Exception">The request cannot be served again.</exception>
-    internal async ValueTask PrepareRepetitionAsync(StaleBucketException stale, int attempt, bool isRepeatable, CancellationToken cancellation)
+    internal async ValueTask PrepareRepetitionAsync(
+        StaleBucketException stale,
+        int attempt,
+        bool isRepeatable,
+        CancellationToken cancellation
+    )
     {
         Forget(stale.Bucket.Name);
         if (attempt == MostRepetitions || !isRepeatable)

@@ -112,7 +112,9 @@ internal sealed class ObjectEncryption(ClusterSecret cluster, IEncryptionKeys ke
             null => null,
             KeyServiceAlgorithm => await keys.OfNewAsync(
                 keyId.Length > 0 ? keyId : usual?.KeyId,
-readsAnew, cancellation            ),
+                readsAnew,
+                cancellation
+            ),
             _ => new Protection(new EncryptionRecord(null), await cluster.GetAsync(cancellation)),
         };
     }
@@ -161,7 +163,10 @@ readsAnew, cancellation            ),
         }
 
         return kind?.CustomerKeyMd5 is not { } md5
-            ? throw new S3Exception(S3Error.InvalidRequest, "The encryption parameters are not applicable to this object.")
+                ? throw new S3Exception(
+                    S3Error.InvalidRequest,
+                    "The encryption parameters are not applicable to this object."
+                )
             : customer.Kind.CustomerKeyMd5 == md5 ? customer.Secret
             : throw new S3Exception(
                 S3Error.InvalidRequest,
@@ -171,7 +176,10 @@ readsAnew, cancellation            ),
 
     /// <summary>The same for a reader who brings no key.</summary>
     /// <exception cref="S3Exception">The data needs a customer's key, or its key cannot be used.</exception>
-    internal async ValueTask<byte[]?> OpenWithoutCustomerKeyAsync(EncryptionRecord? kind, CancellationToken cancellation) =>
+    internal async ValueTask<byte[]?> OpenWithoutCustomerKeyAsync(
+        EncryptionRecord? kind,
+        CancellationToken cancellation
+    ) =>
         kind is null ? null
         : kind.CustomerKeyMd5 is not null
             ? throw new S3Exception(

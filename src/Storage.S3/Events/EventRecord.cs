@@ -64,12 +64,7 @@ internal static class EventRecord
             writer.WriteString("eventName", name);
             Write(writer, "userIdentity", "principalId", outcome.Access!.Caller.Account);
             Write(writer, "requestParameters", "sourceIPAddress", $"{origin.Client}");
-            Write(
-                writer,
-                "responseElements",
-                "x-amz-request-id",
-                origin.RequestId
-            );
+            Write(writer, "responseElements", "x-amz-request-id", origin.RequestId);
             writer.WriteStartObject("s3");
             writer.WriteString("s3SchemaVersion", "1.0");
             writer.WriteString("configurationId", ruleId);

@@ -69,11 +69,9 @@ internal static class LogRecord
             Quoted(request.UserAgent),
             Word(request.VersionId),
             "-",
-            access.Caller.IsAnonymous ? "-"
-            : Word(request.Signature),
+            access.Caller.IsAnonymous ? "-" : Word(request.Signature),
             "-",
-            access.Caller.IsAnonymous ? "-"
-            : Word(request.SignedBy),
+            access.Caller.IsAnonymous ? "-" : Word(request.SignedBy),
             Word(request.Host),
             "-",
             "-",

@@ -39,11 +39,15 @@ internal sealed class Notifier(ITopics topics, string region, TimeProvider time)
             foreach (NotificationRule rule in RulesOf(outcome).Where(rule => rule.Matches("s3:" + name, touched.Key)))
             {
                 DateTimeOffset now = NextTime();
-                events.Add((rule.Topic, (now, EventRecord.Write(origin, outcome, name, rule.Id, touched, region, now))));
+                events.Add(
+                    (rule.Topic, (now, EventRecord.Write(origin, outcome, name, rule.Id, touched, region, now)))
+                );
             }
         }
 
-        foreach (IGrouping<string, (DateTimeOffset, byte[])> topic in events.GroupBy(one => one.Topic, one => one.Event))
+        foreach (
+            IGrouping<string, (DateTimeOffset, byte[])> topic in events.GroupBy(one => one.Topic, one => one.Event)
+        )
         {
             await topics.PublishAsync(topic.Key, topic);
         }

@@ -7,7 +7,8 @@ using Storage.S3.Users;
 namespace Storage.S3.Iam;
 
 /// <summary>Finds out who holds credentials, and what policies apply; answers are remembered for 10 seconds.</summary>
-internal sealed class CallerStore(UserStore users, IdentityStore identities, SessionTokens sessions, TimeProvider time) : ICallerDirectory
+internal sealed class CallerStore(UserStore users, IdentityStore identities, SessionTokens sessions, TimeProvider time)
+    : ICallerDirectory
 {
     /// <summary>The account of what administrators make: policies of users, and roles for everybody.</summary>
     internal const string Everybody = "";

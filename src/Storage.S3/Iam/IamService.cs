@@ -20,7 +20,12 @@ internal sealed class IamService : IIamActions
         Tokens = new SessionTokens(pool);
         var callers = new CallerStore(Users, Identities, Tokens, time);
         Callers = callers;
-        _parts = [Providers, new IdentityActions(Users, Identities, callers), new AccessKeyActions(Users, Identities, callers)];
+        _parts =
+        [
+            Providers,
+            new IdentityActions(Users, Identities, callers),
+            new AccessKeyActions(Users, Identities, callers),
+        ];
     }
 
     public string Service => "iam";

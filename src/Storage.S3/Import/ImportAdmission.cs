@@ -67,7 +67,10 @@ internal sealed class ImportAdmission(Caller owner, string[] ownSettings, TimePr
     // What the conditions of policies see: the request that would make this version.
     private static Dictionary<string, string?> HeadersOf(ObjectEntry entry, BucketRecord bucket)
     {
-        var headers = new Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase) { [ObjectTags.Header] = entry.Tags };
+        var headers = new Dictionary<string, string?>(StringComparer.OrdinalIgnoreCase)
+        {
+            [ObjectTags.Header] = entry.Tags,
+        };
         if (entry.Encryption is not null || bucket.Settings.Documents.ContainsKey(ObjectEncryption.Setting))
         {
             headers["x-amz-server-side-encryption"] = "AES256";

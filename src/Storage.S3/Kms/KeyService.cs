@@ -18,9 +18,9 @@ namespace Storage.S3.Kms;
 public sealed record ServiceKey(string Id, DateTimeOffset Created, bool IsEnabled, int Version);
 
 /// <summary>
-/// The entry point of KMS, which has the keys of server-side encryption (SSE-KMS): entries of the omap object <c>kms</c> in the pool of
-/// indexes. Rotating a key gives it another secret; the earlier ones stay, for what was encrypted with them. Gateways
-/// remember a key for 10 seconds.
+/// The entry point of KMS, which has the keys of server-side encryption (SSE-KMS): entries of the omap object
+/// <c>kms</c> in the pool of indexes. Rotating a key gives it another secret; the earlier ones stay, for what was
+/// encrypted with them. Gateways remember a key for 10 seconds.
 /// </summary>
 public sealed class KeyService : IEncryptionKeys
 {

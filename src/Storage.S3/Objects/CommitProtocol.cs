@@ -23,7 +23,12 @@ internal sealed class CommitProtocol(ObjectChanges changes, ObjectData data, Tim
     /// <summary>Judges a write's conditions before its body is read, so that nothing is sent in vain. The commit judges
     /// them again.</summary>
     /// <exception cref="S3Exception">They do not hold.</exception>
-    internal async ValueTask CheckConditionAsync(BucketRecord bucket, string key, WriteCondition condition, CancellationToken cancellation)
+    internal async ValueTask CheckConditionAsync(
+        BucketRecord bucket,
+        string key,
+        WriteCondition condition,
+        CancellationToken cancellation
+    )
     {
         if (!condition.IsNone)
         {
@@ -33,7 +38,13 @@ internal sealed class CommitProtocol(ObjectChanges changes, ObjectData data, Tim
 
     /// <summary>Chooses the place for an object's data of at most <paramref name="length"/> bytes, and notes it in the
     /// index as garbage that is due when the upload counts as abandoned.</summary>
-    internal async ValueTask<NotedData> NoteAsync(BucketRecord bucket, string key, NewObjectSettings settings, long length, CancellationToken cancellation)
+    internal async ValueTask<NotedData> NoteAsync(
+        BucketRecord bucket,
+        string key,
+        NewObjectSettings settings,
+        long length,
+        CancellationToken cancellation
+    )
     {
         var writer = new ObjectWriter(data, bucket.Id);
         if (settings.Storage.Pool == 0 && writer.IsSmall(length))
@@ -51,7 +62,14 @@ internal sealed class CommitProtocol(ObjectChanges changes, ObjectData data, Tim
     /// operation.</summary>
     /// <returns>The object with its version.</returns>
     /// <exception cref="S3Exception">The condition does not hold, or the upload was taken for abandoned.</exception>
-    internal async ValueTask<ObjectEntry> CommitAsync(BucketRecord bucket, string key, ObjectEntry entry, NotedData noted, WriteCondition condition, CancellationToken cancellation)
+    internal async ValueTask<ObjectEntry> CommitAsync(
+        BucketRecord bucket,
+        string key,
+        ObjectEntry entry,
+        NotedData noted,
+        WriteCondition condition,
+        CancellationToken cancellation
+    )
     {
         entry = await changes.PutAsync(bucket, key, entry, noted.Note, condition, cancellation);
         noted.Cleanup?.Keep();

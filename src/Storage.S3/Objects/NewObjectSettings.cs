@@ -30,7 +30,12 @@ internal readonly record struct NewObjectSettings(
     /// <param name="etag">Its entity tag.</param>
     /// <param name="checksum">Its additional checksum; nulls for none.</param>
     /// <param name="now">When it was made.</param>
-    internal ObjectEntry EntryOf(Segment written, string etag, (string? Algorithm, string? Value) checksum, DateTimeOffset now) =>
+    internal ObjectEntry EntryOf(
+        Segment written,
+        string etag,
+        (string? Algorithm, string? Value) checksum,
+        DateTimeOffset now
+    ) =>
         new()
         {
             Size = written.Size,

@@ -79,10 +79,25 @@ internal sealed class ObjectCopies(
         Dictionary<string, string> headers = replacesHeaders
             ? StoredHeaders.Of(call.Request)
             : StoredHeaders.OfCopy(call.Request, source.Headers);
-        var settings = new NewObjectSettings(headers, replacesTags ? tags : source.Tags, retention, hold, protection, ownership, storage);
+        var settings = new NewObjectSettings(
+            headers,
+            replacesTags ? tags : source.Tags,
+            retention,
+            hold,
+            protection,
+            ownership,
+            storage
+        );
         using QuotaReservation room = await index.ReserveAsync(bucket, key, source.Size, call.Cancellation);
         await using NotedData noted = await protocol.NoteAsync(bucket, key, settings, source.Size, call.Cancellation);
-        Copy copy = await CopyAsync(bucket, (noted.Segment, settings.Secret), origin, (0, source.Size), algorithm, call.Cancellation);
+        Copy copy = await CopyAsync(
+            bucket,
+            (noted.Segment, settings.Secret),
+            origin,
+            (0, source.Size),
+            algorithm,
+            call.Cancellation
+        );
         ObjectEntry entry = settings.EntryOf(copy.Segment, copy.ETag, (algorithm, copy.Checksum), time.GetUtcNow());
         entry = await protocol.CommitAsync(bucket, key, entry, noted, condition, call.Cancellation);
         call.Outcome.Add(key, entry);

@@ -25,14 +25,22 @@ internal sealed class PutHandler(
     /// <exception cref="S3Exception">It is refused, or has failed.</exception>
     internal async Task ServeAsync(S3Call call)
     {
-        (string key, PayloadReader body, CancellationToken cancellation) = (call.Access.Key, call.Body, call.Cancellation);
+        (string key, PayloadReader body, CancellationToken cancellation) = (
+            call.Access.Key,
+            call.Body,
+            call.Cancellation
+        );
         WriteCondition condition = WriteCondition.Of(call.Request);
         for (int attempt = 1; ; attempt++)
         {
             try
             {
                 // 1. Authorize. The caller needs each permission in the row of PutObject in OperationTable.
-                BucketRecord bucket = await buckets.OpenAsync(call.Access, cancellation, readsAnew: HttpMethods.IsPost(call.Request.Method));
+                BucketRecord bucket = await buckets.OpenAsync(
+                    call.Access,
+                    cancellation,
+                    readsAnew: HttpMethods.IsPost(call.Request.Method)
+                );
                 bucket.TakesCopies = Need.IsReplica(call.Access);
 
                 // 2. Check the headers, the conditions and the quota, before any of the body is read.
@@ -44,14 +52,32 @@ internal sealed class PutHandler(
 
                 // 3. Note in the index where the data will lie. If a later step fails, the end of this block removes
                 // the data. If the gateway dies, the collector finds the note and removes it.
-                await using NotedData noted = await protocol.NoteAsync(bucket, key, settings, body.DeclaredLength, cancellation);
+                await using NotedData noted = await protocol.NoteAsync(
+                    bucket,
+                    key,
+                    settings,
+                    body.DeclaredLength,
+                    cancellation
+                );
 
                 // 4. Write the data, which no reader can find yet. Its signature and checksums are verified at its end.
-                Segment written = await new ObjectWriter(data, bucket.Id).WriteAsync(noted.Segment, body, settings.Secret, cancellation);
+                Segment written = await new ObjectWriter(data, bucket.Id).WriteAsync(
+                    noted.Segment,
+                    body,
+                    settings.Secret,
+                    cancellation
+                );
 
                 // 5. Commit. One operation of the index judges the conditions again, enters the object, drops the note,
                 // and leaves the data of a replaced object to the collector.
-                ObjectEntry entry = await protocol.CommitAsync(bucket, key, EntryOf(settings, written, body), noted, condition, cancellation);
+                ObjectEntry entry = await protocol.CommitAsync(
+                    bucket,
+                    key,
+                    EntryOf(settings, written, body),
+                    noted,
+                    condition,
+                    cancellation
+                );
 
                 // 6. Answer. The gateway stores the events of the outcome before it sends these headers.
                 Answer(call, bucket, entry);
@@ -74,7 +100,13 @@ internal sealed class PutHandler(
     /// <param name="body">Its data.</param>
     /// <param name="cancellation">Gives up; the object may have been stored.</param>
     /// <exception cref="StaleBucketException">The bucket's record is out of date.</exception>
-    internal async Task<ObjectEntry> StoreAsync(BucketRecord bucket, string key, string? contentType, PayloadReader body, CancellationToken cancellation)
+    internal async Task<ObjectEntry> StoreAsync(
+        BucketRecord bucket,
+        string key,
+        string? contentType,
+        PayloadReader body,
+        CancellationToken cancellation
+    )
     {
         BucketIndex.CheckLength(key);
         CheckLength(body);
@@ -86,9 +118,27 @@ internal sealed class PutHandler(
             Ownership = new Ownership(bucket.Owner, null),
         };
         using QuotaReservation room = await index.ReserveAsync(bucket, key, body.DeclaredLength, cancellation);
-        await using NotedData noted = await protocol.NoteAsync(bucket, key, settings, body.DeclaredLength, cancellation);
-        Segment written = await new ObjectWriter(data, bucket.Id).WriteAsync(noted.Segment, body, settings.Secret, cancellation);
-        return await protocol.CommitAsync(bucket, key, EntryOf(settings, written, body), noted, WriteCondition.None, cancellation);
+        await using NotedData noted = await protocol.NoteAsync(
+            bucket,
+            key,
+            settings,
+            body.DeclaredLength,
+            cancellation
+        );
+        Segment written = await new ObjectWriter(data, bucket.Id).WriteAsync(
+            noted.Segment,
+            body,
+            settings.Secret,
+            cancellation
+        );
+        return await protocol.CommitAsync(
+            bucket,
+            key,
+            EntryOf(settings, written, body),
+            noted,
+            WriteCondition.None,
+            cancellation
+        );
     }
 
     /// <summary>Stores a file of an access log or an inventory, whose delivery the caller has judged.</summary>
@@ -140,9 +190,22 @@ internal sealed class PutHandler(
         (Retention? retention, string? hold) = ObjectLock.Of(call, bucket, time.GetUtcNow());
         Protection? protection = await encryption.OfNewAsync(call, bucket);
         Ownership ownership = await Ownership.OfAsync(call, bucket);
-        return new NewObjectSettings(headers, tags, retention, hold, protection, ownership, await classes.OfAsync(call));
+        return new NewObjectSettings(
+            headers,
+            tags,
+            retention,
+            hold,
+            protection,
+            ownership,
+            await classes.OfAsync(call)
+        );
     }
 
     private ObjectEntry EntryOf(NewObjectSettings settings, Segment written, PayloadReader body) =>
-        settings.EntryOf(written, Convert.ToHexStringLower(body.Md5), (body.Checksum?.Algorithm, body.Checksum?.Value), time.GetUtcNow());
+        settings.EntryOf(
+            written,
+            Convert.ToHexStringLower(body.Md5),
+            (body.Checksum?.Algorithm, body.Checksum?.Value),
+            time.GetUtcNow()
+        );
 }

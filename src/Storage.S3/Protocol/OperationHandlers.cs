@@ -25,7 +25,8 @@ internal sealed class OperationHandlers(ObjectStack stack, ICallerDirectory call
 
     internal NotificationRequests Notifications { get; } = new(stack.Buckets, topics);
 
-    internal ReplicationRequests Replication { get; } = new(stack.Buckets, new RemoteStores(stack.IndexPool), callers, stack.Time);
+    internal ReplicationRequests Replication { get; } =
+        new(stack.Buckets, new RemoteStores(stack.IndexPool), callers, stack.Time);
 
     internal PutHandler Put { get; } = stack.Put;
 
@@ -39,5 +40,6 @@ internal sealed class OperationHandlers(ObjectStack stack, ICallerDirectory call
 
     internal MultiDelete MultiDelete { get; } = new(stack.Changes);
 
-    internal MultipartRequests Multipart { get; } = new(stack.Uploads, stack.Index, stack.Copies, stack.Data, stack.Encryption, stack.Classes, stack.Time);
+    internal MultipartRequests Multipart { get; } =
+        new(stack.Uploads, stack.Index, stack.Copies, stack.Data, stack.Encryption, stack.Classes, stack.Time);
 }

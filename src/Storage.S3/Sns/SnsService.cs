@@ -43,7 +43,10 @@ internal sealed class SnsService : ITopics
 
     public async ValueTask ExpectTakesEventsAsync(string topic, S3Call call, BucketRecord bucket)
     {
-        if (TopicArn.Read(topic) is not { } arn || await _topics.FindAsync(arn.Account, arn.Name, call.Cancellation) is not { } found)
+        if (
+            TopicArn.Read(topic) is not { } arn
+            || await _topics.FindAsync(arn.Account, arn.Name, call.Cancellation) is not { } found
+        )
         {
             throw new S3Exception(S3Error.InvalidArgument, $"There is no topic {topic}: create it by SNS.");
         }
@@ -54,7 +57,10 @@ internal sealed class SnsService : ITopics
         var question = new PolicyQuestion(call.Caller, TopicDelivery.Action, arn.In(_region), facts);
         if (
             !delivery.AllowsService(bucket.Name, bucket.Owner, _region)
-            && !(delivery.Takes(bucket.Name, bucket.Owner, _region) && Authorizer.Allows(question, arn.Account, found.ReadPolicy()))
+            && !(
+                delivery.Takes(bucket.Name, bucket.Owner, _region)
+                && Authorizer.Allows(question, arn.Account, found.ReadPolicy())
+            )
         )
         {
             throw new S3Exception(
@@ -81,7 +87,9 @@ internal sealed class SnsService : ITopics
             return;
         }
 
-        foreach (KeyValuePair<string, long> old in _listed.Where(one => _time.GetElapsedTime(one.Value) >= s_listingLife))
+        foreach (
+            KeyValuePair<string, long> old in _listed.Where(one => _time.GetElapsedTime(one.Value) >= s_listingLife)
+        )
         {
             _listed.TryRemove(old);
         }

@@ -50,7 +50,14 @@ internal sealed class StsService(IamService iam, S3Options options, TimeProvider
             Account = caller.Account,
             User = caller.Identity?.Id,
         };
-        return [await GrantAsync(call, grant, call.Number("DurationSeconds", ShortestSession, SessionGrant.LongestSession, 43_200))];
+        return
+        [
+            await GrantAsync(
+                call,
+                grant,
+                call.Number("DurationSeconds", ShortestSession, SessionGrant.LongestSession, 43_200)
+            ),
+        ];
     }
 
     private static (string Account, string Name) RoleOf(string arn) =>

@@ -172,7 +172,9 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
 
     /// <summary>Removes an object, or with an empty key an empty bucket.</summary>
     public Task RemoveAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
-        key.Length == 0 ? _requests.RemoveBucketAsync(bucket, cancellation) : _requests.RemoveObjectAsync(bucket, key, cancellation);
+        key.Length == 0
+            ? _requests.RemoveBucketAsync(bucket, cancellation)
+            : _requests.RemoveObjectAsync(bucket, key, cancellation);
 
     /// <summary>Stores an object of up to 5 GiB.</summary>
     public Task PutAsync(OwnedBucket bucket, string key, Stream content, long length, CancellationToken cancellation)
@@ -205,7 +207,11 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         List<ListedObject> entries =
         [
             .. page.Prefixes.Select(folder => new ListedObject(folder, null, "")),
-            .. page.Objects.Select(one => new ListedObject(one.Key, one.Entry.Size, S3Xml.Time(one.Entry.ModifiedUnixMilliseconds))),
+            .. page.Objects.Select(one => new ListedObject(
+                one.Key,
+                one.Entry.Size,
+                S3Xml.Time(one.Entry.ModifiedUnixMilliseconds)
+            )),
         ];
         return (entries, page.More ? page.Last : null);
     }

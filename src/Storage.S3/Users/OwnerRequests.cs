@@ -12,7 +12,8 @@ namespace Storage.S3.Users;
 
 /// <summary>Carries out an operator's requests in the name of a bucket's owner, without HTTP. They are judged by the
 /// rows of <see cref="OperationTable"/>, cause events, and stand in the bucket's access log, as a client's do. What is
-/// refused is an <see cref="IOException"/>; a <see cref="FileNotFoundException"/> if something does not exist.</summary>
+/// refused is an <see cref="IOException"/>; a <see cref="FileNotFoundException"/> if something does not
+/// exist.</summary>
 internal sealed class OwnerRequests(ObjectStack stack)
 {
     private const int LargestPage = 1000;
@@ -30,7 +31,11 @@ internal sealed class OwnerRequests(ObjectStack stack)
     {
         try
         {
-            using QuotaReservation room = await stack.Quotas.ReserveBucketAsync(bucket.Owner, bucket.Name, cancellation);
+            using QuotaReservation room = await stack.Quotas.ReserveBucketAsync(
+                bucket.Owner,
+                bucket.Name,
+                cancellation
+            );
             await stack.Buckets.CreateAsync(bucket.Name, bucket.Owner, cancellation);
         }
         catch (Exception error) when (IsExpected(error))
@@ -40,22 +45,46 @@ internal sealed class OwnerRequests(ObjectStack stack)
     }
 
     internal Task RemoveBucketAsync(OwnedBucket bucket, CancellationToken cancellation) =>
-        RunAsync(Access(S3Action.DeleteBucket, bucket, ""), () => true, (found, _) => stack.Buckets.RemoveAsync(found, cancellation).AsTask(), cancellation);
+        RunAsync(
+            Access(S3Action.DeleteBucket, bucket, ""),
+            () => true,
+            (found, _) => stack.Buckets.RemoveAsync(found, cancellation).AsTask(),
+            cancellation
+        );
 
     internal Task RemoveObjectAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
-        RunAsync(Access(S3Action.DeleteObject, bucket, key), () => true, async (found, outcome) =>
-        {
-            Removal removal = await stack.Changes.DeleteAsync(found, key, null, bucket.Owner, RemovalCondition.None, cancellation);
-            outcome.AddRemoved(key, removal.VersionId, removal.IsMarker);
-        }, cancellation);
+        RunAsync(
+            Access(S3Action.DeleteObject, bucket, key),
+            () => true,
+            async (found, outcome) =>
+            {
+                Removal removal = await stack.Changes.DeleteAsync(
+                    found,
+                    key,
+                    null,
+                    bucket.Owner,
+                    RemovalCondition.None,
+                    cancellation
+                );
+                outcome.AddRemoved(key, removal.VersionId, removal.IsMarker);
+            },
+            cancellation
+        );
 
-    internal async Task PutAsync(OwnedBucket bucket, string key, Stream content, long length, CancellationToken cancellation)
+    internal async Task PutAsync(
+        OwnedBucket bucket,
+        string key,
+        Stream content,
+        long length,
+        CancellationToken cancellation
+    )
     {
         using var body = PayloadReader.Unsigned(content, length);
         await RunAsync(
             Access(S3Action.PutObject, bucket, key).With("s3:objectcreationoperation", "true"),
             () => body.IsRepeatable,
-            async (found, outcome) => outcome.Add(key, await stack.Put.StoreAsync(found, key, null, body, cancellation)),
+            async (found, outcome) =>
+                outcome.Add(key, await stack.Put.StoreAsync(found, key, null, body, cancellation)),
             cancellation
         );
     }
@@ -63,32 +92,55 @@ internal sealed class OwnerRequests(ObjectStack stack)
     internal Task GetAsync(OwnedBucket bucket, string key, Func<Stream> open, CancellationToken cancellation)
     {
         Stream? destination = null;
-        return RunAsync(Access(S3Action.GetObject, bucket, key), () => destination is null, async (found, outcome) =>
-        {
-            ObjectEntry entry = await ObjectLookup.OpenAsync(stack.Index, found, key, null, cancellation);
-            outcome.Add(key, entry);
-            byte[]? secret = await stack.Encryption.OpenWithoutCustomerKeyAsync(entry.Encryption, cancellation);
-            destination = open();
-            if (entry.IsSmall)
+        return RunAsync(
+            Access(S3Action.GetObject, bucket, key),
+            () => destination is null,
+            async (found, outcome) =>
             {
-                await destination.WriteAsync(ObjectData.ContentOf(entry.Segments[0], secret), cancellation);
-                return;
-            }
+                ObjectEntry entry = await ObjectLookup.OpenAsync(stack.Index, found, key, null, cancellation);
+                outcome.Add(key, entry);
+                byte[]? secret = await stack.Encryption.OpenWithoutCustomerKeyAsync(entry.Encryption, cancellation);
+                destination = open();
+                if (entry.IsSmall)
+                {
+                    await destination.WriteAsync(ObjectData.ContentOf(entry.Segments[0], secret), cancellation);
+                    return;
+                }
 
-            var sink = new StreamSink(destination, stack.Data.Memory);
-            await new ObjectReader(stack.Data, found.Id, secret).ReadAsync(entry.Segments, 0, entry.Size, sink, cancellation);
-            await sink.ReadyAsync(cancellation);
-        }, cancellation);
+                var sink = new StreamSink(destination, stack.Data.Memory);
+                await new ObjectReader(stack.Data, found.Id, secret).ReadAsync(
+                    entry.Segments,
+                    0,
+                    entry.Size,
+                    sink,
+                    cancellation
+                );
+                await sink.ReadyAsync(cancellation);
+            },
+            cancellation
+        );
     }
 
     /// <summary>Lists a page of the objects and folders directly below a prefix.</summary>
-    internal async Task<ListingPage> ListAsync(OwnedBucket bucket, string prefix, string after, CancellationToken cancellation)
+    internal async Task<ListingPage> ListAsync(
+        OwnedBucket bucket,
+        string prefix,
+        string after,
+        CancellationToken cancellation
+    )
     {
         ListingPage? page = null;
         await RunAsync(
             Access(S3Action.ListObjects, bucket, "").With("s3:prefix", prefix).With("s3:delimiter", "/"),
             () => true,
-            async (found, _) => page = await new BucketListing(stack.IndexPool, found).ListAsync(prefix, "/", after, LargestPage, cancellation),
+            async (found, _) =>
+                page = await new BucketListing(stack.IndexPool, found).ListAsync(
+                    prefix,
+                    "/",
+                    after,
+                    LargestPage,
+                    cancellation
+                ),
             cancellation
         );
         return page!;
@@ -97,14 +149,20 @@ internal sealed class OwnerRequests(ObjectStack stack)
     private static BucketAccess Access(S3Action action, OwnedBucket bucket, string key) =>
         new(new Caller(bucket.Owner), action, bucket.Name, key, ExpectedOwner: bucket.Owner) { Facts = s_facts };
 
-    private static bool IsExpected(Exception error) => error is S3Exception or MalformedDataException or ObjectDisposedException;
+    private static bool IsExpected(Exception error) =>
+        error is S3Exception or MalformedDataException or ObjectDisposedException;
 
     private static IOException Refusal(Exception error) =>
         error is S3Exception { Error.Status: StatusCodes.Status404NotFound }
             ? new FileNotFoundException(error.Message, error)
             : new IOException(error.Message, error);
 
-    private async Task RunAsync(BucketAccess access, Func<bool> isRepeatable, Func<BucketRecord, RequestOutcome, Task> serve, CancellationToken cancellation)
+    private async Task RunAsync(
+        BucketAccess access,
+        Func<bool> isRepeatable,
+        Func<BucketRecord, RequestOutcome, Task> serve,
+        CancellationToken cancellation
+    )
     {
         DateTimeOffset began = stack.Time.GetUtcNow();
         string id = RandomText.Hex(16);
@@ -114,7 +172,15 @@ internal sealed class OwnerRequests(ObjectStack stack)
         try
         {
             BucketIndex.CheckLength(access.Key);
-            await stack.Buckets.UseAsync(access with { Found = bucket => outcome.Bucket = bucket }, bucket => serve(bucket, outcome), isRepeatable, cancellation);
+            await stack.Buckets.UseAsync(
+                access with
+                {
+                    Found = bucket => outcome.Bucket = bucket,
+                },
+                bucket => serve(bucket, outcome),
+                isRepeatable,
+                cancellation
+            );
             await stack.Notifier.StoreAsync(new EventOrigin(id, null, IsForm: false), outcome);
         }
         catch (Exception error)
@@ -131,7 +197,10 @@ internal sealed class OwnerRequests(ObjectStack stack)
         finally
         {
             string line = $"{method} {S3Uri.Encode($"/{access.Bucket}/{access.Key}", keepSlash: true)}";
-            long sent = status == StatusCodes.Status200OK && access.Action == S3Action.GetObject ? outcome.Objects[^1].Entry!.Size : 0;
+            long sent =
+                status == StatusCodes.Status200OK && access.Action == S3Action.GetObject
+                    ? outcome.Objects[^1].Entry!.Size
+                    : 0;
             stack.Log.Add(new RequestSummary(id, method, line, status, sent), outcome, began);
         }
     }

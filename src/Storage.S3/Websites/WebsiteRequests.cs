@@ -15,7 +15,12 @@ namespace Storage.S3.Websites;
 /// <param name="lists">For the requests that it makes of these.</param>
 /// <param name="dispatcher">Serves those requests.</param>
 /// <param name="reads">Tells whether a folder has an index page.</param>
-internal sealed class WebsiteRequests(BucketStore buckets, AccessListRequest lists, OperationDispatcher dispatcher, ObjectReads reads)
+internal sealed class WebsiteRequests(
+    BucketStore buckets,
+    AccessListRequest lists,
+    OperationDispatcher dispatcher,
+    ObjectReads reads
+)
 {
     internal async Task HandleAsync(HttpContext context, string bucketName, string path, RequestOutcome outcome)
     {
@@ -135,11 +140,19 @@ internal sealed class WebsiteRequests(BucketStore buckets, AccessListRequest lis
     private async ValueTask<bool> ExistsAsync(HttpContext context, string bucketName, string key)
     {
         // Policies judge the visitor's own request, so that the answer tells no more than a visit would.
-        var access = new BucketAccess(Caller.Anonymous, S3Action.HeadObject, bucketName, key) { Request = context.Request };
+        var access = new BucketAccess(Caller.Anonymous, S3Action.HeadObject, bucketName, key)
+        {
+            Request = context.Request,
+        };
         CancellationToken cancellation = context.RequestAborted;
         try
         {
-            await buckets.UseAsync(access, bucket => reads.ExpectReadableAsync(bucket, key, cancellation), () => true, cancellation);
+            await buckets.UseAsync(
+                access,
+                bucket => reads.ExpectReadableAsync(bucket, key, cancellation),
+                () => true,
+                cancellation
+            );
             return true;
         }
         catch (S3Exception)
