@@ -59,6 +59,9 @@ public static class FormatLevel
     /// <summary>All OSDs keep jobs, schedules and backup targets from everybody but operators.</summary>
     public const byte OperatorObjects = Gateways;
 
+    /// <summary>Volumes may be attached to nodes; older gateways would refuse such volumes.</summary>
+    public const byte Attachments = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

@@ -1,3 +1,4 @@
+using Storage.Gateway;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
 
@@ -29,18 +30,18 @@ internal sealed partial class NbdConnection
 
     /// <summary>Goes on with a client that was given away.</summary>
     /// <param name="client">The client.</param>
-    /// <param name="share">What it has open.</param>
-    public void Continue(HandedClient client, VolumeShare share)
+    /// <param name="session">What it has open.</param>
+    public void Continue(HandedClient client, VolumeSession session)
     {
         _structured = client.IsStructured;
         _extended = client.IsExtended;
         _contextExport = client.Export;
-        IReadOnlyList<MetaContext> known = MetaContext.Of(share.Volume.Info);
+        IReadOnlyList<MetaContext> known = MetaContext.Of(session.Info);
         _contexts =
         [
             .. client.Contexts.Select(name => known.FirstOrDefault(context => context.Name == name) ?? new(name)),
         ];
-        Begin(share, client.Export);
+        Begin(session, client.Export);
     }
 
     // Not in the middle of a write's payload.

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 using Storage.Block;
+using Storage.Gateway;
 using Storage.Wire;
 using static Storage.Nbd.NbdProtocol;
 
@@ -23,7 +24,7 @@ internal sealed partial class NbdConnection
 
     // An answer to a read is always one piece, so not to fragment costs nothing; but the flag belongs to structured
     // replies.
-    private TransmissionFlags FlagsOf(VolumeShare share) =>
+    private TransmissionFlags FlagsOf(VolumeDescription volume) =>
         TransmissionFlags.HasFlags
         | TransmissionFlags.SendFlush
         | TransmissionFlags.SendFua
@@ -31,11 +32,11 @@ internal sealed partial class NbdConnection
         | TransmissionFlags.CanMultiConn
         | (_structured ? TransmissionFlags.SendDf : 0)
         | (
-            share.Volume.IsReadOnly || _onlyReads
+            volume.IsReadOnly
                 ? TransmissionFlags.ReadOnly
                 : TransmissionFlags.SendTrim
                     | TransmissionFlags.SendWriteZeroes
-                    | (share.IsLocked || !share.Volume.ZeroesFast ? 0 : TransmissionFlags.SendFastZero)
+                    | (volume.ZeroesFast ? TransmissionFlags.SendFastZero : 0)
         );
 
     private void SendGreeting()
@@ -220,18 +221,18 @@ internal sealed partial class NbdConnection
     private async Task ServeExportNameAsync(string name)
     {
         // This old option has no way to say no but to hang up.
-        VolumeShare share = await FindAsync(name, opens: true);
+        VolumeSession session = await _server.Volumes.OpenAsync(name, Initiator, _gone.Token);
         if (_closed)
         {
-            share.Dispose();
+            session.Dispose();
             return;
         }
 
-        Begin(share, name);
+        Begin(session, name);
         int zeroes = (_clientFlags & HandshakeFlags.NoZeroes) != 0 ? 0 : 124;
         var reply = new byte[10 + zeroes];
-        BinaryPrimitives.WriteUInt64BigEndian(reply, (ulong)share.Size);
-        BinaryPrimitives.WriteUInt16BigEndian(reply.AsSpan(8), (ushort)FlagsOf(share));
+        BinaryPrimitives.WriteUInt64BigEndian(reply, (ulong)session.Size);
+        BinaryPrimitives.WriteUInt16BigEndian(reply.AsSpan(8), (ushort)FlagsOf(session.Describe()));
         _socket.Send(reply);
     }
 
@@ -240,7 +241,7 @@ internal sealed partial class NbdConnection
         IReadOnlyList<string> names;
         try
         {
-            names = await _server.Volumes.ListAsync(_gone.Token);
+            names = await _server.Volumes.ListAsync(Initiator, _gone.Token);
         }
         catch (Exception exception) when (exception is IOException or MalformedDataException)
         {
@@ -248,7 +249,7 @@ internal sealed partial class NbdConnection
             return;
         }
 
-        foreach (string name in names.Where(MayList))
+        foreach (string name in names)
         {
             byte[] text = Encoding.UTF8.GetBytes(name);
             var entry = new byte[4 + text.Length];
@@ -291,10 +292,12 @@ internal sealed partial class NbdConnection
 
     private async Task ServeInfoAsync(NbdOption option, string name, bool wantsName)
     {
-        VolumeShare share;
+        VolumeSession? session;
+        VolumeDescription volume;
         try
         {
-            share = await FindAsync(name, opens: option == NbdOption.Go);
+            session = option == NbdOption.Go ? await _server.Volumes.OpenAsync(name, Initiator, _gone.Token) : null;
+            volume = session?.Describe() ?? await _server.Volumes.InspectAsync(name, Initiator, _gone.Token);
         }
         catch (VolumeException exception)
         {
@@ -309,14 +312,14 @@ internal sealed partial class NbdConnection
 
         if (_closed)
         {
-            share.Dispose();
+            session?.Dispose();
             return;
         }
 
         var export = new byte[12];
         BinaryPrimitives.WriteUInt16BigEndian(export, (ushort)NbdInfo.Export);
-        BinaryPrimitives.WriteUInt64BigEndian(export.AsSpan(2), (ulong)share.Size);
-        BinaryPrimitives.WriteUInt16BigEndian(export.AsSpan(10), (ushort)FlagsOf(share));
+        BinaryPrimitives.WriteUInt64BigEndian(export.AsSpan(2), (ulong)volume.Size);
+        BinaryPrimitives.WriteUInt16BigEndian(export.AsSpan(10), (ushort)FlagsOf(volume));
         Reply(option, NbdOptionReply.Info, export);
         var sizes = new byte[14];
         BinaryPrimitives.WriteUInt16BigEndian(sizes, (ushort)NbdInfo.BlockSize);
@@ -326,7 +329,7 @@ internal sealed partial class NbdConnection
         Reply(option, NbdOptionReply.Info, sizes);
         if (wantsName)
         {
-            byte[] text = Encoding.UTF8.GetBytes(share.Volume.Info.Name.ToString());
+            byte[] text = Encoding.UTF8.GetBytes(volume.Info.Name.ToString());
             var info = new byte[2 + text.Length];
             BinaryPrimitives.WriteUInt16BigEndian(info, (ushort)NbdInfo.Name);
             text.CopyTo(info, 2);
@@ -334,13 +337,9 @@ internal sealed partial class NbdConnection
         }
 
         Reply(option, NbdOptionReply.Ack);
-        if (option == NbdOption.Go)
+        if (session is not null)
         {
-            Begin(share, name);
-        }
-        else
-        {
-            share.Dispose();
+            Begin(session, name);
         }
     }
 
@@ -391,8 +390,7 @@ internal sealed partial class NbdConnection
         VolumeInfo volume;
         try
         {
-            using VolumeShare share = await FindAsync(name, opens: false);
-            volume = share.Volume.Info;
+            volume = (await _server.Volumes.InspectAsync(name, Initiator, _gone.Token)).Info;
         }
         catch (VolumeException exception)
         {
@@ -436,12 +434,13 @@ internal sealed partial class NbdConnection
         Reply(option, NbdOptionReply.Ack);
     }
 
-    private void Begin(VolumeShare share, string name)
+    private void Begin(VolumeSession session, string name)
     {
-        _share = share;
+        _session = session;
         _export = name;
-        share.ReconnectAsked += EndForReconnect;
-        share.Failed += Abandon;
+        session.ReconnectAsked += EndForReconnect;
+        session.Revoked += Fail;
+        session.Failed += Abandon;
         _contexts = _contextExport == name ? _contexts : [];
         _asksForChanges = _contexts.Any(context => !context.IsAllocation);
         _phase = Phase.Transmission;

@@ -1,6 +1,8 @@
 using System.Buffers.Binary;
 using Storage.Block;
+using Storage.Gateway;
 using Storage.Invariants;
+using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
 using static Storage.Nbd.NbdProtocol;
@@ -123,7 +125,6 @@ internal sealed partial class NbdConnection
         }
 
         _underWay++;
-        _server.NoteActivity(request.Cost);
         if (HasPayload(request) && request.Length > 0)
         {
             ReceivePayload(request);
@@ -153,7 +154,7 @@ internal sealed partial class NbdConnection
                 {
                     NbdCommand.Read or NbdCommand.Write => request.Length,
                     NbdCommand.WriteZeroes
-                        when (request.Flags & NbdCommandFlags.NoHole) != 0 || !_share!.Volume.ZeroesFast => Math.Min(
+                        when (request.Flags & NbdCommandFlags.NoHole) != 0 || !_session!.ZeroesFast => Math.Min(
                         request.Length,
                         LongestPayload
                     ),
@@ -161,7 +162,7 @@ internal sealed partial class NbdConnection
                         request.Length / DiscardedPerByte,
                         MostForDiscard
                     ),
-                    NbdCommand.BlockStatus => _share!.Volume.MemoryForExtents(request.Length)
+                    NbdCommand.BlockStatus => _session!.MemoryForExtents(request.Length)
                         + (_contexts.Count * MemoryPerContext)
                         + (_asksForChanges ? MemoryForChanges : 0),
                     _ => 0,
@@ -194,7 +195,7 @@ internal sealed partial class NbdConnection
         }
 
         request.Began = _server.Loop.Now;
-        request.Start(_share!.Volume);
+        request.Start(_session!);
     }
 
     private NbdError Check(NbdRequest request, ulong offset)
@@ -232,14 +233,13 @@ internal sealed partial class NbdConnection
         }
 
         if (
-            (_share!.Volume.IsReadOnly || _onlyReads)
-            && request.Command is NbdCommand.Write or NbdCommand.Trim or NbdCommand.WriteZeroes
+            request.Command is NbdCommand.Write or NbdCommand.Trim or NbdCommand.WriteZeroes && _session!.IsReadOnly
         )
         {
             return NbdError.NotPermitted;
         }
 
-        ulong size = (ulong)_share.Volume.Size;
+        ulong size = (ulong)_session!.Size;
         if (offset > size || (ulong)request.Length > size - offset)
         {
             return request.Command is NbdCommand.Write or NbdCommand.WriteZeroes ? NbdError.NoSpace : NbdError.Invalid;
@@ -247,7 +247,7 @@ internal sealed partial class NbdConnection
 
         if (
             (request.Flags & NbdCommandFlags.FastZero) != 0
-            && ((request.Flags & NbdCommandFlags.NoHole) != 0 || !_share.Volume.ZeroesFast)
+            && ((request.Flags & NbdCommandFlags.NoHole) != 0 || !_session.ZeroesFast)
         )
         {
             return NbdError.NotSupported; // zeroes that take space are not faster than a write
@@ -271,19 +271,23 @@ internal sealed partial class NbdConnection
     internal void Count(NbdRequest request, NbdError error)
     {
         TimeSpan took = _server.Loop.Now - request.Began;
-        _share!.Meter?.Note(request, error, took);
-        if (_share.Load is not { } load || request.Command is NbdCommand.Flush or NbdCommand.BlockStatus)
+        VolumeOperation operation = request.Command switch
         {
-            return;
-        }
-
-        if (request.Command == NbdCommand.Read)
+            NbdCommand.Read => VolumeOperation.Read,
+            NbdCommand.Write => VolumeOperation.Write,
+            NbdCommand.Trim or NbdCommand.WriteZeroes => VolumeOperation.Discard,
+            _ => VolumeOperation.Other,
+        };
+        ResultCode result = error switch
         {
-            load.NoteRead(request.Length, took);
-        }
-        else
+            NbdError.None => ResultCode.Ok,
+            NbdError.NotSupported => ResultCode.NotSupported,
+            _ => ResultCode.IoError,
+        };
+        _session!.Count(operation, request.Length, result, took);
+        if (error == NbdError.None)
         {
-            load.NoteWrite(request.Command == NbdCommand.Write ? request.Length : 0, took);
+            _server.CountLatency(operation, took);
         }
     }
 
@@ -321,7 +325,7 @@ internal sealed partial class NbdConnection
             _socket.CloseWhenFlushed();
         }
 
-        ReleaseShareIfIdle();
+        ReleaseSessionIfIdle();
         ResumeIfRoom();
         HandOverIfIdle();
     }
@@ -563,13 +567,13 @@ internal sealed partial class NbdConnection
         _handingOver is null
         && _underWay < _server.Options.MaxRequestsPerConnection
         && !_socket.IsCongested
-        && !(_memory.Held > MostHeldBack && _share is { Volume.IsHoldingBack: true });
+        && !(_memory.Held > MostHeldBack && _session is { IsHoldingBack: true });
 
     /// <summary>Ends the connection if its client has been too slow in the middle of a request since the last
     /// call.</summary>
     public void EndIfStalled()
     {
-        if (_share is null || _socket is null)
+        if (_session is null || _socket is null)
         {
             return; // the handshake has a time limit of its own
         }

@@ -1,4 +1,5 @@
 using System.Net;
+using Storage.Gateway;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
 using Storage.Security.Tls;
@@ -20,7 +21,7 @@ internal sealed partial class NbdConnection : IStreamHandler
     private EndPoint? _remote;
     private ILoopTimer? _deadline;
     private Phase _phase;
-    private VolumeShare? _share;
+    private VolumeSession? _session;
     private string? _problem;
     private bool _closed;
     private bool _saidGoodbye;
@@ -97,7 +98,7 @@ internal sealed partial class NbdConnection : IStreamHandler
             {
                 Phase.ClientFlags => ReceiveClientFlags(data.Span),
                 Phase.Options => ReceiveOption(data.Span),
-                Phase.Transmission when !HasLostRights() => ReceiveRequest(data.Span),
+                Phase.Transmission when !_session!.IsRevoked => ReceiveRequest(data.Span),
                 _ => data.Length,
             };
         }
@@ -139,11 +140,11 @@ internal sealed partial class NbdConnection : IStreamHandler
         _deadline?.Cancel();
         _gone.Cancel();
         _gone.Dispose();
-        _share?.HangUp();
+        _session?.HangUp();
         ReleasePayload();
         Settle();
         _memory.Close();
-        ReleaseShareIfIdle();
+        ReleaseSessionIfIdle();
         _handingOver?.TrySetResult(null);
         _server.Remove(this, _remote, _problem ?? (stream as TlsStream)?.Failure);
     }
@@ -152,13 +153,9 @@ internal sealed partial class NbdConnection : IStreamHandler
     /// the same volume, whose state can no longer be trusted.</summary>
     public void OnFailure(Exception failure)
     {
-        if (_share is { Failures: { AreContained: true } failures })
+        if (_session?.TryReportFailure(failure) != true)
         {
-            failures.Report(failure);
-        }
-        else
-        {
-            _server.ReportFailure(_share is null ? "a handshake" : $"volume {_export}", failure);
+            _server.ReportFailure(_session is null ? "a handshake" : $"volume {_export}", failure);
         }
 
         Abandon();
@@ -185,7 +182,7 @@ internal sealed partial class NbdConnection : IStreamHandler
             Fail("the gateway has failed to serve it; its log says why");
             (_underWay, _sending) = (0, 0);
             _memory.Give(_memory.Held);
-            ReleaseShareIfIdle();
+            ReleaseSessionIfIdle();
         }
     }
 
@@ -205,13 +202,13 @@ internal sealed partial class NbdConnection : IStreamHandler
         }
     }
 
-    private void ReleaseShareIfIdle()
+    private void ReleaseSessionIfIdle()
     {
-        if (_closed && _underWay == 0 && _share is { } share)
+        if (_closed && _underWay == 0 && _session is { } session)
         {
-            _share = null;
-            share.WasCutOff = !_saidGoodbye && !HasAbandonedRequests;
-            share.Dispose();
+            _session = null;
+            session.WasCutOff = !_saidGoodbye && !HasAbandonedRequests;
+            session.Dispose();
         }
     }
 }

@@ -2,9 +2,9 @@ using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using Storage.Block;
 using Storage.Client;
+using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Reactor;
-using Storage.Volumes;
 using Storage.Wire;
 
 namespace Storage.Nbd;
@@ -17,7 +17,7 @@ internal sealed class NbdRequest
     private readonly NbdConnection _connection;
     private readonly Action _onCompleted;
     private ValueTaskAwaiter<ResultCode> _awaiter;
-    private IVolume? _volume;
+    private VolumeSession? _session;
     private Activity? _span;
     private bool _writingRest;
     private bool _flushing; // behind a write that has to be durable
@@ -65,9 +65,9 @@ internal sealed class NbdRequest
 
     public List<VolumeExtent> Extents { get; } = [];
 
-    public void Start(IVolume volume)
+    public void Start(VolumeSession session)
     {
-        _volume = volume;
+        _session = session;
         _writingRest = false;
         _flushing = false;
         if (Tracing.IsTurn())
@@ -84,7 +84,7 @@ internal sealed class NbdRequest
     {
         _span = Tracing
             .Begin($"NBD {Command}")
-            ?.SetTag("storage.volume", _volume!.Info.Name.ToString())
+            ?.SetTag("storage.volume", _session!.Info.Name.ToString())
             .SetTag("storage.offset", Offset)
             .SetTag("storage.bytes", Length);
         Continue();
@@ -94,7 +94,7 @@ internal sealed class NbdRequest
     private void Continue()
     {
 #pragma warning disable CA2012 // the awaiter is used once, in OnCompleted
-        _awaiter = Issue(_volume!).GetAwaiter();
+        _awaiter = Issue(_session!).GetAwaiter();
 #pragma warning restore CA2012
         if (_awaiter.IsCompleted)
         {
@@ -112,7 +112,7 @@ internal sealed class NbdRequest
         Payload = null;
         Rest?.Release();
         Rest = null;
-        _volume = null;
+        _session = null;
         Read.Clear();
         Extents.Clear();
         Extents.Capacity = Math.Min(Extents.Capacity, KeptExtents);
@@ -120,22 +120,22 @@ internal sealed class NbdRequest
         Context = 0;
     }
 
-    private ValueTask<ResultCode> Issue(IVolume volume) =>
+    private ValueTask<ResultCode> Issue(VolumeSession session) =>
         Command switch
         {
-            NbdCommand.Read => volume.ReadAsync(Offset, (int)Length, Read),
+            NbdCommand.Read => session.ReadAsync(Offset, (int)Length, Read),
             NbdCommand.Write when !_flushing => _writingRest
-                ? volume.WriteAsync(Offset + FirstLength, Rest!.Slice(0, (int)Length - FirstLength))
-                : volume.WriteAsync(Offset, Payload!.Slice(0, FirstLength)),
-            NbdCommand.Trim => volume.DiscardAsync(Offset, Length),
-            NbdCommand.WriteZeroes => volume.ZeroAsync(Offset, Length, (Flags & NbdCommandFlags.NoHole) != 0),
-            NbdCommand.BlockStatus => ListStatus(volume, _connection.ContextOf(this)),
-            _ => volume.FlushAsync(),
+                ? session.WriteAsync(Offset + FirstLength, Rest!.Slice(0, (int)Length - FirstLength))
+                : session.WriteAsync(Offset, Payload!.Slice(0, FirstLength)),
+            NbdCommand.Trim => session.DiscardAsync(Offset, Length),
+            NbdCommand.WriteZeroes => session.ZeroAsync(Offset, Length, (Flags & NbdCommandFlags.NoHole) != 0),
+            NbdCommand.BlockStatus => ListStatus(session, _connection.ContextOf(this)),
+            _ => session.FlushAsync(),
         };
 
-    private ValueTask<ResultCode> ListStatus(IVolume volume, MetaContext context) =>
-        context.IsAllocation ? volume.ListExtentsAsync(Offset, Length, Extents, MostExtents)
-        : context.Since is { } snapshot ? volume.ListChangesAsync(Offset, Length, snapshot, Extents)
+    private ValueTask<ResultCode> ListStatus(VolumeSession session, MetaContext context) =>
+        context.IsAllocation ? session.ListExtentsAsync(Offset, Length, Extents, MostExtents)
+        : context.Since is { } snapshot ? session.ListChangesAsync(Offset, Length, snapshot, Extents)
         : new ValueTask<ResultCode>(ResultCode.Invalid);
 
     private int MostExtents => (Flags & NbdCommandFlags.RequestOne) != 0 ? 1 : NbdProtocol.MostExtents;
@@ -201,7 +201,7 @@ internal sealed class NbdRequest
         }
 
         bool wantsDurable = Command == NbdCommand.Write && (Flags & NbdCommandFlags.Fua) != 0;
-        if (error == NbdError.None && wantsDurable && !_flushing && _volume!.HasUnflushedWrites)
+        if (error == NbdError.None && wantsDurable && !_flushing && _session!.HasUnflushedWrites)
         {
             _flushing = true;
             Continue();

@@ -1,6 +1,8 @@
 using System.Net;
 using System.Net.Sockets;
+using Storage.Gateway;
 using Storage.Reactor;
+using Storage.Reactor.Metrics;
 using Storage.Reactor.Sockets;
 using Storage.Wire;
 
@@ -9,11 +11,6 @@ namespace Storage.Nbd;
 /// <summary>Settings of an <see cref="NbdServer"/>.</summary>
 public sealed record NbdOptions
 {
-    /// <summary>Bytes that the requests of all connections may hold together, beside
-    /// <see cref="OwnBytesPerConnection"/> of each; beyond it clients wait in turn. At least 64 MiB. Default 1
-    /// GiB.</summary>
-    public long MaxBytes { get; init; } = 1L << 30;
-
     /// <summary>Bytes that the requests of each connection may hold whatever the others do, so that small ones never
     /// wait for large ones. Default 256 KiB.</summary>
     public long OwnBytesPerConnection { get; init; } = 256 << 10;
@@ -29,7 +26,10 @@ public sealed record NbdOptions
     /// Default 1024.</summary>
     public int MaxConnections { get; init; } = 1024;
 
-    /// <summary>Says who may have what; null, the default, gives everybody everything in plain text.</summary>
+    /// <summary>The names of this machine. Clients on a Unix socket or on loopback match attachments by them.</summary>
+    public IReadOnlyList<string> HostNames { get; init; } = [];
+
+    /// <summary>Asks clients for their identities; null, the default, gives everybody everything in plain text.</summary>
     public NbdGuard? Guard { get; init; }
 
     /// <summary>How long a client may take for the handshake. Default 30 s.</summary>
@@ -39,10 +39,6 @@ public sealed record NbdOptions
     /// holds; moving less than 32 KiB a second counts as standing still then. While nobody waits, ten times as long is
     /// allowed. Default 30 s.</summary>
     public TimeSpan StallTimeout { get; init; } = TimeSpan.FromSeconds(30);
-
-    /// <summary>How long clients have to ask for next to nothing until the memory of a busy time before goes back to
-    /// the system. Default 10 s.</summary>
-    public TimeSpan QuietAfter { get; init; } = TimeSpan.FromSeconds(10);
 }
 
 /// <summary>
@@ -51,14 +47,12 @@ public sealed record NbdOptions
 /// </summary>
 public sealed class NbdServer : IDisposable
 {
-    /// <summary>The least <see cref="NbdOptions.MaxBytes"/>.</summary>
-    public const long LeastMemory = 64 << 20;
-
     private readonly List<StreamListener> _listeners = [];
     internal static readonly StreamOptions Streams = new() { HighWatermark = 8 << 20 };
     private readonly HashSet<NbdConnection> _connections = [];
     private ILoopTimer? _stallTimer;
-    private readonly BusyWatch _busy;
+    private readonly LatencyBuckets _reading = new();
+    private readonly LatencyBuckets _writing = new();
     private bool _disposed;
 
     /// <summary>Starts to listen.</summary>
@@ -81,18 +75,13 @@ public sealed class NbdServer : IDisposable
             nameof(options)
         );
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(Options.MaxRequestsPerConnection, nameof(options));
-        ArgumentOutOfRangeException.ThrowIfLessThan(Options.MaxBytes, LeastMemory, nameof(options));
         ArgumentOutOfRangeException.ThrowIfNegative(Options.OwnBytesPerConnection, nameof(options));
-        Memory = new RequestMemory(Options.MaxBytes, WatchStalled);
+        Memory = volumes.Memory;
         volumes.ContainFailures((volume, failure) => ReportFailure($"volume {volume}", failure));
-        _busy = new BusyWatch(loop, Options.QuietAfter, GiveBack);
     }
 
     /// <summary>Told why a connection ended, when it was not in good order; on the loop.</summary>
     public event Action<EndPoint?, string>? ConnectionFailed;
-
-    /// <summary>A busy time is over, and the buffers that it needed are given back; on the loop.</summary>
-    internal event Action? BecameQuiet;
 
     /// <summary>Where it listens.</summary>
     public EndPoint LocalEndPoint => _listeners[0].LocalEndPoint;
@@ -111,6 +100,16 @@ public sealed class NbdServer : IDisposable
     internal NbdOptions Options { get; }
 
     internal RequestMemory Memory { get; }
+
+    /// <summary>Adds the server's own figures to a page of metrics.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        page.Histogram("storage_nbd_request_seconds", "From a request's arrival to its answer")
+            .Add(_reading, ("op", "read"))
+            .Add(_writing, ("op", "write"));
+        page.Gauge("storage_nbd_connections", "Clients").Add(Connections);
+        page.Counter("storage_nbd_failures_total", "Exceptions that ended a volume's connections").Add(Failures);
+    }
 
     /// <summary>Listens at one more address.</summary>
     /// <param name="endPoint">As for the first; for a Unix socket's path, nothing must be there.</param>
@@ -201,7 +200,6 @@ public sealed class NbdServer : IDisposable
 
         _disposed = true;
         _stallTimer?.Cancel();
-        _busy.Dispose();
         _listeners.ForEach(listener => listener.Dispose());
         foreach (NbdConnection connection in _connections.ToArray())
         {
@@ -225,13 +223,13 @@ public sealed class NbdServer : IDisposable
         ConnectionFailed?.Invoke(null, $"{what} has failed, and its clients are disconnected: {failure}");
     }
 
-    /// <summary>A request has come that needs so much memory.</summary>
-    internal void NoteActivity(long bytes) => _busy.Note(bytes);
-
-    private void GiveBack()
+    /// <summary>A request has succeeded.</summary>
+    internal void CountLatency(VolumeOperation operation, TimeSpan took)
     {
-        BufferPool.Shared.Trim();
-        BecameQuiet?.Invoke();
+        if (operation is VolumeOperation.Read or VolumeOperation.Write)
+        {
+            (operation == VolumeOperation.Read ? _reading : _writing).Add(took);
+        }
     }
 
     // Runs while there are connections.
@@ -260,8 +258,9 @@ public sealed class NbdServer : IDisposable
         WatchStalled();
         try
         {
-            VolumeShare share = await Volumes.OpenAsync(client.Export, peer, default);
-            connection.Continue(client, share);
+            var initiator = Initiator.At(peer ?? new LocalClient(0), Options.HostNames);
+            VolumeSession session = await Volumes.OpenAsync(client.Export, initiator, default);
+            connection.Continue(client, session);
             StreamSocket.Take(Loop, client.Descriptor, client.Received, connection, Streams);
         }
         catch (Exception e)

@@ -96,8 +96,8 @@ public sealed class ManyVolumesTests
         {
             await CreateAsync([.. Enumerable.Range(0, 20).Select(i => $"v{i}")]);
             VolumeGateway first = _world.Store.Openers.CreateGateway("gw");
-            await first.EnterAsync(await _world.Store.OpenAsync(Name("v7")), "guest:1");
-            await (await first.EnterAsync(await _world.Store.OpenAsync(Name("v8")), "guest:2")).LeaveAsync();
+            await first.EnterAsync(await _world.Store.OpenAsync(Name("v7")), new("guest:1", []));
+            await (await first.EnterAsync(await _world.Store.OpenAsync(Name("v8")), new("guest:2", []))).LeaveAsync();
             if (!keptList)
             {
                 // As a gateway of release 1.3 leaves it.

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Storage.Client;
+using Storage.Gateway;
 using Storage.Volumes;
 
 namespace Storage.Block;
@@ -11,6 +12,8 @@ internal sealed class ClusterVolumes : IAsyncDisposable
 
     private readonly StorageCluster _cluster;
     private readonly Action<string>? _warning;
+    private readonly GatewayCore _core;
+    private readonly HashSet<StorageVolume> _open = []; // used on the loop only
 
     /// <summary>Made once for each connection.</summary>
     /// <param name="cluster">The connection.</param>
@@ -24,20 +27,23 @@ internal sealed class ClusterVolumes : IAsyncDisposable
         {
             Waiting = _warning,
         };
-        VolumeGateway gateway = Store.Openers.CreateGateway(
-            cluster.Options.Name
-                ?? $"{AppDomain.CurrentDomain.FriendlyName} at {Environment.MachineName}, "
-                    + $"client.{cluster.Objects.ClientId:x}"
+        string name = cluster.Options.Name
+            ?? $"{AppDomain.CurrentDomain.FriendlyName} at {Environment.MachineName}, "
+                + $"client.{cluster.Objects.ClientId:x}";
+        _core = new GatewayCore(
+            Store,
+            new GatewayOptions(name)
+            {
+                AdviceWithoutKeys = "no passphrase was given: pass one to OpenVolumeAsync, or use an NBD gateway",
+                UsesCaches = false, // programs are promised that a completed write is durable
+                UsesMeters = false,
+                Warn = text => _warning?.Invoke(text),
+            }
         );
-        gateway.Warning += text => _warning?.Invoke(text);
-        Open = new SharedVolumes(Store, gateway, $"{Environment.MachineName}:{Environment.ProcessId}");
     }
 
     /// <summary>The volumes; used on the loop only.</summary>
     public VolumeStore Store { get; }
-
-    /// <summary>Those that are open; used on the loop only.</summary>
-    public SharedVolumes Open { get; }
 
     public static ClusterVolumes Of(StorageCluster cluster)
     {
@@ -48,10 +54,36 @@ internal sealed class ClusterVolumes : IAsyncDisposable
     /// <summary>Runs a function on the loop.</summary>
     public Task<T> RunAsync<T>(Func<ClusterVolumes, ValueTask<T>> function) => _cluster.RunAsync(() => function(this));
 
-    /// <summary>Closes a volume once.</summary>
-    public Task CloseAsync(SharedVolume shared) => CloseAsync(() => Open.CloseAsync(shared));
+    /// <summary>Opens a volume; called on the loop.</summary>
+    /// <param name="name">Its name.</param>
+    /// <param name="passphrase">Its passphrase; null if it is not encrypted.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async ValueTask<StorageVolume> OpenAsync(
+        VolumeName name,
+        ReadOnlyMemory<byte>? passphrase,
+        CancellationToken cancellation
+    )
+    {
+        var program = new Initiator(
+            $"{Environment.MachineName}:{Environment.ProcessId}",
+            _cluster.IdentityName is { } identity ? [identity, Environment.MachineName] : [Environment.MachineName]
+        );
+        IVolumeKeys? keys = passphrase is { } given ? new GivenPassphrase(given) : null;
+        var volume = new StorageVolume(this, await _core.OpenAsync(name.ToString(), program, keys, cancellation));
+        _open.Add(volume);
+        return volume;
+    }
 
-    public ValueTask DisposeAsync() => new(CloseAsync(Open.CloseAllAsync));
+    /// <summary>Closes a volume.</summary>
+    public Task CloseAsync(StorageVolume volume) => CloseAsync(() => EndAsync(volume));
+
+    public ValueTask DisposeAsync() => new(CloseAsync(() => Task.WhenAll(_open.ToArray().Select(EndAsync))));
+
+    private async Task EndAsync(StorageVolume volume)
+    {
+        await volume.EndSessionAsync().ConfigureAwait(true);
+        _open.Remove(volume);
+    }
 
     // Locks are given up in the cluster, which may be out of reach. Writes that somebody waited for are done already,
     // and others take over a lock whose owner shows no sign of life.
@@ -72,5 +104,11 @@ internal sealed class ClusterVolumes : IAsyncDisposable
         {
             // The connection was closed before, and its volumes with it.
         }
+    }
+
+    private sealed class GivenPassphrase(ReadOnlyMemory<byte> passphrase) : IVolumeKeys
+    {
+        public Task<byte[]> FindAsync(VolumeName volume, CancellationToken cancellation) =>
+            Task.FromResult(passphrase.ToArray());
     }
 }

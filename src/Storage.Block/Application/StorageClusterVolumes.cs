@@ -36,21 +36,30 @@ public static class StorageClusterVolumes
     /// <param name="name">Its name.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The volume, to be disposed of at the end.</returns>
-    /// <exception cref="VolumeException">There is no such volume, or it is being removed, shrunk or rolled
-    /// back.</exception>
-    public static async Task<StorageVolume> OpenVolumeAsync(
+    /// <exception cref="VolumeException">There is no such volume, or it is being removed, shrunk or rolled back, or it
+    /// is attached to another node, or it is encrypted.</exception>
+    public static Task<StorageVolume> OpenVolumeAsync(
         this StorageCluster cluster,
         string name,
         CancellationToken cancellation = default
-    )
-    {
-        VolumeName parsed = VolumeName.Parse(name);
-        ClusterVolumes volumes = ClusterVolumes.Of(cluster);
-        SharedVolume shared = await volumes
-            .RunAsync(known => new ValueTask<SharedVolume>(known.Open.OpenAsync(parsed, cancellation)))
-            .ConfigureAwait(false);
-        return new StorageVolume(volumes, shared);
-    }
+    ) => OpenAsync(cluster, name, null, cancellation);
+
+    /// <summary>Opens an encrypted volume, or a snapshot of one. The program reads and writes plain data; the library
+    /// encrypts it. Deriving the key takes up to seconds, on a thread of the pool.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="name">Its name.</param>
+    /// <param name="passphrase">One of its passphrases, byte by byte; not to be changed until the task completes.
+    /// </param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volume, to be disposed of at the end.</returns>
+    /// <exception cref="VolumeException">As without a passphrase; or the passphrase is wrong, or the volume is not
+    /// encrypted.</exception>
+    public static Task<StorageVolume> OpenVolumeAsync(
+        this StorageCluster cluster,
+        string name,
+        ReadOnlyMemory<byte> passphrase,
+        CancellationToken cancellation
+    ) => OpenAsync(cluster, name, passphrase, cancellation);
 
     /// <summary>Looks a volume up, with its size and snapshots.</summary>
     /// <param name="cluster">The cluster.</param>
@@ -80,8 +89,8 @@ public static class StorageClusterVolumes
             .RunAsync(volumes => volumes.Store.ListAsync(pool, cancellation))
             .ConfigureAwait(false);
 
-    /// <summary>Changes a volume's size. Programs that have it open see the new size when they open it
-    /// again.</summary>
+    /// <summary>Changes a volume's size. Programs that have it open see the new size within a second.
+    /// </summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="name">Its name.</param>
     /// <param name="size">The new size in bytes.</param>
@@ -174,6 +183,20 @@ public static class StorageClusterVolumes
     {
         VolumeName clone = VolumeName.Parse(name);
         return RunAsync(cluster, snapshot, (store, origin) => store.Clones.CloneAsync(origin, clone, cancellation));
+    }
+
+    private static async Task<StorageVolume> OpenAsync(
+        StorageCluster cluster,
+        string name,
+        ReadOnlyMemory<byte>? passphrase,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName parsed = VolumeName.Parse(name);
+        return await ClusterVolumes
+            .Of(cluster)
+            .RunAsync(volumes => volumes.OpenAsync(parsed, passphrase, cancellation))
+            .ConfigureAwait(false);
     }
 
     private static async Task<T> RunAsync<T>(

@@ -1,13 +1,13 @@
+using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Reactor;
-using Storage.Volumes;
 
 namespace Storage.Block;
 
 /// <summary>
 /// An open volume: a disk of so many bytes, read and written in ranges of any alignment, or as a stream. Every member
 /// may be called from any thread, several at a time. A write is on all copies' disks when its task completes; there is
-/// no cache to lose.
+/// no cache to lose. The limits of the volume and of its namespace hold as in a gateway.
 /// </summary>
 /// <remarks>
 /// Each call may end with a <see cref="VolumeException"/>: <see cref="VolumeProblem.Full"/>,
@@ -20,26 +20,29 @@ public sealed class StorageVolume : IAsyncDisposable
     private const int LongestPiece = 4 << 20;
 
     private readonly ClusterVolumes _volumes;
-    private readonly SharedVolume _shared;
-    private readonly Volume _volume;
+    private readonly VolumeSession _session;
     private int _closed;
 
-    internal StorageVolume(ClusterVolumes volumes, SharedVolume shared)
+    // Used on the loop only.
+    private int _underWay;
+    private bool _isEnding;
+    private TaskCompletionSource? _drained;
+
+    internal StorageVolume(ClusterVolumes volumes, VolumeSession session)
     {
         _volumes = volumes;
-        _shared = shared;
-        _volume = shared.Volume!;
+        _session = session;
     }
 
     /// <summary>Its name, with the snapshot if it is one.</summary>
     public VolumeName Name =>
-        _volume.Info.Snapshot is { } snapshot ? _volume.Info.Name with { Snapshot = snapshot.Name } : _volume.Info.Name;
+        _session.Info.Snapshot is { } snapshot ? _session.Info.Name with { Snapshot = snapshot.Name } : _session.Info.Name;
 
     /// <summary>Bytes.</summary>
-    public long Size => _volume.Size;
+    public long Size => _session.Size;
 
-    /// <summary>Whether it is a snapshot.</summary>
-    public bool IsReadOnly => _volume.IsReadOnly;
+    /// <summary>Whether it is a snapshot, or is attached read-only.</summary>
+    public bool IsReadOnly => _session.IsReadOnly;
 
     /// <summary>Reads a range.</summary>
     /// <param name="offset">First byte.</param>
@@ -54,7 +57,7 @@ public sealed class StorageVolume : IAsyncDisposable
         {
             length = Math.Min(destination.Length - done, LongestPiece);
             (long from, int count, var read) = (offset + done, length, new VolumeRead());
-            await RunAsync("read", from, count, () => _volume.ReadAsync(from, count, read, cancellation))
+            await RunAsync("read", VolumeOperation.Read, from, count, () => _session.ReadAsync(from, count, read, cancellation))
                 .ConfigureAwait(false);
             read.CopyTo(destination.Span.Slice(done, length));
             read.Clear();
@@ -77,8 +80,8 @@ public sealed class StorageVolume : IAsyncDisposable
             try
             {
                 data.Span.Slice(done, length).CopyTo(buffer.Span);
-                await RunAsync("write", from, count, () =>
-                        _volume.WriteAsync(from, buffer.Slice(0, count), cancellation)
+                await RunAsync("write", VolumeOperation.Write, from, count, () =>
+                        _session.WriteAsync(from, buffer.Slice(0, count), cancellation)
                     )
                     .ConfigureAwait(false);
             }
@@ -98,12 +101,12 @@ public sealed class StorageVolume : IAsyncDisposable
     public Task DiscardAsync(long offset, long length, CancellationToken cancellation = default)
     {
         Check(offset, length);
-        return RunAsync("discard", offset, length, () => _volume.ZeroAsync(offset, length, false, cancellation));
+        return RunAsync("discard", VolumeOperation.Discard, offset, length, () => _session.ZeroAsync(offset, length, false, cancellation));
     }
 
     /// <summary>Waits for the writes that were issued before. Those that have completed are durable already.</summary>
     /// <returns>When they are done; one that fails says so itself.</returns>
-    public Task FlushAsync() => RunAsync("flush", 0, Size, _volume.FlushAsync);
+    public Task FlushAsync() => RunAsync("flush", VolumeOperation.Other, 0, Size, _session.FlushAsync);
 
     /// <summary>Says which parts of a range hold data, for copies that leave out the rest.</summary>
     /// <param name="offset">First byte.</param>
@@ -121,8 +124,8 @@ public sealed class StorageVolume : IAsyncDisposable
         var extents = new List<VolumeExtent>();
         if (length > 0)
         {
-            await RunAsync("list what is written of", offset, length, () =>
-                    _volume.ListExtentsAsync(offset, length, extents, cancellation)
+            await RunAsync("list what is written of", VolumeOperation.Other, offset, length, () =>
+                    _session.ListExtentsAsync(offset, length, extents, int.MaxValue, cancellation)
                 )
                 .ConfigureAwait(false);
         }
@@ -141,8 +144,20 @@ public sealed class StorageVolume : IAsyncDisposable
     {
         if (Interlocked.Exchange(ref _closed, 1) == 0)
         {
-            await _volumes.CloseAsync(_shared).ConfigureAwait(false);
+            await _volumes.CloseAsync(this).ConfigureAwait(false);
         }
+    }
+
+    /// <summary>Waits for the requests under way, and ends the session; called on the loop.</summary>
+    internal async Task EndSessionAsync()
+    {
+        _isEnding = true;
+        if (_underWay > 0)
+        {
+            await (_drained ??= new TaskCompletionSource()).Task.ConfigureAwait(true);
+        }
+
+        await _session.CloseAsync().ConfigureAwait(true);
     }
 
     private void Check(long offset, long length)
@@ -160,10 +175,10 @@ public sealed class StorageVolume : IAsyncDisposable
         }
     }
 
-    private async Task RunAsync(string action, long offset, long length, Func<ValueTask<ResultCode>> request)
+    private async Task RunAsync(string action, VolumeOperation operation, long offset, long length, Func<ValueTask<ResultCode>> request)
     {
         ObjectDisposedException.ThrowIf(_closed != 0, this);
-        ResultCode result = await _volumes.RunAsync(_ => request()).ConfigureAwait(false);
+        ResultCode result = await _volumes.RunAsync(_ => CountAsync(operation, length, request)).ConfigureAwait(false);
         if (result != ResultCode.Ok)
         {
             (VolumeProblem problem, string reason) = Explain(result);
@@ -174,18 +189,45 @@ public sealed class StorageVolume : IAsyncDisposable
         }
     }
 
+    private async ValueTask<ResultCode> CountAsync(
+        VolumeOperation operation,
+        long length,
+        Func<ValueTask<ResultCode>> request
+    )
+    {
+        ObjectDisposedException.ThrowIf(_isEnding, this);
+        TimeProvider time = _volumes.Store.Time;
+        long began = time.GetTimestamp();
+        _underWay++;
+        try
+        {
+            ResultCode result = await request().ConfigureAwait(true);
+            _session.Count(operation, length, result, time.GetElapsedTime(began));
+            return result;
+        }
+        finally
+        {
+            if (--_underWay == 0)
+            {
+                _drained?.TrySetResult();
+            }
+        }
+    }
+
     private (VolumeProblem Problem, string Reason) Explain(ResultCode result) =>
         result switch
         {
-            _ when _volume.IsLost || result == ResultCode.Blocklisted => (
+            _ when _session.IsRevoked => (VolumeProblem.Lost, "it was detached from this node by force"),
+            _ when _session.IsLost || result == ResultCode.Blocklisted => (
                 VolumeProblem.Lost,
-                "it was removed, or another program took it over, as this one showed no sign of life; open it again"
+                "it was removed or detached by force, or another program took it over, as this one showed no sign of "
+ + "life; open it again"
             ),
             ResultCode.NoSpace => (
                 VolumeProblem.Full,
                 "the cluster or a disk is full, or the pool is at its quota; the write may be repeated"
             ),
-            ResultCode.NotPermitted => (VolumeProblem.Invalid, "a snapshot cannot be changed"),
+            ResultCode.NotPermitted => (VolumeProblem.Invalid, Name.Snapshot is null ? "it is attached read-only" : "a snapshot cannot be changed"),
             ResultCode.IoError => (
                 VolumeProblem.Unreadable,
                 "no copy of it can be read; 'storage health --detail' tells more"

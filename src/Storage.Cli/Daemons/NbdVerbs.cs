@@ -1,7 +1,6 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Daemons;
-using Storage.Nbd;
 
 namespace Storage.Cli.Daemons;
 
@@ -26,7 +25,7 @@ internal static class NbdVerbs
         {
             Description =
                 "What the requests of all clients may hold together, at least "
-                + $"{Amount.Bytes(NbdServer.LeastMemory)}; more wait. Default 1 GiB.",
+                + $"{Amount.Bytes(Gateway.RequestMemory.LeastBytes)}; more wait. Default 1 GiB.",
         };
         var socket = new Option<string?>("--socket")
         {
@@ -66,11 +65,11 @@ internal static class NbdVerbs
                 {
                     (DaemonFile file, DaemonSettings settings) = GatewayVerbs.Read(run, "nbd", run.Get(listen));
                     long? requestMemory = run.Get(memory) is { } text ? Amount.ParseBytes(text) : null;
-                    if (requestMemory < NbdServer.LeastMemory)
+                    if (requestMemory < Gateway.RequestMemory.LeastBytes)
                     {
                         throw new OperatorException(
                             $"request memory of {Amount.Bytes(requestMemory.Value)}: at least "
-                                + $"{Amount.Bytes(NbdServer.LeastMemory)} are needed."
+                                + $"{Amount.Bytes(Gateway.RequestMemory.LeastBytes)} are needed."
                         );
                     }
 

@@ -43,6 +43,7 @@ public sealed class StorageCluster : IAsyncDisposable
         _thread = thread;
         _inner = inner;
         _admin = new MapAdmin(inner, identity);
+        IdentityName = identity?.Current?.Own.Principal.Name;
         Objects = new LoopObjectClient(thread.Calls, inner);
     }
 
@@ -51,6 +52,9 @@ public sealed class StorageCluster : IAsyncDisposable
 
     /// <summary>The newest cluster map that has come: pools, OSDs and where objects lie. Changes by itself.</summary>
     public ClusterMap Map => _inner.Map!;
+
+    /// <summary>The name of the program's identity; null if it has none.</summary>
+    internal string? IdentityName { get; }
 
     internal StorageClusterOptions Options => _options;
 

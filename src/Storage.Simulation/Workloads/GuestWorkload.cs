@@ -1,4 +1,3 @@
-using System.Globalization;
 using Storage.Block;
 using Storage.Client;
 using Storage.Messaging;
@@ -87,7 +86,7 @@ internal sealed class GuestWorkload(
         {
             Block.Volume volume = await _store.OpenAsync(Volume, name);
             Array.Clear(_seen);
-            return await gateway.EnterAsync(volume, string.Create(CultureInfo.InvariantCulture, $"{name}:1"));
+            return await gateway.EnterAsync(volume, new VolumeClient($"{name}:1", [name]));
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
         {

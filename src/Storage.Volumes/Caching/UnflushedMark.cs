@@ -32,7 +32,8 @@ internal sealed class UnflushedMark(Volume volume, VolumeGateway gateway, Unflus
     private bool IsAllowed =>
         volume.Info.CacheBytes > 0 && volume is { IsLost: false, Lock.AllowsWrites: true } && !_isClosed;
 
-    private bool IsAlone => volume.Info.Openers.All.All(opener => opener.Session == _session || opener.Snapshot != 0);
+    // In a live migration, the forced detach of one node must not cost the other one its writes.
+    private bool IsAlone => volume.Info.Attachments.Active.Count <= 1 && volume.Info.Openers.All.All(opener => opener.Session == _session || opener.Snapshot != 0);
 
     /// <summary>Waits until a volume that was just entered as open has no other session's mark.</summary>
     /// <exception cref="VolumeException">The mark stays: writes may be lost.</exception>

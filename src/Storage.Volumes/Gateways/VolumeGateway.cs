@@ -70,11 +70,11 @@ internal sealed class VolumeGateway
 
     /// <summary>Enters a volume that was opened, or a snapshot, before anybody is served with it.</summary>
     /// <param name="volume">The volume; knows its newest header afterwards.</param>
-    /// <param name="client">Whom it is opened for, HOST:PORT.</param>
+    /// <param name="client">Whom it is opened for.</param>
     /// <param name="load">What its clients do; null if that is not counted.</param>
     /// <returns>The entry; to be left when the last client is gone.</returns>
     /// <exception cref="VolumeException">The volume is gone, or a command is changing it as a whole.</exception>
-    public async ValueTask<VolumeRegistration> EnterAsync(Volume volume, string client, VolumeLoad? load = null)
+    public async ValueTask<VolumeRegistration> EnterAsync(Volume volume, VolumeClient client, VolumeLoad? load = null)
     {
         GatewayPresence presence = PresenceIn(volume.Info.PoolId);
         var registration = new VolumeRegistration(this, volume, _store.NewNumber())

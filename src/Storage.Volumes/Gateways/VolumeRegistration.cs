@@ -12,7 +12,7 @@ internal sealed class VolumeRegistration
 
     private readonly VolumeGateway _gateway;
     private readonly VolumeLockSteps _steps;
-    private readonly List<string> _clients = [];
+    private readonly List<VolumeClient> _clients = [];
     private readonly long _since;
     private Task _work = Task.CompletedTask;
     private bool _entered;
@@ -40,31 +40,54 @@ internal sealed class VolumeRegistration
     /// <summary>What its clients do.</summary>
     public required VolumeLoad Load { get; init; }
 
-    private VolumeOpener Entry =>
-        new(
-            _gateway.Name,
-            _gateway.Instance,
-            Session,
-            Volume.Info.Snapshot?.Id ?? 0,
-            _since,
-            _writes,
-            _clients.Count,
-            [.. _clients.Take(VolumeOpener.MostClients)]
-        )
+    private bool IsMigrating => Volume.Info.Attachments.Active.Count > 1;
+
+    private VolumeOpener Entry
+    {
+        get
         {
-            AbsentCount = _absent,
-        };
+            // Clients whose names differ come first, so that many connections of one node do not hide another node.
+            VolumeClient[] distinct = [.. _clients.DistinctBy(client => string.Join(' ', client.Names))];
+            VolumeClient[] listed =
+            [
+                .. distinct.Concat(_clients.Where(client => !distinct.Contains(client))).Take(VolumeOpener.MostClients),
+            ];
+            return new VolumeOpener(
+                _gateway.Name,
+                _gateway.Instance,
+                Session,
+                Volume.Info.Snapshot?.Id ?? 0,
+                _since,
+                _writes,
+                _clients.Count,
+                [.. listed.Select(client => client.Address)]
+            )
+            {
+                AbsentCount = _absent,
+                LockOwner = Volume.Lock?.Owner ?? 0,
+                ClientNames = [.. listed.Select(client => client.Names)],
+                HasUnlistedNames = distinct.Length > listed.Length,
+            };
+        }
+    }
+
+    /// <summary>Completes when the header shows all changes of the clients so far, or the volume is lost.</summary>
+    public Task Written => _work;
 
     /// <summary>One more client uses it; the header says so soon afterwards.</summary>
-    /// <param name="client">HOST:PORT.</param>
-    public void AddClient(string client)
+    /// <param name="client">The client.</param>
+    public void AddClient(VolumeClient client)
     {
-        string host = VolumeOpener.HostOf(client);
-        if (!Volume.IsReadOnly && _clients.Find(known => VolumeOpener.HostOf(known) != host) is { } other && !_warned)
+        if (
+            !Volume.IsReadOnly
+            && !_warned
+            && !IsMigrating
+            && _clients.Find(known => known.Host != client.Host) is { } other
+        )
         {
             _warned = true;
             _gateway.Warn(
-                $"volume {Volume.Info.Name} is open for clients at {VolumeOpener.HostOf(other)} and {host} at once: "
+                $"volume {Volume.Info.Name} is open for clients at {other.Host} and {client.Host} at once: "
                     + "a file system on it that is not made for sharing gets damaged"
             );
         }
@@ -75,7 +98,7 @@ internal sealed class VolumeRegistration
 
     /// <summary>One client less uses it.</summary>
     /// <param name="client">As it was added.</param>
-    public void RemoveClient(string client)
+    public void RemoveClient(VolumeClient client)
     {
         _clients.Remove(client);
         Change();
@@ -305,6 +328,7 @@ internal sealed class VolumeRegistration
         if (
             _writes
             && !_warned
+            && head.Attachments.Active.Count < VolumeAttachments.MostActive
             && head.Openers.All.FirstOrDefault(opener =>
                 opener.Session != Session && opener.Writes && !IsOfEarlierLife(opener)
             )

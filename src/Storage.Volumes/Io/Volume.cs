@@ -104,6 +104,9 @@ public sealed partial class Volume : IVolume
     /// <summary>The gateway's entry among those who have it open; 0 without one.</summary>
     internal ulong Session { get; set; }
 
+    /// <summary>Called whenever <see cref="Info"/> was read again; may be null.</summary>
+    internal Action? HeaderRead { get; set; }
+
     /// <summary>A snapshot of several volumes is being taken: nothing is written until it is.</summary>
     internal bool IsGathering { get; private set; }
 
@@ -288,6 +291,8 @@ public sealed partial class Volume : IVolume
         {
             Know(snapshots);
         }
+
+        HeaderRead?.Invoke();
     }
 
     /// <summary>The volume is gone, or somebody changed it as a whole, having taken this gateway for dead: what clients
@@ -323,7 +328,11 @@ public sealed partial class Volume : IVolume
     internal void Send(ObjectPart part)
     {
         long index = part.Offset >> Info.ObjectOrder;
-        if (part.IsWrite && IsGathering)
+        if (part.IsWrite && Session == 0 && IsShutOut)
+        {
+            part.End(ResultCode.NotPermitted, null);
+        }
+        else if (part.IsWrite && IsGathering)
         {
             _held.Add(part);
         }
@@ -343,6 +352,9 @@ public sealed partial class Volume : IVolume
 
     /// <summary>The lock of the command that changes the volume's key slots; null outside of one.</summary>
     internal KeySlotLock? KeyLock { get; set; }
+
+    // Only a gateway knows for which node it writes. Commands write under locks of their own.
+    private bool IsShutOut => Info.Attachments.Any && Maintenance is null && KeyLock is null;
 
     private ulong Owner => Lock?.Owner ?? Maintenance?.Owner ?? KeyLock?.Owner ?? 0;
 

@@ -51,6 +51,7 @@ internal sealed class MaintenanceLock
     /// <param name="times">The pace.</param>
     /// <param name="owner">A number drawn at random.</param>
     /// <param name="notice">Told whom the command waits for; may be null.</param>
+    /// <param name="evenIfAttached">Whether the volume may have attachments.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="VolumeException">Somebody who is alive holds it or has the volume open, or the volume is
     /// gone.</exception>
@@ -62,6 +63,7 @@ internal sealed class MaintenanceLock
         VolumeLockTimes times,
         ulong owner,
         Action<string>? notice,
+        bool evenIfAttached,
         CancellationToken cancellation
     )
     {
@@ -77,6 +79,12 @@ internal sealed class MaintenanceLock
                     VolumeProblem.Conflict,
                     $"mirroring of volume {volume.Name} has changed meanwhile: try again"
                 );
+            }
+
+            // The attachments of a moved volume have gone with it; those that stay behind only serve to undo the move.
+            if (head.Attachments.Active.Count > 0 && !evenIfAttached && volume.MovedTo is null)
+            {
+                throw head.Attachments.InUse(volume.Name);
             }
 
             if (head.KeyLock is { } keys)

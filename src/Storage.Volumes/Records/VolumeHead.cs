@@ -16,6 +16,9 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
 
     public MirrorMark Mirror { get; private init; }
 
+    /// <summary>Who may open the volume.</summary>
+    public VolumeAttachments Attachments { get; private init; } = VolumeAttachments.None;
+
     /// <summary>The command that changes the volume's passphrases (<see cref="KeySlotLock"/>); null if none
     /// does.</summary>
     public VolumeLockRecord? KeyLock { get; private init; }
@@ -31,6 +34,7 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
         )
         {
             Mirror = MirrorMark.Decode(attributes),
+            Attachments = VolumeAttachments.Decode(volume, attributes.GetValueOrDefault(VolumeAttachments.Attribute)),
             KeyLock = VolumeLockRecord.Decode(volume, attributes.GetValueOrDefault(KeySlotLock.Attribute)),
         };
 }

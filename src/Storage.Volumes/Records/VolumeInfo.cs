@@ -42,6 +42,9 @@ public sealed record VolumeInfo(
     /// <summary>The gateways that have it open.</summary>
     internal VolumeOpeners Openers { get; init; } = VolumeOpeners.None;
 
+    /// <summary>The nodes that it is attached to, and those that it was detached from by force.</summary>
+    internal VolumeAttachments Attachments { get; init; } = VolumeAttachments.None;
+
     /// <summary>Where its data begins if it holds a LUKS2 container, whose header stands before it; 0 if it is not
     /// encrypted.</summary>
     internal long DataOffset { get; init; }
@@ -135,8 +138,9 @@ public sealed record VolumeInfo(
     private const ulong WholeMapFeature = 16;
     private const ulong MirrorFeature = 32;
     private const ulong CopyFeature = 64;
+    private const ulong AttachmentsFeature = 256;
     private const ulong KnownFeatures =
-        ParentFeature | ClonesFeature | MapFeature | EncryptionFeature | WholeMapFeature | MirrorFeature | CopyFeature;
+        AttachmentsFeature | ParentFeature | ClonesFeature | MapFeature | EncryptionFeature | WholeMapFeature | MirrorFeature | CopyFeature;
 
     /// <summary>Attribute with <see cref="DataOffset"/>.</summary>
     internal const string EncryptionAttribute = "encryption";
@@ -193,6 +197,7 @@ public sealed record VolumeInfo(
         writer.WriteByte((byte)ObjectOrder);
         writer.WriteUInt64(
             (Parent is null ? 0 : ParentFeature)
+                | (Attachments.Any ? AttachmentsFeature : 0)
                 | (HasClones ? ClonesFeature : 0)
                 | (Mirror.IsSome ? MirrorFeature : 0)
                 | (Mirror.IsCopy ? CopyFeature : 0)

@@ -30,6 +30,20 @@ internal sealed record VolumeOpener(
     /// back when they do.</summary>
     public int AbsentCount { get; init; }
 
+    /// <summary>The owner that the gateway's writes name, by which they can be fenced. It is 0 for a snapshot, and for
+    /// gateways of release 1.3.</summary>
+    public ulong LockOwner { get; init; }
+
+    /// <summary>For each of <see cref="Clients"/>, the names by which it matches attachments.</summary>
+    public IReadOnlyList<IReadOnlyList<string>> ClientNames { get; init; } = [.. Clients.Select(_ => (string[])[])];
+
+    /// <summary>There may be clients whose names <see cref="ClientNames"/> does not show.</summary>
+    public bool HasUnlistedNames { get; init; } = true;
+
+    /// <summary>The names of every client that may be served. An empty list stands for clients that are not known.
+    /// </summary>
+    public IEnumerable<IReadOnlyList<string>> Initiators => HasUnlistedNames ? ClientNames.Append([]) : ClientNames;
+
     /// <summary>The machine of a client's address.</summary>
     /// <param name="client">HOST:PORT.</param>
     /// <returns>HOST.</returns>

@@ -7,8 +7,9 @@ namespace Storage.Volumes;
 /// <summary>
 /// The gateways that have a volume open. Attribute <c>openers</c> of the header object, missing or empty for none:
 /// version u8, count i32, and per gateway a length-prefixed record: gateway (string), instance u64, session u64,
-/// snapshot u64, since i64, flags u8 (1: writes), clients i32, count i32 and that many addresses (strings). What a
-/// later build adds to a record is kept. Immutable.
+/// snapshot u64, since i64, flags u8 (1: writes), clients i32, count i32 and that many addresses (strings), absent clients
+/// i32. Records of release 1.3 end there. Newer ones go on: lock owner u64, unlisted names u8, and for each address a
+/// count i32 and that many names (strings). What a later build adds to a record is kept. Immutable.
 /// </summary>
 internal sealed class VolumeOpeners
 {
@@ -138,6 +139,17 @@ internal sealed class VolumeOpeners
         }
 
         writer.WriteInt32(opener.AbsentCount);
+        writer.WriteUInt64(opener.LockOwner);
+        writer.WriteByte(opener.HasUnlistedNames ? (byte)1 : (byte)0);
+        foreach (IReadOnlyList<string> names in opener.ClientNames)
+        {
+            writer.WriteInt32(names.Count);
+            foreach (string name in names)
+            {
+                writer.WriteString(name);
+            }
+        }
+
         return writer.ToArray();
     }
 
@@ -151,15 +163,34 @@ internal sealed class VolumeOpeners
         long since = reader.ReadInt64();
         bool writes = (reader.ReadByte() & WritesFlag) != 0;
         int count = reader.ReadInt32();
-        var clients = new string[reader.ReadCount(4)];
-        for (int i = 0; i < clients.Length; i++)
-        {
-            clients[i] = reader.ReadString();
-        }
-
-        return new VolumeOpener(gateway, instance, session, snapshot, since, writes, count, clients)
+        string[] clients = ReadStrings(ref reader);
+        var opener = new VolumeOpener(gateway, instance, session, snapshot, since, writes, count, clients)
         {
             AbsentCount = reader.ReadInt32(),
         };
+        if (reader.Remaining == 0)
+        {
+            return opener;
+        }
+
+        opener = opener with { LockOwner = reader.ReadUInt64(), HasUnlistedNames = reader.ReadByte() != 0 };
+        var names = new string[clients.Length][];
+        for (int i = 0; i < names.Length; i++)
+        {
+            names[i] = ReadStrings(ref reader);
+        }
+
+        return opener with { ClientNames = names };
+    }
+
+    private static string[] ReadStrings(ref WireReader reader)
+    {
+        var strings = new string[reader.ReadCount(4)];
+        for (int i = 0; i < strings.Length; i++)
+        {
+            strings[i] = reader.ReadString();
+        }
+
+        return strings;
     }
 }

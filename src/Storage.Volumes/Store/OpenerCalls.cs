@@ -40,6 +40,25 @@ internal sealed class OpenerCalls(VolumeStore store)
         CancellationToken cancellation = default
     ) => AskAsync(name, GatewayRequest.Forget, cancellation);
 
+    /// <summary>Has the gateways that have a volume open read its header again with their next sign of life, and does
+    /// not wait for them.</summary>
+    internal async ValueTask AnnounceChangeAsync(VolumeInfo info, CancellationToken cancellation)
+    {
+        // Read anew: a gateway may have opened the volume just before the change.
+        VolumeInfo? now = await store.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation);
+        foreach (VolumeOpener opener in now?.Openers.All.Where(opener => opener.Snapshot == 0) ?? [])
+        {
+            await GatewayRequests.AddAsync(
+                store.Client,
+                info.PoolId,
+                opener.Gateway,
+                GatewayRequest.Look,
+                info.Id,
+                cancellation
+            );
+        }
+    }
+
     internal async ValueTask<IReadOnlyList<VolumeOpener>> AskAsync(
         VolumeName name,
         GatewayRequest request,

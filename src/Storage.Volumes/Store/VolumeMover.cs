@@ -169,7 +169,8 @@ internal sealed class VolumeMover(VolumeStore store)
                 await store.RunLockedAsync(
                     volume,
                     async () => source = await SwitchAndNameAsync(volume, target, cancellation),
-                    cancellation
+                    cancellation,
+                    evenIfAttached: true
                 );
                 return source;
             }

@@ -5,6 +5,9 @@ namespace Storage.Block;
 // What is no part of the public interface has a class for each duty.
 public sealed partial class VolumeStore
 {
+    /// <summary>Attaches volumes to nodes, and detaches them.</summary>
+    internal VolumeAttacher Attacher => field ??= new(this);
+
     internal VolumeClones Clones => field ??= new(this);
 
     internal LuksContainers Containers => field ??= new(this);

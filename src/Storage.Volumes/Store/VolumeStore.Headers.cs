@@ -115,6 +115,7 @@ public sealed partial class VolumeStore
         {
             Snapshots = VolumeSnapshots.Decode(name, attributes.GetValueOrDefault(VolumeSnapshots.Attribute)),
             Openers = VolumeOpeners.Decode(name, attributes.GetValueOrDefault(VolumeOpeners.Attribute)),
+            Attachments = VolumeAttachments.Decode(name, attributes.GetValueOrDefault(VolumeAttachments.Attribute)),
             Limits = VolumeLimits.Decode(name, attributes.GetValueOrDefault(VolumeLimits.Attribute)),
             GuaranteedOperations = (long)
                 HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.GuaranteeAttribute)),

@@ -154,6 +154,11 @@ public sealed partial class VolumeStore
             header.AddAttribute(OperationCode.SetAttribute, VolumeMaker.Attribute, command.Encode());
         }
 
+        if (info.Attachments.Any)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, VolumeAttachments.Attribute, info.Attachments.Packed);
+        }
+
         if (info.Mirror.IsSome)
         {
             header.AddAttribute(OperationCode.SetAttribute, MirrorMark.Attribute, info.Mirror.Encode());
@@ -367,7 +372,9 @@ public sealed partial class VolumeStore
 
         VolumeInfo after = info with { Size = size };
         await Namespaces.GrowInNamespaceAsync(after, cancellation);
-        return await ReplaceHeaderAsync(info, after, null, cancellation, unlessCommand: true);
+        after = await ReplaceHeaderAsync(info, after, null, cancellation, unlessCommand: true);
+        await Openers.AnnounceChangeAsync(after, cancellation);
+        return after;
     }
 
     private async ValueTask<VolumeInfo> ShrinkAsync(Volume volume, long size, CancellationToken cancellation)

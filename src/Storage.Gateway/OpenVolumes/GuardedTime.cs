@@ -1,6 +1,6 @@
 using Storage.Volumes;
 
-namespace Storage.Nbd;
+namespace Storage.Gateway;
 
 /// <summary>The clock of one volume's layers: an exception in one of their timers ends that volume, not the
 /// loop.</summary>

@@ -1,57 +1,6 @@
 using Storage.Invariants;
 
-namespace Storage.Nbd;
-
-/// <summary>
-/// The memory that requests of all connections share, beyond what each connection has for itself. Who finds too little
-/// waits his turn, and nobody who comes later is served before him. Loop only.
-/// </summary>
-/// <param name="limit">Bytes; no single request needs more.</param>
-/// <param name="onWaiting">Told when somebody has to wait.</param>
-internal sealed class RequestMemory(long limit, Action onWaiting)
-{
-    private readonly Queue<(ConnectionMemory Connection, long Bytes)> _waiting = new();
-
-    /// <summary>Bytes that connections have of it.</summary>
-    public long Lent { get; private set; }
-
-    /// <summary>Whether somebody waits.</summary>
-    public bool IsShort => _waiting.Count > 0;
-
-    /// <summary>Lends at once, or puts the connection into the queue: it hears of it then.</summary>
-    public bool TryLend(ConnectionMemory connection, long bytes)
-    {
-        Invariant.Holds(bytes <= limit);
-        if (_waiting.Count == 0 && Lent + bytes <= limit)
-        {
-            Lent += bytes;
-            return true;
-        }
-
-        _waiting.Enqueue((connection, bytes));
-        onWaiting();
-        return false;
-    }
-
-    /// <summary>Takes memory back, and serves those whose turn has come.</summary>
-    public void TakeBack(long bytes)
-    {
-        Lent -= bytes;
-        Invariant.Holds(Lent >= 0);
-        while (
-            _waiting.TryPeek(out (ConnectionMemory Connection, long Bytes) next)
-            && (next.Connection.IsClosed || Lent + next.Bytes <= limit)
-        )
-        {
-            _waiting.Dequeue();
-            if (!next.Connection.IsClosed)
-            {
-                Lent += next.Bytes;
-                next.Connection.OnLent(next.Bytes);
-            }
-        }
-    }
-}
+namespace Storage.Gateway;
 
 /// <summary>What the requests of one connection hold. A part is its own, so that small requests never wait for others;
 /// the rest is lent.</summary>
@@ -59,7 +8,7 @@ internal sealed class RequestMemory(long limit, Action onWaiting)
 /// <param name="own">Bytes that are always there.</param>
 /// <param name="most">Bytes that all its requests together may hold; a single one may need more.</param>
 /// <param name="resume">Called when what it waited for is there.</param>
-internal sealed class ConnectionMemory(RequestMemory shared, long own, long most, Action resume)
+public sealed class ConnectionMemory(RequestMemory shared, long own, long most, Action resume)
 {
     private long _lent;
     private long _ready; // lent for the request that waited, and not taken yet
@@ -94,6 +43,7 @@ internal sealed class ConnectionMemory(RequestMemory shared, long own, long most
         }
 
         Held += bytes;
+        shared.NoteRequest(bytes);
         _lent += missing;
         long left = _ready - missing;
         _ready = 0;
@@ -105,7 +55,7 @@ internal sealed class ConnectionMemory(RequestMemory shared, long own, long most
         return true;
     }
 
-    /// <summary>Whether it is worth trying.</summary>
+    /// <summary>Whether <see cref="TryTake"/> can succeed for so many bytes.</summary>
     public bool MayTry(long bytes) => !_isQueued && (Held == 0 || Held + bytes <= most);
 
     /// <summary>Gives memory back.</summary>

@@ -1,11 +1,12 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Messaging;
 
-namespace Storage.Nbd;
+namespace Storage.Gateway;
 
 /// <summary>What clients have asked of a volume and its snapshots at this gateway; outlives their
 /// connections.</summary>
-internal sealed class VolumeMeter(VolumeMeters all, long pool, VolumeName name)
+internal sealed class VolumeMeter(long pool, VolumeName name)
 {
     private long _reads,
         _writes,
@@ -20,7 +21,7 @@ internal sealed class VolumeMeter(VolumeMeters all, long pool, VolumeName name)
     public UsageCounts Counts => new(_reads, _writes, 0, _discards, _writeBytes, _readBytes);
 
     /// <summary>The part of <see cref="Counts"/> that the ledger has.</summary>
-    public UsageCounts Entered { get; set; }
+    public UsageCounts Billed { get; set; }
 
     public TimeSpan ReadTime { get; private set; }
 
@@ -31,28 +32,27 @@ internal sealed class VolumeMeter(VolumeMeters all, long pool, VolumeName name)
     public int Clients { get; set; }
 
     /// <summary>The last hour in which it had a client.</summary>
-    public long UsedIn { get; set; }
+    public long LastUsedHour { get; set; }
 
-    public void Note(NbdRequest request, NbdError error, TimeSpan took)
+    /// <inheritdoc cref="VolumeSession.Count"/>
+    public void Count(VolumeOperation operation, long bytes, ResultCode result, TimeSpan took)
     {
-        switch (request.Command)
+        switch (operation)
         {
-            case var _ when error != NbdError.None:
-                Errors += error == NbdError.NotSupported ? 0 : 1; // asking for fast zeroes is no failure
+            case var _ when result != ResultCode.Ok:
+                Errors += result == ResultCode.NotSupported ? 0 : 1; // asking for fast zeroes is no failure
                 break;
-            case NbdCommand.Read:
+            case VolumeOperation.Read:
                 _reads++;
-                _readBytes += request.Length;
+                _readBytes += bytes;
                 ReadTime += took;
-                all.Reading.Add(took);
                 break;
-            case NbdCommand.Write:
+            case VolumeOperation.Write:
                 _writes++;
-                _writeBytes += request.Length;
+                _writeBytes += bytes;
                 WriteTime += took;
-                all.Writing.Add(took);
                 break;
-            case NbdCommand.Trim or NbdCommand.WriteZeroes:
+            case VolumeOperation.Discard:
                 _discards++;
                 break;
             default:

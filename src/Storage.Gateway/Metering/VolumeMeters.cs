@@ -2,26 +2,24 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Reactor.Metrics;
 
-namespace Storage.Nbd;
+namespace Storage.Gateway;
 
 /// <summary>A gateway's counts by volume, for scrapers and for bills. Used on its loop.</summary>
-internal sealed class VolumeMeters(IObjectClient client, TimeProvider time)
+/// <param name="client">Writes the ledgers.</param>
+/// <param name="time">The loop's clock.</param>
+public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
 {
     private readonly Dictionary<VolumeName, VolumeMeter> _meters = [];
     private readonly UsageLedger _ledger = new(client, $"{client.ClientId:x}");
     private Task _writing = Task.CompletedTask;
 
-    public LatencyBuckets Reading { get; } = new();
-
-    public LatencyBuckets Writing { get; } = new();
-
     /// <summary>The meter for one more client of a volume.</summary>
-    public VolumeMeter Attach(VolumeInfo volume)
+    internal VolumeMeter AddClient(VolumeInfo volume)
     {
         VolumeName name = volume.Name with { Snapshot = null };
         if (!_meters.TryGetValue(name, out VolumeMeter? meter) || meter.Pool != volume.PoolId)
         {
-            _meters[name] = meter = new VolumeMeter(this, volume.PoolId, name);
+            _meters[name] = meter = new VolumeMeter(volume.PoolId, name);
         }
 
         meter.Clients++;
@@ -31,13 +29,11 @@ internal sealed class VolumeMeters(IObjectClient client, TimeProvider time)
     /// <summary>Writes what was counted so far to the pools' ledgers.</summary>
     public Task WriteUsageAsync() => _writing = WriteAfterAsync(_writing);
 
+    /// <summary>Adds the counts to a page of metrics.</summary>
     public void Write(MetricPage page)
     {
         (string, string) read = ("op", "read"),
             write = ("op", "write");
-        page.Histogram("storage_nbd_request_seconds", "From a request's arrival to its answer")
-            .Add(Reading, read)
-            .Add(Writing, write);
         foreach (VolumeMeter meter in _meters.Values)
         {
             (string, string)[] of = meter.Name.Labels("volume");
@@ -57,6 +53,7 @@ internal sealed class VolumeMeters(IObjectClient client, TimeProvider time)
         }
     }
 
+    /// <summary>Adds the counts under the names that Ceph gives them.</summary>
     public void WriteAsCeph(MetricPage page)
     {
         foreach (VolumeMeter meter in _meters.Values)
@@ -77,23 +74,23 @@ internal sealed class VolumeMeters(IObjectClient client, TimeProvider time)
 
     private async Task WriteAfterAsync(Task before)
     {
-        // Who began that one is told how it ended.
+        // A failure of the earlier write goes to its own caller.
         await before.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
         );
         long hour = UsageKey.HourOf(time.GetUtcNow());
         foreach (VolumeMeter meter in _meters.Values.ToArray())
         {
-            if (meter.Counts != meter.Entered)
+            if (meter.Counts != meter.Billed)
             {
                 _ledger.Add(
                     meter.Pool,
                     new UsageKey(hour, UsageKey.Volume, meter.Name.Tenant, meter.Name.ToString()),
-                    meter.Counts.With(meter.Entered, (now, known) => now - known)
+                    meter.Counts.With(meter.Billed, (now, known) => now - known)
                 );
-                (meter.Entered, meter.UsedIn) = (meter.Counts, hour);
+                (meter.Billed, meter.LastUsedHour) = (meter.Counts, hour);
             }
-            else if (meter.Clients == 0 && meter.UsedIn < hour - 1)
+            else if (meter.Clients == 0 && meter.LastUsedHour < hour - 1)
             {
                 _meters.Remove(meter.Name);
             }

@@ -1,0 +1,129 @@
+using System.Security.Cryptography;
+using Storage.Block;
+using Storage.Luks;
+using Storage.Volumes;
+
+namespace Storage.Gateway;
+
+/// <summary>
+/// The layers between clients and one volume. A request passes them in this order: limits, write-back cache,
+/// encryption, read-ahead. A snapshot has neither limits nor a write-back cache, so that backups do not slow guests
+/// down.
+/// </summary>
+/// <param name="volume">The volume.</param>
+/// <param name="registry">Has the gateway's cache memory and its guarantees.</param>
+/// <param name="options">The gateway's settings.</param>
+/// <param name="group">The limits of the volume's namespace; null if it is in none.</param>
+/// <param name="clientKeys">The first client's passphrase; null to use the gateway's.</param>
+internal sealed class LayerStack(
+    Volume volume,
+    VolumeGateway registry,
+    GatewayOptions options,
+    GroupLimits? group,
+    IVolumeKeys? clientKeys
+)
+{
+    private EncryptedVolume? _encryption;
+    private WriteBackVolume? _cache;
+
+    /// <summary>The layer that takes clients' requests.</summary>
+    public IVolume Top { get; private set; } = volume;
+
+    /// <summary>The layer that holds requests back; null for a snapshot.</summary>
+    public LimitedVolume? Limits { get; private set; }
+
+    /// <summary>Refuses an encrypted volume without a passphrase, and a client's passphrase for a plain volume: that
+    /// client would take its data for encrypted.</summary>
+    /// <exception cref="VolumeException">One of the two is the case.</exception>
+    public static void ExpectKeys(VolumeInfo info, GatewayOptions options, IVolumeKeys? clientKeys)
+    {
+        bool isEncrypted = info.DataOffset > 0;
+        if (isEncrypted ? (clientKeys ?? options.Keys) is null : clientKeys is not null)
+        {
+            throw new VolumeException(
+                VolumeProblem.Invalid,
+                isEncrypted
+                    ? $"volume {info.Name} is encrypted, and {options.AdviceWithoutKeys}"
+                    : $"volume {info.Name} is not encrypted: open it without a passphrase"
+            );
+        }
+    }
+
+    /// <summary>Checks the passphrase of a client that joins an encrypted volume which is open already.</summary>
+    /// <exception cref="VolumeException">The passphrase is wrong.</exception>
+    public static async Task VerifyAsync(Volume volume, GatewayOptions options, IVolumeKeys clientKeys) =>
+        CryptographicOperations.ZeroMemory((await UnlockAsync(volume, options, clientKeys)).Key);
+
+    /// <summary>Stacks the layers, after the gateway is entered in the header: from then on no command replaces the
+    /// volume's keys.</summary>
+    /// <param name="load">Counts what clients do.</param>
+    /// <exception cref="VolumeException">The volume is encrypted, and cannot be unlocked.</exception>
+    public async Task BuildAsync(VolumeLoad load)
+    {
+        ExpectKeys(volume.Info, options, clientKeys);
+        if (options.UsesCaches)
+        {
+            Top = new ReadAheadVolume(volume, registry);
+        }
+
+        if (volume.Info.DataOffset > 0)
+        {
+            (LuksHeader header, byte[] key) = await UnlockAsync(volume, options, clientKeys);
+            Top = _encryption = new EncryptedVolume(Top, header, key);
+            CryptographicOperations.ZeroMemory(key);
+        }
+
+        if (volume.IsReadOnly)
+        {
+            return;
+        }
+
+        if (options.UsesCaches)
+        {
+            Top = _cache = new WriteBackVolume(Top, volume, registry);
+        }
+
+        Top = Limits = new LimitedVolume(Top, new GuardedTime(registry.Time, volume.Failures), load, group);
+        registry.KeeperOf(volume.Info.PoolId).Add(Limits, load);
+    }
+
+    /// <summary>No more requests come: makes what the cache holds durable, if that is possible.</summary>
+    public ValueTask DrainAsync()
+    {
+        if (Limits is not null)
+        {
+            registry.KeeperOf(volume.Info.PoolId).Remove(Limits);
+        }
+
+        return _cache?.CloseAsync() ?? ValueTask.CompletedTask;
+    }
+
+    /// <summary>Clears the data's key from memory.</summary>
+    public void ForgetKey() => _encryption?.Dispose();
+
+    private static async Task<(LuksHeader Header, byte[] Key)> UnlockAsync(
+        Volume volume,
+        GatewayOptions options,
+        IVolumeKeys? clientKeys
+    )
+    {
+        VolumeName name = volume.Info.Name;
+        byte[] passphrase = await (clientKeys ?? options.Keys)!.FindAsync(name with { Snapshot = null }, default);
+        try
+        {
+            byte[] area = await LuksContainers.ReadContainerAsync(volume);
+            LuksHeader header = LuksHeader.Read(area);
+            byte[] key = await options.Cpu.RunAsync(() => header.TryUnlock(passphrase, area))
+                ?? throw new VolumeException(
+                    VolumeProblem.Invalid,
+                    $"volume {name} is encrypted, and the passphrase that "
+                        + $"{(clientKeys is null ? "this gateway has" : "was given")} for it is not the right one"
+                );
+            return (header, key);
+        }
+        finally
+        {
+            CryptographicOperations.ZeroMemory(passphrase);
+        }
+    }
+}

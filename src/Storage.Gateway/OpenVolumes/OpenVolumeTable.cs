@@ -1,0 +1,272 @@
+using Storage.Block;
+using Storage.Volumes;
+
+namespace Storage.Gateway;
+
+/// <summary>The volumes that a gateway has open. It opens each one for its first client, and closes it when no client
+/// is connected or expected any more.</summary>
+/// <param name="registry">Enters the gateway in headers.</param>
+/// <param name="options">The gateway's settings.</param>
+internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions options)
+{
+    private readonly Dictionary<OpenVolumeId, OpenVolume> _current = []; // those that new clients join
+    private readonly List<OpenVolume> _all = []; // until they are closed; also lost ones that were replaced
+    private readonly Dictionary<OpenVolumeId, Task> _closing = [];
+    private readonly Dictionary<(long Pool, string Namespace), GroupLimits> _groups = [];
+    private TaskCompletionSource? _idle;
+    private bool _isStopping;
+
+    /// <summary>The number of volumes that new clients can join.</summary>
+    public int Count => _current.Count;
+
+    /// <summary>The open volume with an id, and its open snapshots.</summary>
+    public OpenVolume[] WithId(string volume) => [.. _current.Values.Where(open => open.Id.Volume == volume)];
+
+    /// <summary>Whether a volume is open, or is still being closed.</summary>
+    public bool Contains(OpenVolume open) => _all.Contains(open);
+
+    /// <summary>Adds a client to an open volume, and opens the volume if the client is its first.</summary>
+    /// <param name="found">The volume, as it was just looked up.</param>
+    /// <param name="client">The client.</param>
+    /// <param name="keys">The client's own passphrase; null if it has none.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volume, to be given to <see cref="Leave"/>. Null if the caller has to look it up again.</returns>
+    /// <exception cref="VolumeException">The volume cannot be opened, or not by this client.</exception>
+    public async ValueTask<OpenVolume?> TryJoinAsync(
+        Volume found,
+        VolumeClient client,
+        IVolumeKeys? keys,
+        CancellationToken cancellation
+    )
+    {
+        LayerStack.ExpectKeys(found.Info, options, keys);
+        var id = OpenVolumeId.Of(found.Info);
+        while (_closing.TryGetValue(id, out Task? closing))
+        {
+            await closing.WaitAsync(cancellation); // else the gateway's own lock would look like a dead owner's
+        }
+
+        // The sessions of a lost volume keep it until they end. A new client gets the volume opened anew.
+        OpenVolume? open = _current.GetValueOrDefault(id);
+        bool isFirst = open is null || IsUnusable(open);
+        if (isFirst)
+        {
+            var layers = new LayerStack(found, registry, options, GroupOf(found.Info), keys);
+            _all.Add(_current[id] = open = new OpenVolume(found, registry, layers, client));
+        }
+
+        open!.References++;
+        bool wasKept = open.GracePeriod is not null;
+        open.GracePeriod?.Cancel();
+        bool isListed = isFirst;
+        try
+        {
+            await open.Entered.WaitAsync(cancellation);
+            if (!isFirst)
+            {
+                LayerStack.ExpectKeys(open.Volume.Info, options, keys);
+                await (keys is null ? Task.CompletedTask : LayerStack.VerifyAsync(open.Volume, options, keys));
+
+                // The header lists the client before the attachments are read. An attach or a detach in between
+                // therefore sees the client, and one that came earlier is seen here.
+                isListed = true;
+                open.Registration!.AddClient(client);
+                await open.Registration.Written.WaitAsync(cancellation);
+                await open.RefreshAsync(cancellation);
+            }
+
+            OpenVolume.RefuseUnlessAttached(open.Volume.Info, client);
+            open.Absent.Forget(absent => absent.Host == client.Host);
+            return open;
+        }
+        catch (VolumeException) when (!isFirst && (open.Volume.IsLost || (keys is not null && IsUnusable(open))))
+        {
+            Release(open, isListed ? client : null, mayReturn: false);
+            return null;
+        }
+        catch
+        {
+            Release(open, isListed ? client : null, mayReturn: wasKept); // a client that was waited for still is
+            throw;
+        }
+    }
+
+    /// <summary>A session has ended.</summary>
+    public void Leave(OpenVolume open, VolumeSession session)
+    {
+        open.Sessions.Remove(session);
+        bool mayReturn = session.WasCutOff && !session.IsDetached;
+        bool isAbsent = mayReturn && session.WasAskedToReconnect && open.Absent.TryAdd(session.Client);
+        if (isAbsent)
+        {
+            _ = ForgetLaterAsync(open, session.Client);
+        }
+
+        Release(open, isAbsent ? null : session.Client, mayReturn);
+    }
+
+    /// <summary>Stops waiting for clients that are not connected, and closes the volume if no others are left.
+    /// </summary>
+    public void ForgetAbsent(OpenVolume open, Func<VolumeClient, bool> which)
+    {
+        bool wasWaiting = open.Absent.Any;
+        open.Absent.Forget(which);
+        if (wasWaiting && !open.Absent.Any && open.References == 0)
+        {
+            Close(open, staysListed: false);
+        }
+    }
+
+    /// <summary>Closes a volume that is only kept open for a client whose connection has broken.</summary>
+    public void EndGracePeriod(OpenVolume open)
+    {
+        if (open.GracePeriod is not null && open.References == 0)
+        {
+            Close(open, staysListed: false);
+        }
+    }
+
+    /// <summary>Another gateway wants a volume's lock: looks at once, and not with the next renewal.</summary>
+    public void PollLock(VolumeInfo volume)
+    {
+        var id = OpenVolumeId.Of(volume);
+        VolumeLock? ours = _current.GetValueOrDefault(id)?.Volume.Lock;
+        if (ours is { State: VolumeLockState.Held })
+        {
+            ours.Look();
+        }
+        else if (ours is null or { State: VolumeLockState.Free } && !_closing.ContainsKey(id))
+        {
+            // The gateway may have left a lock behind before it restarted.
+            _ = registry.Store.GiveUpLeftLockAsync(volume, registry.Name, owner =>
+                _current.GetValueOrDefault(id)?.Volume.Lock?.Owner == owner
+            );
+        }
+    }
+
+    /// <summary>Ends the sessions of a volume that has failed, and those of its clones: they wait for reads from it
+    /// that may never end.</summary>
+    public void Fail(Volume failed) => _all.FindAll(open => open.Volume.RestsOn(failed)).ForEach(open => open.Fail());
+
+    /// <inheritdoc cref="GatewayCore.Stop"/>
+    public void Stop()
+    {
+        _isStopping = true;
+        foreach (OpenVolume open in _current.Values.Where(open => open.References == 0).ToArray())
+        {
+            Close(open, staysListed: true);
+        }
+    }
+
+    /// <inheritdoc cref="GatewayCore.WhenIdleAsync"/>
+    public Task WhenIdleAsync() => IsIdle ? Task.CompletedTask : (_idle ??= new TaskCompletionSource()).Task;
+
+    private bool IsIdle => _current.Count + _closing.Count == 0;
+
+    private static bool IsUnusable(OpenVolume open) => open.Volume.IsLost || open.Entered.IsFaulted;
+
+    private GroupLimits? GroupOf(VolumeInfo volume)
+    {
+        if (volume.Name.Namespace is not { } inside)
+        {
+            return null;
+        }
+
+        if (!_groups.TryGetValue((volume.PoolId, inside), out GroupLimits? group))
+        {
+            _groups[(volume.PoolId, inside)] = group = new GroupLimits();
+        }
+
+        return group;
+    }
+
+    // Drops one reference. The client is the one to take out of the header, if any.
+    private void Release(OpenVolume open, VolumeClient? client, bool mayReturn)
+    {
+        bool isLast = --open.References == 0 && (!open.Absent.Any || _isStopping);
+        mayReturn &= open.Registration is not null && !open.Volume.IsLost && !open.IsMoving;
+        if (isLast && (!mayReturn || _isStopping))
+        {
+            Close(open, staysListed: mayReturn && _isStopping);
+            return;
+        }
+
+        if (client is not null)
+        {
+            open.Registration?.RemoveClient(client);
+        }
+
+        if (isLast)
+        {
+            _ = KeepAsync(open);
+        }
+    }
+
+    // A guest whose connection has broken comes back within seconds. Its disk must not be removed in between.
+    private async Task KeepAsync(OpenVolume open)
+    {
+        using var grace = new CancellationTokenSource();
+        open.GracePeriod = grace;
+        try
+        {
+            await Task.Delay(registry.Store.LockTimes.Patience, registry.Time, grace.Token);
+            EndGracePeriod(open);
+        }
+        catch (OperationCanceledException)
+        {
+            // A client has come, or the volume was closed.
+        }
+        finally
+        {
+            open.GracePeriod = open.GracePeriod == grace ? null : open.GracePeriod;
+        }
+    }
+
+    private async Task ForgetLaterAsync(OpenVolume open, VolumeClient client)
+    {
+        await Task.Delay(registry.Store.LockTimes.Absence, registry.Time);
+        ForgetAbsent(open, absent => ReferenceEquals(absent, client));
+    }
+
+    private void Close(OpenVolume open, bool staysListed)
+    {
+        if (open.Closing is not null)
+        {
+            return;
+        }
+
+        open.GracePeriod?.Cancel();
+        bool isCurrent = _current.GetValueOrDefault(open.Id) == open && _current.Remove(open.Id);
+        open.Closing = CloseAsync(open, staysListed, isCurrent);
+        if (isCurrent && !open.Closing.IsCompleted)
+        {
+            _closing.Add(open.Id, open.Closing);
+        }
+    }
+
+    private async Task CloseAsync(OpenVolume open, bool staysListed, bool wasCurrent)
+    {
+        try
+        {
+            await open.CloseAsync(staysListed);
+        }
+        catch (Exception failure) when (!ClusterFailure.Is(failure) && open.Volume.Failures.AreContained)
+        {
+            open.Volume.Failures.Report(failure);
+        }
+        finally
+        {
+            _all.Remove(open);
+            if (wasCurrent)
+            {
+                _closing.Remove(open.Id);
+            }
+
+            if (IsIdle && _idle is { } idle)
+            {
+                _idle = null;
+                idle.SetResult();
+            }
+        }
+    }
+}

@@ -1,0 +1,53 @@
+using Storage.Cluster;
+using Storage.Gateway;
+using Storage.Reactor.Sockets;
+using Storage.Security.Tls;
+
+namespace Storage.Nbd;
+
+// STARTTLS, and who the client is.
+internal sealed partial class NbdConnection
+{
+    private Principal? _principal; // null without TLS
+
+    private NbdGuard? Guard => _server.Options.Guard;
+
+    private Initiator Initiator
+    {
+        get
+        {
+            var plain = Initiator.At(_remote, _server.Options.HostNames);
+            return _principal is null ? plain : plain.As(_principal);
+        }
+    }
+
+    private bool NeedsTls => _principal is null && !_isLocal && Guard is { AllowsPlain: false };
+
+    private void StartTls(uint length)
+    {
+        if (length > 0 || _socket is not StreamSocket socket)
+        {
+            Refuse(NbdOption.StartTls, NbdOptionReply.Invalid, "this option has no data, and comes once");
+        }
+        else if (Guard?.Context is not { } context)
+        {
+            Refuse(NbdOption.StartTls, NbdOptionReply.Policy, "this server speaks plain text only");
+        }
+        else
+        {
+            // Anybody on the way may have said what was agreed on so far.
+            (_structured, _extended, _contextExport) = (false, false, null);
+            Reply(NbdOption.StartTls, NbdOptionReply.Ack);
+            socket.HandTo(new TlsLayer(_server.Loop, context, NbdServer.Streams).Accept(this));
+        }
+    }
+
+    private void OnTlsStarted(TlsStream stream)
+    {
+        _principal = Guard!.Recognize(stream);
+        if (stream.Peer?.JudgeTime(TimeProvider.System.GetUtcNow()) is { } ended)
+        {
+            Fail(ended);
+        }
+    }
+}

@@ -1,0 +1,296 @@
+using Storage.Block;
+using Storage.Cluster;
+
+namespace Storage.Volumes;
+
+/// <summary>What a detach has done.</summary>
+/// <param name="Volume">The volume afterwards.</param>
+/// <param name="Detached">The names whose attachments it has ended; none if it was a repeat.</param>
+/// <param name="DroppedCache">A fenced gateway may have had writes in its cache that its guest had not flushed.</param>
+internal sealed record DetachOutcome(VolumeInfo Volume, IReadOnlyList<string> Detached, bool DroppedCache = false);
+
+/// <summary>Attaches volumes to nodes and detaches them. Every call may be repeated, also after it was interrupted.
+/// Names of nodes are those of <see cref="VolumeAttachment.ParseName"/>.</summary>
+internal sealed class VolumeAttacher(VolumeStore store)
+{
+    // A living gateway takes up a request with its next sign of life.
+    private TimeSpan Reaction => store.LockTimes.Beat * 4;
+
+    /// <summary>Reserves a volume for the clients of a node. Those that have it open already go on.</summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="node">The node or initiator.</param>
+    /// <param name="isReadOnly">Its clients may only read.</param>
+    /// <param name="isMigration">One other attachment may exist.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volume with the attachment.</returns>
+    /// <exception cref="VolumeException">The volume is attached elsewhere or in the other mode, or a client has it open
+    /// that would lose its access.</exception>
+    public async ValueTask<VolumeInfo> AttachAsync(
+        VolumeName name,
+        string node,
+        bool isReadOnly = false,
+        bool isMigration = false,
+        CancellationToken cancellation = default
+    )
+    {
+        await store.ExpectLevelAsync(FormatLevel.Attachments, cancellation);
+        AttachmentSteps steps = await BeginAsync(name, cancellation);
+        while (!await TryAttachAsync(steps, new(node, AttachmentState.Attached, isReadOnly, Now()), isMigration))
+        {
+            await steps.PauseAsync();
+        }
+
+        // Between the look-up and the change, somebody may have renamed the volume or put it into the trash.
+        if ((await store.GetAsync(name, cancellation).OrNullAsync())?.Id != steps.Info.Id)
+        {
+            await DetachAsync(steps, node);
+            throw new VolumeException(VolumeProblem.Conflict, $"volume {name} was renamed or removed meanwhile");
+        }
+
+        // A program that writes without a lock and without a gateway has to read the header before its next write.
+        await store.MoveBarrierAsync([steps.Info], cancellation);
+        return steps.Info;
+    }
+
+    /// <summary>Ends an attachment whose clients have closed the volume. Gateways forget guests that are not connected.
+    /// </summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="node">The node or initiator; null for all.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <exception cref="VolumeException">A client of the node is connected, or a forced detach is unfinished.
+    /// </exception>
+    public async ValueTask<DetachOutcome> DetachAsync(
+        VolumeName name,
+        string? node,
+        CancellationToken cancellation = default
+    ) => await DetachAsync(await BeginAsync(name, cancellation), node);
+
+    /// <summary>Ends an attachment whatever its clients do. When this returns, no write of theirs takes effect any
+    /// more, and the node cannot open the volume until it is attached again.</summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="node">The node or initiator; null for all.</param>
+    /// <param name="cancellation">Gives up; the node may then be refused already, and not be fenced yet.</param>
+    public async ValueTask<DetachOutcome> DetachByForceAsync(
+        VolumeName name,
+        string? node,
+        CancellationToken cancellation = default
+    )
+    {
+        // First no client of the node is let in any more. So the openers to be fenced can only become fewer.
+        AttachmentSteps steps = await BeginAsync(name, cancellation);
+        VolumeAttachments before;
+        VolumeAttachment[] ending;
+        do
+        {
+            before = await steps.ReadAsync();
+            ending = ActiveOf(before, node);
+        } while (
+            ending.Any(record => record.State == AttachmentState.Attached)
+            && !await steps.TryStoreAsync(InState(before, ending, AttachmentState.Detaching))
+        );
+
+        string[] names = [.. ending.Select(record => record.Name)];
+        while (true)
+        {
+            if (await TryFenceAsync(steps, names) is { } outcome)
+            {
+                return outcome;
+            }
+
+            await steps.PauseAsync();
+        }
+    }
+
+    /// <summary>Forgets that a volume was detached from a node by force, so that the node counts as any other again.
+    /// </summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="node">The node or initiator; null for all.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <returns>The volume afterwards.</returns>
+    public async ValueTask<VolumeInfo> UnfenceAsync(
+        VolumeName name,
+        string? node,
+        CancellationToken cancellation = default
+    )
+    {
+        AttachmentSteps steps = await BeginAsync(name, cancellation);
+        while (true)
+        {
+            VolumeAttachments before = await steps.ReadAsync();
+            VolumeAttachment[] fenced =
+            [
+                .. before.All.Except(before.Active).Where(record => node is null || record.HasName(node)),
+            ];
+            if (fenced.Length == 0 || await steps.TryStoreAsync(before.Without(fenced)))
+            {
+                return steps.Info;
+            }
+        }
+    }
+
+    private static VolumeAttachment[] ActiveOf(VolumeAttachments attachments, string? node) =>
+        [.. attachments.Active.Where(record => node is null || record.HasName(node))];
+
+    // A gateway without clients keeps the volume for one that was cut off, and may still be storing its cache.
+    private static bool MayServe(VolumeOpener opener, VolumeAttachment[] records) =>
+        opener.ClientCount == 0
+        || opener.Initiators.Any(names => names.Count == 0 || records.Any(record => record.Matches(names)));
+
+    private static bool ServesOthers(VolumeOpener opener, VolumeAttachment[] records) =>
+        opener.Initiators.Any(names => !records.Any(record => record.Matches(names)));
+
+    private static VolumeException Unfinished(VolumeName volume, VolumeAttachment record) =>
+        new(
+            VolumeProblem.Interrupted,
+            $"the forced detach of volume {volume} from {record.Name} is not finished: repeat 'storage volume detach "
+                + $"{volume} --from {record.Name} --force'"
+        );
+
+    private static void RefuseConflict(VolumeInfo volume, VolumeAttachment wanted, bool isMigration)
+    {
+        VolumeAttachments attachments = volume.Attachments;
+        if (attachments.Find(wanted.Name) is { State: AttachmentState.Detaching } detaching)
+        {
+            throw Unfinished(volume.Name, detaching);
+        }
+
+        if (attachments.Find(wanted.Name) is { State: AttachmentState.Attached } other)
+        {
+            throw new VolumeException(
+                VolumeProblem.Exists,
+                $"volume {volume.Name} is attached to {other.Name} {(other.IsReadOnly ? "read-only" : "for writing")}: "
+                    + "detach it first to change that"
+            );
+        }
+
+        if (attachments.Active.Count >= (isMigration ? VolumeAttachments.MostActive : 1))
+        {
+            throw new VolumeException(
+                VolumeProblem.InUse,
+                attachments.InUse(volume.Name).Message
+                    + (isMigration ? "; two attachments are the limit" : ", or add --live-migration if its guest moves")
+            );
+        }
+    }
+
+    private async ValueTask<AttachmentSteps> BeginAsync(VolumeName name, CancellationToken cancellation)
+    {
+        VolumeStore.RefuseSnapshot(name);
+        return new AttachmentSteps(store, await store.GetAsync(name, cancellation), cancellation);
+    }
+
+    private async ValueTask<bool> TryAttachAsync(AttachmentSteps steps, VolumeAttachment wanted, bool isMigration)
+    {
+        VolumeAttachments before = await steps.ReadAsync();
+        if (before.Find(wanted.Name) is { State: AttachmentState.Attached } same && same.IsReadOnly == wanted.IsReadOnly)
+        {
+            return true;
+        }
+
+        store.RefuseUnlessWhole(steps.Info);
+        RefuseConflict(steps.Info, wanted, isMigration);
+        VolumeAttachments after = before.With(wanted);
+        VolumeOpener[] inTheWay =
+        [
+            .. steps.Openers.Where(opener =>
+                opener.Initiators.Any(names => !after.AccessOf(names).HasFlag(before.AccessOf(names)))
+            ),
+        ];
+        bool areGone = await steps.HaveDiedAsync(
+            inTheWay,
+            opener => new VolumeException(
+                VolumeProblem.InUse,
+                $"volume {steps.Info.Name} is open for {opener.Describe()}, which the attachment to {wanted.Name} would "
+                    + "not allow: close it there first"
+                    + (opener.AbsentCount == 0 ? "" : ", or have a guest that is gone forgotten ('volume disconnect')")
+            ),
+            _ => TimeSpan.Zero
+        );
+        bool isLockFree = steps.LockOfNoneBut([]) is not { } held || before.Any || steps.HasDied(held);
+        return areGone && isLockFree && await steps.TryEvictAndStoreAsync(after, inTheWay);
+    }
+
+    private async ValueTask<DetachOutcome> DetachAsync(AttachmentSteps steps, string? node)
+    {
+        while (true)
+        {
+            VolumeAttachments before = await steps.ReadAsync();
+            VolumeAttachment[] ending = ActiveOf(before, node);
+            if (ending.FirstOrDefault(record => record.State == AttachmentState.Detaching) is { } detaching)
+            {
+                throw Unfinished(steps.Info.Name, detaching);
+            }
+
+            if (ending.Length == 0)
+            {
+                return new DetachOutcome(steps.Info, []);
+            }
+
+            VolumeOpener[] users = [.. steps.Openers.Where(opener => MayServe(opener, ending))];
+            await steps.AskAsync(
+                users.Where(opener => opener.AbsentCount > 0 || opener.ClientCount == 0),
+                GatewayRequest.Forget
+            );
+            bool areGone = await steps.HaveDiedAsync(
+                users,
+                opener => new VolumeException(
+                    VolumeProblem.InUse,
+                    $"volume {steps.Info.Name} is still open for {opener.Describe()}: close it there first, or add "
+                        + "--force to cut that node off"
+                ),
+                opener =>
+                    opener.AbsentCount == opener.ClientCount ? store.LockTimes.Patience
+                    : opener.AbsentCount > 0 ? Reaction
+                    : TimeSpan.Zero
+            );
+            if (areGone && await steps.TryEvictAndStoreAsync(before.Without(ending), users))
+            {
+                return new DetachOutcome(steps.Info, [.. ending.Select(record => record.Name)]);
+            }
+
+            await steps.PauseAsync();
+        }
+    }
+
+    // The second half of a forced detach. Null if it needs another round.
+    private async ValueTask<DetachOutcome?> TryFenceAsync(AttachmentSteps steps, string[] names)
+    {
+        VolumeAttachments before = await steps.ReadAsync();
+        VolumeAttachment[] ending =
+        [
+            .. before.Active.Where(record => record.State == AttachmentState.Detaching && names.Any(record.HasName)),
+        ];
+        if (ending.Length == 0)
+        {
+            return new DetachOutcome(steps.Info, names); // nothing was attached, or another call has finished it
+        }
+
+        // A fence hits all clients of one gateway, and in a live migration both nodes may use the same gateway. If that
+        // gateway is alive, it drops the one node's clients by itself, and the other node's go on.
+        VolumeOpener[] users = [.. steps.Openers.Where(opener => MayServe(opener, ending))];
+        await steps.AskAsync(users, GatewayRequest.Look);
+        if (users.Any(opener => ServesOthers(opener, ending)) && steps.Elapsed < Reaction)
+        {
+            return null;
+        }
+
+        // The mark of unflushed writes keeps a guest from going on without them. That guest cannot return now.
+        ulong marked = steps.Info.UnflushedBy;
+        bool dropsCache =
+            marked != 0
+            && (
+                ending.Length == before.Active.Count
+                || users.Any(opener =>
+                    opener.Session == marked && opener.ClientCount > 0 && !ServesOthers(opener, ending)
+                )
+            );
+        return await steps.TryEvictAndStoreAsync(InState(before, ending, AttachmentState.Fenced), users, dropsCache)
+            ? new DetachOutcome(steps.Info, names, dropsCache)
+            : null;
+    }
+
+    private VolumeAttachments InState(VolumeAttachments all, VolumeAttachment[] records, AttachmentState state) =>
+        records.Aggregate(all, (now, record) => now.With(record with { State = state, SinceUnixMilliseconds = Now() }));
+
+    private long Now() => store.Time.GetUtcNow().ToUnixTimeMilliseconds();
+}
