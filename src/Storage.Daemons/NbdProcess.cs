@@ -7,6 +7,7 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Daemons.Web;
+using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Faults;
@@ -25,15 +26,14 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
     : IHandsOver
 {
     private static readonly TimeSpan s_lastWrites = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan s_betweenPurges = TimeSpan.FromHours(1);
-    private static readonly TimeSpan s_betweenLedgers = TimeSpan.FromSeconds(10);
 
     private FaultSocket? _faults;
     private DaemonWeb? _web;
     private GatewayApi? _api;
     private ClientSession? _session;
     private NbdServer? _server;
-    private ClusterVolumeProvider? _volumes;
+    private GatewayCore? _core;
+    private GatewayChores? _chores;
     private MapAdmin? _admin;
     private NbdGuard? _guard;
     private GatewayRegistration? _registration;
@@ -54,7 +54,6 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
             AllowsPlain = isPlain,
             SharedKeys = new SharedKeyFile(home.OperatorsFile(SharedKeyFile.Name), context.WarnOfConnection).Find,
         };
-        Principal? client = home.Identity.Current?.Own.Principal is { Role: EntityRole.Client } own ? own : null;
         await _session
             .Thread.InvokeAsync(() =>
             {
@@ -76,27 +75,11 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
                         ),
                 };
                 var endPoint = new IPEndPoint(IPAddress.Parse(address.Host), address.Port);
-                VolumeGateway gateway = store.Openers.CreateGateway(
-                    $"{context.Name} at {context.Label.Host}, {address}",
-                    home.Node is { } node && node.Bind == address.Host
-                        ? (address with { Host = node.Address }).ToString()
-                        : GatewayAddress.Find(endPoint, file.MonitorAddresses())
-                );
-                gateway.Warning += context.Warn;
-                _volumes = new ClusterVolumeProvider(_session.Inner, store, gateway)
-                {
-                    MayRead = pool => client is null || client.RightsIn(_session.Inner.Map!)?.In(pool) != Access.None,
-                    Keys =
-                        settings.KeyFolder is null && settings.KeyCommand is null
-                            ? null
-                            : new VolumeKeys(settings.KeyFolder, settings.KeyCommand),
-                };
+                _core = new GatewayCore(store, OptionsFor(address, endPoint));
                 _server = Serve(endPoint);
-                _api = new GatewayApi(context, _session, "nbd", address, store, _volumes.Keys);
-
-                _ = ResumeAsync(_volumes);
-                _ = MeterAsync(_session.Thread.Loop.TimeProvider);
-                _ = client is null ? TidyAsync(store, _session.Thread.Loop.TimeProvider) : null;
+                _api = new GatewayApi(context, _session, "nbd", address, store, _core.Options.Keys);
+                _chores = new GatewayChores(_core, text => context.Log.LogInformation("{Done}", text));
+                _chores.Start();
                 _server.ConnectionFailed += (remote, problem) =>
                     context.WarnOfConnection(remote is null ? $"{problem}" : $"connection from {remote}: {problem}");
             })
@@ -104,7 +87,7 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
         _web = new DaemonWeb(context, () => _session.Inner.Map)
         {
             Metrics = (page, _) => _session.Thread.InvokeAsync(() => WriteMetrics(page)),
-            CephMetrics = (page, _) => _session.Thread.InvokeAsync(() => _volumes!.Meters.WriteAsCeph(page)),
+            CephMetrics = (page, _) => _session.Thread.InvokeAsync(() => _core!.Meters.WriteAsCeph(page)),
         }.Start();
         _faults = faultFolder is null
             ? null
@@ -119,9 +102,9 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
         _api = null;
         return await _session!.Thread.InvokeAsync(async () =>
         {
-            _volumes!.Stop();
+            _core!.Stop();
             NbdHandOver sockets = await _server!.HandOverAsync(s_lastWrites);
-            await EndVolumesAsync();
+            await _chores!.FinishAsync(s_lastWrites);
             return JsonSerializer.SerializeToUtf8Bytes(sockets, HandOverJson.Default.NbdHandOver);
         });
     }
@@ -161,62 +144,26 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
         }
     }
 
-    // Beside the serving of guests that are back already.
-    private async Task ResumeAsync(ClusterVolumeProvider volumes)
-    {
-        try
+    private GatewayOptions OptionsFor(NodeAddress address, IPEndPoint endPoint) =>
+        new($"{context.Name} at {context.Label.Host}, {address}")
         {
-            await volumes.ResumeAsync();
-        }
-#pragma warning disable CA1031 // logged: guests are served, and only commands that remove volumes know less
-        catch (Exception e) when (e is not OperationCanceledException)
-#pragma warning restore CA1031
-        {
-            context.Log.LogWarning(
-                "who had volumes open before the start is not known, look before you remove one: {Reason}",
-                e.Message
-            );
-        }
-    }
-
-    // For the whole cluster; what another gateway is just removing is left to it.
-    private async Task TidyAsync(VolumeStore store, TimeProvider time)
-    {
-        while (true)
-        {
-            await Task.Delay(s_betweenPurges, time);
-            try
-            {
-                foreach (TrashedVolume volume in await store.Trash.PurgeExpiredAsync(Warn))
-                {
-                    context.Log.LogInformation("volume {Volume} has expired in the trash and is gone", volume.Name);
-                }
-
-                foreach (VolumeName volume in await store.Maps.CompleteMapsAsync(Warn))
-                {
-                    context.Log.LogInformation("volume {Volume} has an object map now", volume);
-                }
-            }
-            catch (Exception e) when (e is ObjectDisposedException or OperationCanceledException)
-            {
-                return; // the gateway ends
-            }
-#pragma warning disable CA1031 // logged: it is tried again in an hour
-            catch (Exception e)
-#pragma warning restore CA1031
-            {
-                Warn(e.Message);
-            }
-        }
-
-        void Warn(string reason) => context.Log.LogWarning("volumes were not tidied up: {Reason}", reason);
-    }
+            Address =
+                context.Home.Node is { } node && node.Bind == address.Host
+                    ? (address with { Host = node.Address }).ToString()
+                    : GatewayAddress.Find(endPoint, file.MonitorAddresses()),
+            ClientIdentity = context.Home.Identity.Current?.Own.Principal is { Role: EntityRole.Client } own ? own : null,
+            Keys =
+                settings.KeyFolder is null && settings.KeyCommand is null
+                    ? null
+                    : new VolumeKeys(settings.KeyFolder, settings.KeyCommand),
+            RequestMemoryBytes = settings.RequestMemory ?? RequestMemory.DefaultBytes,
+            Warn = context.Warn,
+        };
 
     // With the sockets of the program before, if there was one.
     private NbdServer Serve(IPEndPoint endPoint)
     {
-        var options = new NbdOptions { Guard = _guard };
-        options = options with { MaxBytes = settings.RequestMemory ?? options.MaxBytes };
+        var options = new NbdOptions { Guard = _guard, HostNames = [.. new[] { context.Label.Host, Environment.MachineName }.Distinct()] };
         if (
             context.Shared is null
             && NextProgram.Take() is { } message
@@ -224,10 +171,10 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
         )
         {
             context.Log.LogInformation("{Daemon} goes on with {Clients} clients", context.Name, sockets.Clients.Count);
-            return NbdServer.Continue(_session!.Thread.Loop, sockets, _volumes!, options);
+            return NbdServer.Continue(_session!.Thread.Loop, sockets, _core!, options);
         }
 
-        var server = new NbdServer(_session!.Thread.Loop, endPoint, _volumes!, options);
+        var server = new NbdServer(_session!.Thread.Loop, endPoint, _core!, options);
         bool isNodes = context.Home is { Node: not null, Own: not null };
         if ((settings.Socket ?? (isNodes ? Path.Combine(context.Home.Folder, "nbd.sock") : null)) is { } path)
         {
@@ -241,61 +188,18 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
 
     private Task CloseAsync()
     {
-        _volumes!.Stop();
+        _core!.Stop();
         _server!.Dispose();
-        return EndVolumesAsync();
-    }
-
-    private async Task EndVolumesAsync()
-    {
-        ClusterVolumeProvider volumes = _volumes!;
-        try
-        {
-            await volumes.WhenIdleAsync().WaitAsync(s_lastWrites);
-        }
-        catch (TimeoutException)
-        {
-            context.Log.LogWarning(
-                "writes to {Volumes} volumes did not end within {Seconds} s; the next start takes over their locks",
-                volumes.OpenVolumes,
-                s_lastWrites.TotalSeconds
-            );
-        }
-
-        await WriteUsageAsync(TimeSpan.FromSeconds(1));
+        return _chores!.FinishAsync(s_lastWrites);
     }
 
     private void WriteMetrics(MetricPage page)
     {
         _session!.WriteMetrics(page);
         _api?.WriteMetrics(page);
-        _volumes!.Meters.Write(page);
-        page.Gauge("storage_nbd_connections", "Clients").Add(_server!.Connections);
-        page.Counter("storage_nbd_failures_total", "Exceptions that ended a volume's connections")
-            .Add(_server.Failures);
-        page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(_server.Memory.Lent);
-    }
-
-    // Ends with the loop.
-    private async Task MeterAsync(TimeProvider time)
-    {
-        while (true)
-        {
-            await Task.Delay(s_betweenLedgers, time);
-            await WriteUsageAsync(Timeout.InfiniteTimeSpan);
-        }
-    }
-
-    private async Task WriteUsageAsync(TimeSpan patience)
-    {
-        try
-        {
-            await _volumes!.Meters.WriteUsageAsync().WaitAsync(patience);
-        }
-        catch (Exception e) when (e is ObjectOperationException or TimeoutException)
-        {
-            context.WarnOfConnection($"usage was not written: {e.Message}");
-        }
+        _core!.Meters.Write(page);
+        _server!.WriteMetrics(page);
+        page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(_core.Memory.Lent);
     }
 }
 

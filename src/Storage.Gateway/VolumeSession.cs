@@ -223,7 +223,7 @@ public sealed class VolumeSession : IDisposable
         if (_leave is { } leave)
         {
             _leave = null;
-            _meter?.Clients--;
+            _meter?.Clients -= 1;
             leave(this);
         }
     }

@@ -25,6 +25,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Deals with the gateways that have a volume open, and with its lock.</summary>
     public OpenerService Openers => field ??= new(context);
 
+    /// <summary>Attaches volumes to nodes, and detaches them.</summary>
+    public AttachmentService Attachments => field ??= new(context);
+
     /// <summary>Streams the ranges of a volume that hold data or have changed.</summary>
     public RangeService Ranges => field ??= new(context);
 

@@ -1,8 +1,10 @@
 using Storage.Client;
+using Storage.Luks;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Client;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Block.Tests;
@@ -68,6 +70,60 @@ public sealed class StorageVolumeTests : IAsyncLifetime
         Assert.Equal((Size, Size), (stream.Length, stream.Position));
         Assert.Equal(0, stream.Read(new byte[1]));
         await Assert.ThrowsAsync<IOException>(() => stream.WriteAsync(new byte[1]).AsTask());
+    }
+
+    [Fact]
+    public async Task AnEncryptedVolumeOpensOnlyWithItsPassphraseAlsoWhileItIsOpen()
+    {
+        var name = VolumeName.Parse("secret");
+        byte[] passphrase = "right"u8.ToArray();
+        LuksChange container = LuksHeader.Create(Bytes(LuksHeader.KeyLength), passphrase, LuksKeyCost.Cheapest);
+        await OnLoopAsync(store => store.Containers.CreateEncryptedAsync(name, Size, 22, container));
+        byte[] data = Bytes(10_000);
+        Task<StorageVolume> wrong = _cluster.OpenVolumeAsync("secret", "wrong"u8.ToArray());
+        await using StorageVolume volume = await _cluster.OpenVolumeAsync("secret", passphrase);
+        await volume.WriteAsync(100, data);
+
+        await RefusedAsync("not the right one", wrong);
+        await RefusedAsync("not the right one", _cluster.OpenVolumeAsync("secret", "wrong"u8.ToArray()));
+        await RefusedAsync("is encrypted, and no passphrase", _cluster.OpenVolumeAsync("secret"));
+        await RefusedAsync("is not encrypted", _cluster.OpenVolumeAsync("disk", passphrase));
+        await using StorageVolume again = await _cluster.OpenVolumeAsync("secret", passphrase);
+        byte[] read = new byte[data.Length];
+        await again.ReadAsync(100, read);
+        Assert.Equal(data, read);
+        Assert.Equal(Size, again.Size);
+        ResultCode raw = await OnLoopAsync(async store =>
+            await (await store.OpenAsync(name)).ReadAsync(container.Header.DataOffset + 100, read)
+        );
+        Assert.Equal(ResultCode.Ok, raw);
+        Assert.NotEqual(data, read);
+    }
+
+    [Fact]
+    public async Task LimitsHoldAndClosingWaitsForTheWritesThatTheyHoldBack()
+    {
+        await OnLoopAsync(store =>
+            store.Settings.ChangeLimitsAsync(VolumeName.Parse("disk"), none => none.With(LimitKind.Operations, new(100)))
+        );
+        StorageVolume volume = await _cluster.OpenVolumeAsync("disk");
+        long began = TimeProvider.System.GetTimestamp();
+        Task[] writes = [.. Enumerable.Range(0, 40).Select(i => volume.WriteAsync(i, Bytes(1)))];
+        await volume.DisposeAsync();
+        await Task.WhenAll(writes);
+        Assert.InRange(TimeProvider.System.GetElapsedTime(began).TotalSeconds, 0.2, 30);
+    }
+
+    [Fact]
+    public async Task AProgramMatchesAttachmentsByItsMachinesName()
+    {
+        var name = VolumeName.Parse("disk");
+        await OnLoopAsync(store => store.Attacher.AttachAsync(name, "elsewhere"));
+        await RefusedAsync("attached to elsewhere", _cluster.OpenVolumeAsync("disk"));
+        await OnLoopAsync(store => store.Attacher.AttachAsync(name, Environment.MachineName, true, isMigration: true));
+        await using StorageVolume volume = await _cluster.OpenVolumeAsync("disk");
+        Assert.True(volume.IsReadOnly);
+        await RefusedAsync("attached read-only", volume.WriteAsync(0, Bytes(1)));
     }
 
     [Fact]
@@ -168,4 +224,12 @@ public sealed class StorageVolumeTests : IAsyncLifetime
         Assert.Equal(problem, refusal.Problem);
         return refusal.Message;
     }
+
+    private static byte[] Bytes(int count) => [.. Enumerable.Range(1, count).Select(i => (byte)(i % 251))];
+
+    private static async Task RefusedAsync(string reason, Task call) =>
+        Assert.Contains(reason, (await Assert.ThrowsAsync<VolumeException>(() => call)).Message, StringComparison.Ordinal);
+
+    private Task<T> OnLoopAsync<T>(Func<VolumeStore, ValueTask<T>> call) =>
+        ClusterVolumes.Of(_cluster).RunAsync(volumes => call(volumes.Store));
 }

@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Client;
@@ -40,8 +41,8 @@ internal sealed class GatewayWorld
         ObjectClient inner = _cluster.NewClient(++_clients);
         var client = new GatedClient(inner, this);
         var store = new VolumeStore(client, _cluster.Loop.TimeProvider, _random, _authority);
-        VolumeGateway gateway = store.Openers.CreateGateway(name);
-        return new Gateway(new ClusterVolumeProvider(client, store, gateway), gateway.CacheMemory, inner.Dispose);
+        var core = new GatewayCore(store, new(name));
+        return new Gateway(core, core.Registry.CacheMemory, inner.Dispose);
     }
 
     public void Run(Func<Task> test) =>
@@ -56,9 +57,9 @@ internal sealed class GatewayWorld
             )
         );
 
-    internal sealed record Gateway(ClusterVolumeProvider Volumes, CacheMemory Memory, Action Kill)
+    internal sealed record Gateway(GatewayCore Volumes, CacheMemory Memory, Action Kill)
     {
-        public Task<VolumeShare> OpenAsync(VolumeName name) => Volumes.OpenAsync(name.ToString(), default).AsTask();
+        public Task<VolumeSession> OpenAsync(VolumeName name) => Volumes.OpenAsync(name.ToString(), new Initiator("guest:1", []), default).AsTask();
     }
 
     private sealed class GatedClient(IObjectClient inner, GatewayWorld world) : PassingClient(inner)

@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Tests.Kit.Osd;
 using Storage.Volumes;
@@ -35,8 +36,8 @@ public sealed class GuaranteeTests
         Run(async () =>
         {
             GatewayWorld.Gateway gateway = _world.NewGateway("nbd.0");
-            VolumeShare promised = await gateway.OpenAsync(s_promised);
-            VolumeShare greedy = await (atTheSameGateway ? gateway : _world.NewGateway("nbd.1")).OpenAsync(s_greedy);
+            VolumeSession promised = await gateway.OpenAsync(s_promised);
+            VolumeSession greedy = await (atTheSameGateway ? gateway : _world.NewGateway("nbd.1")).OpenAsync(s_greedy);
             Assert.InRange((await BothAsync(2))[0], 1, 100);
 
             await _guarantees.PromiseAsync(s_promised, 400);
@@ -78,7 +79,7 @@ public sealed class GuaranteeTests
             Assert.Equal(600, (await _world.Store.GetAsync(loser)).GuaranteedOperations);
         });
 
-    private async Task<double> RateAsync(VolumeShare guest, int depth, int seconds)
+    private async Task<double> RateAsync(VolumeSession guest, int depth, int seconds)
     {
         TimeSpan began = _world.Now;
         int done = 0;

@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Storage.Gateway;
 using Storage.Nbd;
 using Xunit;
 
@@ -18,7 +19,7 @@ public sealed class NbdFuzzTests
     {
         var random = new Random(seed);
         using var server = new NbdServerFixture(
-            new NbdOptions { MaxBytes = NbdServer.LeastMemory, StallTimeout = TimeSpan.FromSeconds(1) }
+            new NbdOptions { StallTimeout = TimeSpan.FromSeconds(1) }, RequestMemory.LeastBytes
         );
         using NbdPeer good = server.Connect().Begin("disk");
         for (int i = 0; i < ClientsPerSeed; i++)

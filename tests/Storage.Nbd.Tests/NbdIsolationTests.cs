@@ -3,6 +3,7 @@ using System.Net;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Gateway;
 using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Reactor;
@@ -145,7 +146,7 @@ public sealed class NbdIsolationTests
             {
                 await _store.CreateAsync(VolumeName.Parse("good"), 64 << 20);
                 await _store.CreateAsync(VolumeName.Parse("bad"), 64 << 20);
-                var volumes = new ClusterVolumeProvider(_client, _store, "gateway");
+                var volumes = new GatewayCore(_store, new("gateway"));
                 return new NbdServer(_thread.Loop, new IPEndPoint(IPAddress.Loopback, 0), volumes);
             });
             _server.ConnectionFailed += (_, problem) => Problems.Enqueue(problem);

@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Storage.Gateway;
 using Storage.Nbd;
 using Xunit;
 
@@ -12,7 +13,7 @@ public sealed class NbdMemoryTests
     [Fact]
     public void ALargeRequestWaitsForMemoryAndASmallOneDoesNot()
     {
-        using var server = new NbdServerFixture(new NbdOptions { MaxBytes = NbdServer.LeastMemory });
+        using var server = new NbdServerFixture(memory: RequestMemory.LeastBytes);
         using NbdPeer first = server.Connect().Begin("disk"),
             second = server.Connect().Begin("disk"),
             third = server.Connect().Begin("disk"),
@@ -69,9 +70,8 @@ public sealed class NbdMemoryTests
     [Fact]
     public void MemoryOfABusyTimeIsGivenBackThoughAGuestGoesOnALittle()
     {
-        using var server = new NbdServerFixture(new NbdOptions { QuietAfter = TimeSpan.FromMilliseconds(100) });
         using var quiet = new SemaphoreSlim(0);
-        server.Server.BecameQuiet += () => quiet.Release();
+        using var server = new NbdServerFixture(onIdle: () => quiet.Release());
         using NbdPeer peer = server.Connect().Begin("disk");
         for (int i = 0; i < 4; i++)
         {
@@ -87,7 +87,7 @@ public sealed class NbdMemoryTests
     public void WhoStandsStillWhileOthersWaitIsLetGo()
     {
         using var server = new NbdServerFixture(
-            new NbdOptions { MaxBytes = NbdServer.LeastMemory, StallTimeout = TimeSpan.FromMilliseconds(200) }
+            new NbdOptions { StallTimeout = TimeSpan.FromMilliseconds(200) }, RequestMemory.LeastBytes
         );
         using NbdPeer first = server.Connect().Begin("disk"),
             second = server.Connect().Begin("disk"),

@@ -1,5 +1,6 @@
 using System.Net;
 using Storage.Block;
+using Storage.Gateway;
 using Storage.Nbd;
 using Storage.Reactor;
 using Storage.Tests.Kit.Client;
@@ -18,8 +19,9 @@ public sealed class NbdServerFixture : IVolumeProvider, IDisposable
     private readonly VolumeStore _store;
     private readonly Dictionary<string, Volume> _open = [];
 
-    public NbdServerFixture(NbdOptions? options = null)
+    public NbdServerFixture(NbdOptions? options = null, long memory = RequestMemory.DefaultBytes, Action? onIdle = null)
     {
+        Memory = new RequestMemory(memory, onIdle is null ? null : new IdleWatch(Loop.TimeProvider, TimeSpan.FromMilliseconds(100), onIdle));
         _store = new VolumeStore(Client, Loop.TimeProvider, new Random(1));
         Server = OnLoop(async () =>
         {
@@ -30,6 +32,8 @@ public sealed class NbdServerFixture : IVolumeProvider, IDisposable
         });
         Server.ConnectionFailed += (_, problem) => Problems.Enqueue(problem);
     }
+
+    public RequestMemory Memory { get; }
 
     public ReactorLoop Loop => _thread.Loop;
 
@@ -51,12 +55,12 @@ public sealed class NbdServerFixture : IVolumeProvider, IDisposable
 
     internal NbdPeer Connect() => new(Server.LocalEndPoint);
 
-    public async ValueTask<VolumeShare> OpenAsync(string exportName, CancellationToken cancellation)
+    public async ValueTask<VolumeSession> OpenAsync(string name, Initiator initiator, CancellationToken cancellation)
     {
-        if (!_open.TryGetValue(exportName, out Volume? volume))
+        if (!_open.TryGetValue(name, out Volume? volume))
         {
-            bool past = exportName.EndsWith("@then", StringComparison.Ordinal);
-            volume = await _store.OpenAsync(VolumeName.Parse(past ? exportName[..^5] : exportName), null, cancellation);
+            bool past = name.EndsWith("@then", StringComparison.Ordinal);
+            volume = await _store.OpenAsync(VolumeName.Parse(past ? name[..^5] : name), null, cancellation);
             volume = past
                 ? new Volume(
                     Client,
@@ -66,13 +70,16 @@ public sealed class NbdServerFixture : IVolumeProvider, IDisposable
                     }
                 )
                 : volume;
-            _open[exportName] = volume;
+            _open[name] = volume;
         }
 
-        return new VolumeShare(Layer is null ? volume : Layer(volume));
+        return new VolumeSession(Layer is null ? volume : Layer(volume));
     }
 
-    public async ValueTask<IReadOnlyList<string>> ListAsync(CancellationToken cancellation) =>
+    public async ValueTask<VolumeDescription> InspectAsync(string name, Initiator initiator, CancellationToken cancellation) =>
+        (await OpenAsync(name, initiator, cancellation)).Describe();
+
+    public async ValueTask<IReadOnlyList<string>> ListAsync(Initiator initiator, CancellationToken cancellation) =>
         [.. (await _store.ListAsync("volumes", cancellation)).Select(name => name.ToString())];
 
     /// <summary>Waits until all connections are gone, and says what their requests still hold.</summary>

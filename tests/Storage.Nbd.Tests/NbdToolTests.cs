@@ -2,8 +2,10 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using Storage.Block;
+using Storage.Gateway;
 using Storage.Nbd;
 using Storage.Reactor;
+using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Client;
 using Storage.Tests.Kit.Tools;
 using Xunit;
@@ -25,13 +27,13 @@ public sealed class NbdToolTests : IDisposable
     {
         _server = OnLoop(async () =>
         {
-            var store = new VolumeStore(_client, _thread.Loop.TimeProvider, new Random(1));
+            var store = new VolumeStore(_client, _thread.Loop.TimeProvider, new Random(1), new MemoryAuthority(_client));
             await store.CreateAsync(VolumeName.Parse("disk"), 64 << 20);
             await store.CreateAsync(VolumeName.Parse("fast/other"), 1 << 20);
             return new NbdServer(
                 _thread.Loop,
                 new IPEndPoint(IPAddress.Loopback, 0),
-                new ClusterVolumeProvider(_client, store)
+                new GatewayCore(store, new("gateway"))
             );
         });
         _uri = $"nbd://{_server.LocalEndPoint}";

@@ -1,3 +1,4 @@
+using Storage.Gateway;
 using Storage.Nbd;
 using Xunit;
 
@@ -8,8 +9,7 @@ public sealed class RequestMemoryTests
     [Fact]
     public void SmallRequestsNeverWaitForLargeOnesAndLargeOnesWaitInTurn()
     {
-        int waited = 0;
-        var shared = new RequestMemory(100, () => waited++);
+        var shared = new RequestMemory(100);
         var resumed = new List<int>();
         ConnectionMemory[] all =
         [
@@ -20,7 +20,7 @@ public sealed class RequestMemoryTests
         Assert.False(all[2].TryTake(15)); // would fit, but its turn has not come
         Assert.True(all[3].TryTake(10));
         Assert.False(all[3].TryTake(1));
-        Assert.Equal((80, 3), (shared.Lent, waited));
+        Assert.Equal((80, true), (shared.Lent, shared.IsShort));
         Assert.Empty(resumed);
         all[0].Give(90);
         Assert.Equal([1, 2, 3], resumed);
@@ -38,7 +38,7 @@ public sealed class RequestMemoryTests
     [Fact]
     public void AConnectionThatGoesWhileItWaitsHoldsNobodyUp()
     {
-        var shared = new RequestMemory(100, () => { });
+        var shared = new RequestMemory(100);
         bool resumed = false;
         var first = new ConnectionMemory(shared, 0, 1000, () => { });
         var gone = new ConnectionMemory(shared, 0, 1000, () => Assert.Fail("it is gone"));
@@ -59,7 +59,7 @@ public sealed class RequestMemoryTests
     public void WhateverComesTheSumsAreRightAndNobodyIsForgotten(int seed)
     {
         var random = new Random(seed);
-        var shared = new RequestMemory(1000, () => { });
+        var shared = new RequestMemory(1000);
         var clients = new List<Client>();
         for (int i = 0; i < 8; i++)
         {

@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Volumes;
 using Xunit;
@@ -135,7 +136,7 @@ public sealed class VolumeCacheTests
                 return ResultCode.Ok;
             };
             await WriteAsync(guest, 0, 7);
-            VolumeShare second = await _world.NewGateway("nbd.1").OpenAsync(s_disk);
+            VolumeSession second = await _world.NewGateway("nbd.1").OpenAsync(s_disk);
             Assert.Equal(7, await ReadAsync(second.Volume, 0));
             _world.Gate = null;
             Assert.False(await AnswersEarlyAsync(guest));

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Net;
 using Storage.Block;
 using Storage.Client;
+using Storage.Gateway;
 using Storage.Messaging;
 using Storage.Nbd;
 using Storage.Reactor;
@@ -20,7 +21,7 @@ public sealed class VolumeOpenersTests
     private const int ObjectBytes = 1 << VolumeInfo.SmallestObjectOrder;
     private static readonly VolumeName s_disk = new("pool", "disk");
     private static readonly VolumeName s_snapshot = new("pool", "disk", "monday");
-    private static readonly IPEndPoint s_guest = new(IPAddress.Loopback, 40123);
+    private static readonly Initiator s_guest = Initiator.At(new IPEndPoint(IPAddress.Loopback, 40123), []);
 
     private readonly OsdCluster _cluster = new(3, pgCount: 4);
     private readonly Random _random = new(5);
@@ -40,7 +41,7 @@ public sealed class VolumeOpenersTests
         {
             await store.CreateSnapshotAsync(s_snapshot);
             Gateway gateway = NewGateway("nbd.0");
-            VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             Assert.Equal(1, await ReadAsync(guest.Volume, 0)); // it has not written: no lock is held
             Assert.Null(await store.GetLockAsync(s_disk));
             await RefusedAsync(() => store.ResizeAsync(s_disk, 4096, allowShrink: true).AsTask());
@@ -67,12 +68,12 @@ public sealed class VolumeOpenersTests
             await store.Namespaces.CreateNamespaceAsync(new VolumeNamespace("pool", "shop", null, null));
             await store.CreateAsync(VolumeName.Parse("pool/shop/disk"), ObjectBytes);
             Gateway gateway = NewGateway("nbd.0");
-            using VolumeShare plain = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
-            using VolumeShare tenant = await gateway.Volumes.OpenAsync("pool/shop/disk", s_guest, default);
+            using VolumeSession plain = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            using VolumeSession tenant = await gateway.Volumes.OpenAsync("pool/shop/disk", s_guest, default);
             _cluster.EditPool(pool => pool with { Name = "other" });
             await Task.Delay(TimeSpan.FromSeconds(1), _cluster.Loop.TimeProvider);
             await store.CreateSnapshotAsync(VolumeName.Parse("other/disk@now")); // all read their headers again
-            foreach (VolumeShare guest in (VolumeShare[])[plain, tenant])
+            foreach (VolumeSession guest in (VolumeSession[])[plain, tenant])
             {
                 Assert.Equal(ResultCode.Ok, await WriteAsync(guest.Volume, 0, 7));
                 Assert.Equal(7, await ReadAsync(guest.Volume, 0));
@@ -84,7 +85,7 @@ public sealed class VolumeOpenersTests
         Run(async store =>
         {
             Gateway gateway = NewGateway("nbd.0");
-            VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             Assert.InRange(await CountReadsAsync(), 1000, int.MaxValue);
             await store.Settings.ChangeLimitsAsync(s_disk, limits =>
                 limits.With(LimitKind.ReadOperations, new RateLimit(50))
@@ -113,7 +114,7 @@ public sealed class VolumeOpenersTests
         Run(async store =>
         {
             Gateway gateway = NewGateway("nbd.0");
-            VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             for (int i = 0; i < 30; i++)
             {
                 guest.Load!.NoteWrite(4096, TimeSpan.FromMilliseconds(2));
@@ -145,7 +146,7 @@ public sealed class VolumeOpenersTests
         {
             await store.CreateSnapshotAsync(s_snapshot);
             Gateway gateway = NewGateway("nbd.0");
-            VolumeShare backup = await gateway.Volumes.OpenAsync("pool/disk@monday", s_guest, default);
+            VolumeSession backup = await gateway.Volumes.OpenAsync("pool/disk@monday", s_guest, default);
             await RefusedAsync(() => store.RemoveSnapshotAsync(s_snapshot).AsTask());
             Assert.Equal(1, await ReadAsync(backup.Volume, 0));
             await store.ResizeAsync(s_disk, ObjectBytes, allowShrink: true); // nobody has the volume itself open
@@ -165,7 +166,7 @@ public sealed class VolumeOpenersTests
             Task removal = store.RemoveAsync(s_disk).AsTask();
             await Task.Delay(TimeSpan.FromSeconds(6), _cluster.Loop.TimeProvider);
             Gateway next = NewGateway("nbd.0");
-            VolumeShare guest = await next.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await next.Volumes.OpenAsync("pool/disk", s_guest, default);
             await RefusedAsync(() => removal);
             Assert.Equal(1, await ReadAsync(guest.Volume, 0));
             await Task.Delay(TimeSpan.FromSeconds(3), _cluster.Loop.TimeProvider);
@@ -192,7 +193,7 @@ public sealed class VolumeOpenersTests
 
             // It uses its disk again, and is shut down in the end.
             (await gateway.Volumes.OpenAsync("pool/disk@monday", s_guest, default)).Dispose();
-            VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             await Task.Delay(TimeSpan.FromSeconds(1), _cluster.Loop.TimeProvider);
             VolumeOpener opener = Assert.Single((await store.GetAsync(s_disk)).Openers.All);
             Assert.Equal((1, 0), (opener.ClientCount, opener.AbsentCount));
@@ -226,7 +227,7 @@ public sealed class VolumeOpenersTests
         Run(async store =>
         {
             Gateway gateway = NewGateway("nbd.0");
-            VolumeShare? guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession? guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             guest.WasCutOff = true;
             guest.Dispose();
             guest = null;
@@ -234,7 +235,7 @@ public sealed class VolumeOpenersTests
             {
                 // It hangs up a little later each time.
                 using var hungUp = new CancellationTokenSource();
-                Task<VolumeShare> attempt = gateway.Volumes.OpenAsync("pool/disk", s_guest, hungUp.Token).AsTask();
+                Task<VolumeSession> attempt = gateway.Volumes.OpenAsync("pool/disk", s_guest, hungUp.Token).AsTask();
                 Task over = await Task.WhenAny(
                     attempt,
                     Task.Delay(TimeSpan.FromMicroseconds(50 * tries), _cluster.Loop.TimeProvider)
@@ -261,7 +262,7 @@ public sealed class VolumeOpenersTests
         Run(async store =>
         {
             Gateway gateway = NewGateway("nbd.0");
-            VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             guest.WasCutOff = true;
             guest.Dispose();
             Task removal = store.RemoveAsync(s_disk).AsTask();
@@ -278,7 +279,7 @@ public sealed class VolumeOpenersTests
         Run(async store =>
         {
             Gateway gateway = NewGateway("nbd.0");
-            VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             gateway.Volumes.Stop();
             guest.WasCutOff = true; // the server closes its connections
             guest.Dispose();
@@ -326,7 +327,7 @@ public sealed class VolumeOpenersTests
             Assert.Equal((6, 0), (await ReadAsync(grown, 0), await ReadAsync(grown, 2 * ObjectBytes)));
 
             // The guest's next connection finds a volume that is as good as new.
-            VolumeShare again = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession again = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             Assert.Equal(6, await ReadAsync(again.Volume, 0));
             Assert.Equal(ResultCode.Ok, await WriteAsync(again.Volume, 0, 7));
         });
@@ -336,7 +337,7 @@ public sealed class VolumeOpenersTests
         Run(async store =>
         {
             Gateway gateway = NewGateway("nbd.0");
-            VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             int asked = 0;
             guest.ReconnectAsked += () =>
             {
@@ -449,7 +450,7 @@ public sealed class VolumeOpenersTests
                 command.ResizeAsync(s_disk, ObjectBytes, allowShrink: true).AsTask()
             );
             TimeSpan began = _cluster.Loop.Now;
-            VolumeShare guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
+            VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             Assert.InRange(_cluster.Loop.Now - began, TimeSpan.FromSeconds(14), TimeSpan.FromSeconds(20));
             Assert.Equal(1, await ReadAsync(guest.Volume, 0));
             Assert.Equal(4 * ObjectBytes, guest.Volume.Size);
@@ -521,7 +522,7 @@ public sealed class VolumeOpenersTests
         };
         return _listening[name] = new Gateway(
             client,
-            new ClusterVolumeProvider(client, store, store.Openers.CreateGateway(name, address: name))
+            new GatewayCore(store, new(name) { Address = name })
         );
     }
 
@@ -532,7 +533,7 @@ public sealed class VolumeOpenersTests
             return false;
         }
 
-        (await gateway.Volumes.LookAsync(volume.ToString(), cancellation)).Dispose();
+        await gateway.Volumes.InspectAsync(volume.ToString(), s_guest, cancellation);
         return true;
     }
 
@@ -559,7 +560,7 @@ public sealed class VolumeOpenersTests
             )
         );
 
-    private sealed record Gateway(ObjectClient Client, ClusterVolumeProvider Volumes);
+    private sealed record Gateway(ObjectClient Client, GatewayCore Volumes);
 
     /// <summary>The command's process ends when it turns to the monitors.</summary>
     private sealed class DyingAuthority(ObjectClient client) : IVolumeAuthority

@@ -29,6 +29,7 @@ public static class StorageClusterVolumes
         CancellationToken cancellation = default
     ) => RunAsync(cluster, name, (store, volume) => store.CreateAsync(volume, size, cancellation: cancellation));
 
+#pragma warning disable RS0026 // no call fits both overloads equally well
     /// <summary>Opens a volume, or a snapshot to read. Nobody can remove or shrink it meanwhile. Its exclusive lock is
     /// taken at the first write, and handed over when another program wants to write; several parts of this one may
     /// have it open at once.</summary>
@@ -58,8 +59,9 @@ public static class StorageClusterVolumes
         this StorageCluster cluster,
         string name,
         ReadOnlyMemory<byte> passphrase,
-        CancellationToken cancellation
+        CancellationToken cancellation = default
     ) => OpenAsync(cluster, name, passphrase, cancellation);
+#pragma warning restore RS0026
 
     /// <summary>Looks a volume up, with its size and snapshots.</summary>
     /// <param name="cluster">The cluster.</param>

@@ -117,6 +117,11 @@ internal static class VolumeQueryCommands
 
         IEnumerable<string> snapshots = volume.Snapshots.Select(one => one.Name + VolumeOutput.SnapshotNote(one.State));
         yield return $"  snapshots:    {string.Join(", ", snapshots.DefaultIfEmpty("none"))}";
+        if (volume.Attachments.Count > 0)
+        {
+            yield return $"  attached to:  {AttachmentCommands.Describe(volume.Attachments)}";
+        }
+
         IEnumerable<string> openers = volume.Openers.Select(opener => Describe(opener, volume));
         yield return $"  open for:     {string.Join("\n                ", openers.DefaultIfEmpty("nobody"))}";
         if (volume.SeveralWriters)

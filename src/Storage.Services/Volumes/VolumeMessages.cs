@@ -28,6 +28,7 @@ public static class VolumeMessages
             IsClone = info.Parent is { IsOwnCopy: false },
             MirrorCopy = info.Mirror.IsCopy,
             SeveralWriters = info.Openers.HaveSeveralWriters,
+            Attachments = { AttachmentService.ActiveOf(info) },
             PoolId = info.PoolId,
             ObjectCount = info.ObjectCount,
             Openers = { info.Openers.All.Select(Describe) },
