@@ -151,7 +151,9 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
                 context.Home.Node is { } node && node.Bind == address.Host
                     ? (address with { Host = node.Address }).ToString()
                     : GatewayAddress.Find(endPoint, file.MonitorAddresses()),
-            ClientIdentity = context.Home.Identity.Current?.Own.Principal is { Role: EntityRole.Client } own ? own : null,
+            ClientIdentity = context.Home.Identity.Current?.Own.Principal is { Role: EntityRole.Client } own
+                ? own
+                : null,
             Keys =
                 settings.KeyFolder is null && settings.KeyCommand is null
                     ? null
@@ -163,7 +165,11 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
     // With the sockets of the program before, if there was one.
     private NbdServer Serve(IPEndPoint endPoint)
     {
-        var options = new NbdOptions { Guard = _guard, HostNames = [.. new[] { context.Label.Host, Environment.MachineName }.Distinct()] };
+        var options = new NbdOptions
+        {
+            Guard = _guard,
+            HostNames = [.. new[] { context.Label.Host, Environment.MachineName }.Distinct()],
+        };
         if (
             context.Shared is null
             && NextProgram.Take() is { } message

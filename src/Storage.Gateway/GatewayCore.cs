@@ -187,7 +187,9 @@ public sealed class GatewayCore : IVolumeProvider
                     "there is no default export; name a volume, such as NAME, POOL/NAME or NAME@SNAPSHOT"
                 );
         Principal who = initiator.Principal;
-        Volume? volume = _rights.MayLookUp(who, parsed) ? await Store.OpenAsync(parsed, lockHolder, cancellation) : null;
+        Volume? volume = _rights.MayLookUp(who, parsed)
+            ? await Store.OpenAsync(parsed, lockHolder, cancellation)
+            : null;
         return volume is not null && _rights.AccessOf(who, volume.Info) != Access.None
             ? volume
             : throw VolumeRights.Refusal(who, name);
@@ -195,7 +197,9 @@ public sealed class GatewayCore : IVolumeProvider
 
     private async Task ResumeAsync(PoolInfo pool, CancellationToken cancellation)
     {
-        foreach ((VolumeName volume, VolumeOpener left) in await Registry.FindLeftAsync(pool.Id, pool.Name, cancellation))
+        foreach (
+            (VolumeName volume, VolumeOpener left) in await Registry.FindLeftAsync(pool.Id, pool.Name, cancellation)
+        )
         {
             foreach ((string address, IReadOnlyList<string> names) in left.Clients.Zip(left.ClientNames))
             {

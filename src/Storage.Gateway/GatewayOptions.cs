@@ -19,8 +19,7 @@ public sealed record GatewayOptions(string Name)
     public IVolumeKeys? Keys { get; init; }
 
     /// <summary>What a client is told to do when there is no passphrase for its volume.</summary>
-    public string AdviceWithoutKeys { get; init; } =
-        "this gateway has no keys: start it with --keys or --key-command";
+    public string AdviceWithoutKeys { get; init; } = "this gateway has no keys: start it with --keys or --key-command";
 
     /// <summary>Derives keys from passphrases.</summary>
     public CpuWorker Cpu { get; init; } = CpuWorker.ThreadPool;

@@ -19,7 +19,8 @@ internal sealed class VolumeRights(IObjectClient client)
     public Access AccessOf(Principal who, VolumeName volume) => AccessOf(who, Map?.FindPool(volume.Pool), volume);
 
     /// <summary>What an identity may do with a volume that was found. Its pool may have another name by now.</summary>
-    public Access AccessOf(Principal who, VolumeInfo volume) => AccessOf(who, Map?.FindPool(volume.PoolId), volume.Name);
+    public Access AccessOf(Principal who, VolumeInfo volume) =>
+        AccessOf(who, Map?.FindPool(volume.PoolId), volume.Name);
 
     /// <summary>Whether a name may be looked up for an identity. A pool that this map does not know may be a new one.
     /// </summary>
@@ -27,7 +28,9 @@ internal sealed class VolumeRights(IObjectClient client)
         who == Principal.Inside
         || (
             Map is { } map
-            && (map.FindPool(volume.Pool) is null ? who.RightsIn(map) is not null : AccessOf(who, volume) != Access.None)
+            && (
+                map.FindPool(volume.Pool) is null ? who.RightsIn(map) is not null : AccessOf(who, volume) != Access.None
+            )
         );
 
     private Access AccessOf(Principal who, PoolInfo? pool, VolumeName volume) =>

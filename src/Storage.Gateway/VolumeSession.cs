@@ -130,8 +130,11 @@ public sealed class VolumeSession : IDisposable
     /// <param name="data">The bytes. Their buffer must not be changed any more, only released.</param>
     /// <param name="cancellation">Gives up; what was written is then unknown.</param>
     /// <returns>The outcome. The data is durable then, unless <see cref="HasUnflushedWrites"/>.</returns>
-    public ValueTask<ResultCode> WriteAsync(long offset, BufferSegment data, CancellationToken cancellation = default) =>
-        Allowed == Access.All ? Volume.WriteAsync(offset, data, cancellation) : NotPermitted;
+    public ValueTask<ResultCode> WriteAsync(
+        long offset,
+        BufferSegment data,
+        CancellationToken cancellation = default
+    ) => Allowed == Access.All ? Volume.WriteAsync(offset, data, cancellation) : NotPermitted;
 
     /// <inheritdoc cref="Volume.ZeroAsync"/>
     public ValueTask<ResultCode> ZeroAsync(

@@ -232,9 +232,7 @@ internal sealed partial class NbdConnection
                 return NbdError.Invalid;
         }
 
-        if (
-            request.Command is NbdCommand.Write or NbdCommand.Trim or NbdCommand.WriteZeroes && _session!.IsReadOnly
-        )
+        if (request.Command is NbdCommand.Write or NbdCommand.Trim or NbdCommand.WriteZeroes && _session!.IsReadOnly)
         {
             return NbdError.NotPermitted;
         }

@@ -8,7 +8,9 @@ public sealed partial class PublicTypesTests
     [Fact]
     public void EveryTypeOfEarlierReleasesCanBeLoadedFromTheAssemblyThatHadIt()
     {
-        using var list = new StreamReader(typeof(PublicTypesTests).Assembly.GetManifestResourceStream("Volumes.Shipped")!);
+        using var list = new StreamReader(
+            typeof(PublicTypesTests).Assembly.GetManifestResourceStream("Volumes.Shipped")!
+        );
         string[] types = [.. list.ReadToEnd().Split('\n').Where(line => TypeName().IsMatch(line))];
 
         Assert.Contains("Storage.Block.VolumeStore", types);

@@ -104,7 +104,9 @@ public sealed class StorageVolumeTests : IAsyncLifetime
     public async Task LimitsHoldAndClosingWaitsForTheWritesThatTheyHoldBack()
     {
         await OnLoopAsync(store =>
-            store.Settings.ChangeLimitsAsync(VolumeName.Parse("disk"), none => none.With(LimitKind.Operations, new(100)))
+            store.Settings.ChangeLimitsAsync(VolumeName.Parse("disk"), none =>
+                none.With(LimitKind.Operations, new(100))
+            )
         );
         StorageVolume volume = await _cluster.OpenVolumeAsync("disk");
         long began = TimeProvider.System.GetTimestamp();
@@ -228,7 +230,11 @@ public sealed class StorageVolumeTests : IAsyncLifetime
     private static byte[] Bytes(int count) => [.. Enumerable.Range(1, count).Select(i => (byte)(i % 251))];
 
     private static async Task RefusedAsync(string reason, Task call) =>
-        Assert.Contains(reason, (await Assert.ThrowsAsync<VolumeException>(() => call)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            reason,
+            (await Assert.ThrowsAsync<VolumeException>(() => call)).Message,
+            StringComparison.Ordinal
+        );
 
     private Task<T> OnLoopAsync<T>(Func<VolumeStore, ValueTask<T>> call) =>
         ClusterVolumes.Of(_cluster).RunAsync(volumes => call(volumes.Store));

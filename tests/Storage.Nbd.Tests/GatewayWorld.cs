@@ -59,7 +59,8 @@ internal sealed class GatewayWorld
 
     internal sealed record Gateway(GatewayCore Volumes, CacheMemory Memory, Action Kill)
     {
-        public Task<VolumeSession> OpenAsync(VolumeName name) => Volumes.OpenAsync(name.ToString(), new Initiator("guest:1", []), default).AsTask();
+        public Task<VolumeSession> OpenAsync(VolumeName name) =>
+            Volumes.OpenAsync(name.ToString(), new Initiator("guest:1", []), default).AsTask();
     }
 
     private sealed class GatedClient(IObjectClient inner, GatewayWorld world) : PassingClient(inner)

@@ -19,7 +19,8 @@ public sealed class NbdFuzzTests
     {
         var random = new Random(seed);
         using var server = new NbdServerFixture(
-            new NbdOptions { StallTimeout = TimeSpan.FromSeconds(1) }, RequestMemory.LeastBytes
+            new NbdOptions { StallTimeout = TimeSpan.FromSeconds(1) },
+            RequestMemory.LeastBytes
         );
         using NbdPeer good = server.Connect().Begin("disk");
         for (int i = 0; i < ClientsPerSeed; i++)

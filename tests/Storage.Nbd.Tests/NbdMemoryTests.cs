@@ -87,7 +87,8 @@ public sealed class NbdMemoryTests
     public void WhoStandsStillWhileOthersWaitIsLetGo()
     {
         using var server = new NbdServerFixture(
-            new NbdOptions { StallTimeout = TimeSpan.FromMilliseconds(200) }, RequestMemory.LeastBytes
+            new NbdOptions { StallTimeout = TimeSpan.FromMilliseconds(200) },
+            RequestMemory.LeastBytes
         );
         using NbdPeer first = server.Connect().Begin("disk"),
             second = server.Connect().Begin("disk"),

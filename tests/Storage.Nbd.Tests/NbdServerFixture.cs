@@ -21,7 +21,10 @@ public sealed class NbdServerFixture : IVolumeProvider, IDisposable
 
     public NbdServerFixture(NbdOptions? options = null, long memory = RequestMemory.DefaultBytes, Action? onIdle = null)
     {
-        Memory = new RequestMemory(memory, onIdle is null ? null : new IdleWatch(Loop.TimeProvider, TimeSpan.FromMilliseconds(100), onIdle));
+        Memory = new RequestMemory(
+            memory,
+            onIdle is null ? null : new IdleWatch(Loop.TimeProvider, TimeSpan.FromMilliseconds(100), onIdle)
+        );
         _store = new VolumeStore(Client, Loop.TimeProvider, new Random(1));
         Server = OnLoop(async () =>
         {
@@ -76,8 +79,11 @@ public sealed class NbdServerFixture : IVolumeProvider, IDisposable
         return new VolumeSession(Layer is null ? volume : Layer(volume));
     }
 
-    public async ValueTask<VolumeDescription> InspectAsync(string name, Initiator initiator, CancellationToken cancellation) =>
-        (await OpenAsync(name, initiator, cancellation)).Describe();
+    public async ValueTask<VolumeDescription> InspectAsync(
+        string name,
+        Initiator initiator,
+        CancellationToken cancellation
+    ) => (await OpenAsync(name, initiator, cancellation)).Describe();
 
     public async ValueTask<IReadOnlyList<string>> ListAsync(Initiator initiator, CancellationToken cancellation) =>
         [.. (await _store.ListAsync("volumes", cancellation)).Select(name => name.ToString())];

@@ -27,7 +27,12 @@ public sealed class NbdToolTests : IDisposable
     {
         _server = OnLoop(async () =>
         {
-            var store = new VolumeStore(_client, _thread.Loop.TimeProvider, new Random(1), new MemoryAuthority(_client));
+            var store = new VolumeStore(
+                _client,
+                _thread.Loop.TimeProvider,
+                new Random(1),
+                new MemoryAuthority(_client)
+            );
             await store.CreateAsync(VolumeName.Parse("disk"), 64 << 20);
             await store.CreateAsync(VolumeName.Parse("fast/other"), 1 << 20);
             return new NbdServer(

@@ -26,7 +26,7 @@ public sealed class VolumeLayerTests
         byte[] stored = new byte[block.Length];
         server.OnLoop(async () =>
         {
-            var below = (Volume)((Inverted)(await server.OpenAsync("disk", default)).Volume).Below;
+            var below = (Volume)((Inverted)(await server.OpenAsync("disk", new("guest:1", []), default)).Volume).Below;
             return await below.ReadAsync(8192, stored);
         });
         Assert.Equal(Invert(block), stored);

@@ -117,7 +117,7 @@ public sealed class VolumeOpenersTests
             VolumeSession guest = await gateway.Volumes.OpenAsync("pool/disk", s_guest, default);
             for (int i = 0; i < 30; i++)
             {
-                guest.Load!.NoteWrite(4096, TimeSpan.FromMilliseconds(2));
+                guest.Count(VolumeOperation.Write, 4096, ResultCode.Ok, TimeSpan.FromMilliseconds(2));
                 await Task.Delay(TimeSpan.FromMilliseconds(100), _cluster.Loop.TimeProvider);
             }
 
@@ -129,13 +129,13 @@ public sealed class VolumeOpenersTests
             Assert.Empty(await store.Settings.ListActivityAsync("pool"));
 
             // What a killed gateway leaves is cleared away by its next life.
-            guest.Load!.NoteRead(1, TimeSpan.Zero);
+            guest.Count(VolumeOperation.Read, 1, ResultCode.Ok, TimeSpan.Zero);
             await Task.Delay(TimeSpan.FromSeconds(2), _cluster.Loop.TimeProvider);
-            guest.Load!.NoteRead(1, TimeSpan.Zero);
+            guest.Count(VolumeOperation.Read, 1, ResultCode.Ok, TimeSpan.Zero);
             await Task.Delay(TimeSpan.FromSeconds(0.6), _cluster.Loop.TimeProvider);
             Kill(gateway);
             guest = await NewGateway("nbd.0").Volumes.OpenAsync("pool/disk", s_guest, default);
-            guest.Load!.NoteRead(1, TimeSpan.Zero);
+            guest.Count(VolumeOperation.Read, 1, ResultCode.Ok, TimeSpan.Zero);
             await Task.Delay(TimeSpan.FromSeconds(1.5), _cluster.Loop.TimeProvider);
             Assert.InRange((await store.Settings.ListActivityAsync("pool")).Count, 0, 1);
         });
@@ -457,14 +457,43 @@ public sealed class VolumeOpenersTests
         });
 
     [Fact]
+    public void AnOpenerOfTheOlderReleaseMayServeAnybody()
+    {
+        VolumeOpener opener = new("nbd.0", 1, 2, 0, 4, true, 1, ["10.0.0.1:5"])
+        {
+            LockOwner = 7,
+            ClientNames =
+            [
+                ["a"],
+            ],
+            HasUnlistedNames = false,
+        };
+        byte[] packed = VolumeOpeners.None.With(opener).Packed;
+        Assert.Equal(
+            [
+                ["a"],
+            ],
+            VolumeOpeners.Decode(s_disk, packed).All[0].Initiators
+        );
+
+        var writer = new WireWriter();
+        writer.WriteByte(1);
+        writer.WriteInt32(1);
+        writer.WriteBytes(new WireReader(packed.AsSpan(5)).ReadBytes()[..^18]);
+        VolumeOpener older = Assert.Single(VolumeOpeners.Decode(s_disk, writer.ToArray()).All);
+        Assert.Equal(0UL, older.LockOwner);
+        Assert.Contains(older.Initiators, names => names.Count == 0);
+    }
+
+    [Fact]
     public void WhatALaterBuildSaysOfAnOpenerIsKept()
     {
         VolumeOpener opener = new("nbd.0", 1, 2, 3, 4, true, 2, ["10.0.0.1:5", "10.0.0.2:6"]);
         VolumeOpeners one = VolumeOpeners.None.With(opener);
         VolumeOpener read = Assert.Single(VolumeOpeners.Decode(s_disk, one.Packed).All);
         Assert.Equal(
-            (opener with { Clients = [] }, "clients 10.0.0.1:5, 10.0.0.2:6 through gateway nbd.0"),
-            (read with { Clients = [] }, read.Describe())
+            (opener with { Clients = [], ClientNames = [] }, "clients 10.0.0.1:5, 10.0.0.2:6 through gateway nbd.0"),
+            (read with { Clients = [], ClientNames = [] }, read.Describe())
         );
 
         var record = new WireReader(one.Packed.AsSpan(5));
@@ -520,10 +549,7 @@ public sealed class VolumeOpenersTests
         {
             CallGateway = CallAsync,
         };
-        return _listening[name] = new Gateway(
-            client,
-            new GatewayCore(store, new(name) { Address = name })
-        );
+        return _listening[name] = new Gateway(client, new GatewayCore(store, new(name) { Address = name }));
     }
 
     private async ValueTask<bool> CallAsync(string address, VolumeName volume, CancellationToken cancellation)

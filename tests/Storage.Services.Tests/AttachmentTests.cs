@@ -52,7 +52,9 @@ public sealed class AttachmentTests
             using VolumeSession guest = await OpenAsync(gateway, "a");
             Assert.Equal(ResultCode.Ok, await WriteAsync(guest, 2));
             await RefusedAsync("attached to a", () => OpenAsync(gateway, "b"));
-            Contracts.Volume shown = await _world.NewServices().Volumes.GetAsync(new() { Volume = Disk }, Caller.Self, default);
+            Contracts.Volume shown = await _world
+                .NewServices()
+                .Volumes.GetAsync(new() { Volume = Disk }, Caller.Self, default);
             Assert.Equal([("a", true)], shown.Attachments.Select(one => (one.Node, one.Open)));
         });
 
@@ -158,7 +160,12 @@ public sealed class AttachmentTests
     public void DetachForgetsAGuestThatIsNotConnected(bool wasAskedToReconnect) =>
         Run(async _ =>
         {
-            var patient = new VolumeStore(_world.Store.Client, _world.Store.Time, new Random(1), _world.Store.Authority);
+            var patient = new VolumeStore(
+                _world.Store.Client,
+                _world.Store.Time,
+                new Random(1),
+                _world.Store.Authority
+            );
             await AttachAsync("a");
             VolumeSession guest = await OpenAsync(new GatewayCore(patient, new("patient")), "a");
             await WriteAsync(guest, 2);
@@ -194,7 +201,9 @@ public sealed class AttachmentTests
                 _gate = thaw.Task;
                 Assert.Equal(ResultCode.Ok, await WriteAsync(old, 3)); // stays in the cache
 
-                hasEnded = await _world.EndsWithinAsync(steps, store => store.Attacher.DetachByForceAsync(s_disk, "a").AsTask());
+                hasEnded = await _world.EndsWithinAsync(steps, store =>
+                    store.Attacher.DetachByForceAsync(s_disk, "a").AsTask()
+                );
                 bool isFree = !await VolumeWorld.IsRefusedAsync(AttachAsync("b"));
                 Assert.Equal(hasEnded, isFree);
                 if (!isFree)
@@ -298,17 +307,27 @@ public sealed class AttachmentTests
     [InlineData("a\n")]
     [InlineData("ä")]
     public void ANodesNameIsChecked(string node) =>
-        Run(async _ => Assert.Equal(VolumeProblem.Invalid, (await VolumeWorld.RefusalAsync(() => AttachAsync(node))).Problem));
+        Run(async _ =>
+            Assert.Equal(VolumeProblem.Invalid, (await VolumeWorld.RefusalAsync(() => AttachAsync(node))).Problem)
+        );
 
     [Fact]
     public void ACallerWithoutRightsLearnsAndChangesNothing() =>
         Run(async gateway =>
         {
             var stranger = new Caller(Cluster.Principal.Stranger);
-            await Assert.ThrowsAsync<ServiceException>(() => _service.AttachAsync(new() { Volume = Disk, Node = "a" }, stranger, default));
-            await Assert.ThrowsAsync<ServiceException>(() => _service.DetachAsync(new() { Volume = Disk, Force = true }, stranger, default));
-            await Assert.ThrowsAsync<ServiceException>(() => _service.ListAsync(new() { Volume = Disk }, stranger, default));
-            await Assert.ThrowsAsync<IOException>(() => gateway.OpenAsync(Disk, new Initiator("a:1", []).As(stranger.Principal), default).AsTask());
+            await Assert.ThrowsAsync<ServiceException>(() =>
+                _service.AttachAsync(new() { Volume = Disk, Node = "a" }, stranger, default)
+            );
+            await Assert.ThrowsAsync<ServiceException>(() =>
+                _service.DetachAsync(new() { Volume = Disk, Force = true }, stranger, default)
+            );
+            await Assert.ThrowsAsync<ServiceException>(() =>
+                _service.ListAsync(new() { Volume = Disk }, stranger, default)
+            );
+            await Assert.ThrowsAsync<IOException>(() =>
+                gateway.OpenAsync(Disk, new Initiator("a:1", []).As(stranger.Principal), default).AsTask()
+            );
         });
 
     [Fact]
@@ -327,7 +346,9 @@ public sealed class AttachmentTests
         {
             byte[] damaged = all.Packed[..^random.Next(2)];
             damaged[random.Next(damaged.Length)] = (byte)random.Next(256);
-            Assert.True(Record.Exception(() => VolumeAttachments.Decode(s_disk, damaged)) is null or MalformedDataException);
+            Assert.True(
+                Record.Exception(() => VolumeAttachments.Decode(s_disk, damaged)) is null or MalformedDataException
+            );
         }
     }
 
@@ -351,10 +372,29 @@ public sealed class AttachmentTests
     }
 
     private Task<AttachmentList> AttachAsync(string node, bool readOnly = false, bool migration = false) =>
-        _service.AttachAsync(new() { Volume = Disk, Node = node, ReadOnly = readOnly, LiveMigration = migration }, Caller.Self, default);
+        _service.AttachAsync(
+            new()
+            {
+                Volume = Disk,
+                Node = node,
+                ReadOnly = readOnly,
+                LiveMigration = migration,
+            },
+            Caller.Self,
+            default
+        );
 
     private Task<DetachVolumeReply> DetachAsync(string node, bool force = false) =>
-        _service.DetachAsync(new() { Volume = Disk, Node = node, Force = force }, Caller.Self, default);
+        _service.DetachAsync(
+            new()
+            {
+                Volume = Disk,
+                Node = node,
+                Force = force,
+            },
+            Caller.Self,
+            default
+        );
 
     private Task PauseAsync(double seconds) => Task.Delay(TimeSpan.FromSeconds(seconds), _world.Store.Time);
 

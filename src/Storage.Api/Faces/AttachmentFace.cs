@@ -7,11 +7,17 @@ namespace Storage.Api.Faces;
 internal sealed class AttachmentFace(ApiCalls calls) : AttachmentApi.AttachmentApiBase
 {
     public override Task<AttachmentList> AttachVolume(AttachVolumeRequest request, ServerCallContext context) =>
-        calls.RunAsync<AttachVolumeRequest, AttachmentList>(request, context, services => services.Attachments.AttachAsync);
+        calls.RunAsync<AttachVolumeRequest, AttachmentList>(request, context, services =>
+            services.Attachments.AttachAsync
+        );
 
     public override Task<DetachVolumeReply> DetachVolume(DetachVolumeRequest request, ServerCallContext context) =>
-        calls.RunAsync<DetachVolumeRequest, DetachVolumeReply>(request, context, services => services.Attachments.DetachAsync);
+        calls.RunAsync<DetachVolumeRequest, DetachVolumeReply>(request, context, services =>
+            services.Attachments.DetachAsync
+        );
 
     public override Task<AttachmentList> ListAttachments(ListAttachmentsRequest request, ServerCallContext context) =>
-        calls.RunAsync<ListAttachmentsRequest, AttachmentList>(request, context, services => services.Attachments.ListAsync);
+        calls.RunAsync<ListAttachmentsRequest, AttachmentList>(request, context, services =>
+            services.Attachments.ListAsync
+        );
 }

@@ -36,7 +36,12 @@ public sealed class StorageVolume : IAsyncDisposable
 
     /// <summary>Its name, with the snapshot if it is one.</summary>
     public VolumeName Name =>
-        _session.Info.Snapshot is { } snapshot ? _session.Info.Name with { Snapshot = snapshot.Name } : _session.Info.Name;
+        _session.Info.Snapshot is { } snapshot
+            ? _session.Info.Name with
+            {
+                Snapshot = snapshot.Name,
+            }
+            : _session.Info.Name;
 
     /// <summary>Bytes.</summary>
     public long Size => _session.Size;
@@ -57,7 +62,9 @@ public sealed class StorageVolume : IAsyncDisposable
         {
             length = Math.Min(destination.Length - done, LongestPiece);
             (long from, int count, var read) = (offset + done, length, new VolumeRead());
-            await RunAsync("read", VolumeOperation.Read, from, count, () => _session.ReadAsync(from, count, read, cancellation))
+            await RunAsync("read", VolumeOperation.Read, from, count, () =>
+                    _session.ReadAsync(from, count, read, cancellation)
+                )
                 .ConfigureAwait(false);
             read.CopyTo(destination.Span.Slice(done, length));
             read.Clear();
@@ -101,7 +108,9 @@ public sealed class StorageVolume : IAsyncDisposable
     public Task DiscardAsync(long offset, long length, CancellationToken cancellation = default)
     {
         Check(offset, length);
-        return RunAsync("discard", VolumeOperation.Discard, offset, length, () => _session.ZeroAsync(offset, length, false, cancellation));
+        return RunAsync("discard", VolumeOperation.Discard, offset, length, () =>
+            _session.ZeroAsync(offset, length, false, cancellation)
+        );
     }
 
     /// <summary>Waits for the writes that were issued before. Those that have completed are durable already.</summary>
@@ -175,7 +184,13 @@ public sealed class StorageVolume : IAsyncDisposable
         }
     }
 
-    private async Task RunAsync(string action, VolumeOperation operation, long offset, long length, Func<ValueTask<ResultCode>> request)
+    private async Task RunAsync(
+        string action,
+        VolumeOperation operation,
+        long offset,
+        long length,
+        Func<ValueTask<ResultCode>> request
+    )
     {
         ObjectDisposedException.ThrowIf(_closed != 0, this);
         ResultCode result = await _volumes.RunAsync(_ => CountAsync(operation, length, request)).ConfigureAwait(false);
@@ -221,13 +236,16 @@ public sealed class StorageVolume : IAsyncDisposable
             _ when _session.IsLost || result == ResultCode.Blocklisted => (
                 VolumeProblem.Lost,
                 "it was removed or detached by force, or another program took it over, as this one showed no sign of "
- + "life; open it again"
+                    + "life; open it again"
             ),
             ResultCode.NoSpace => (
                 VolumeProblem.Full,
                 "the cluster or a disk is full, or the pool is at its quota; the write may be repeated"
             ),
-            ResultCode.NotPermitted => (VolumeProblem.Invalid, Name.Snapshot is null ? "it is attached read-only" : "a snapshot cannot be changed"),
+            ResultCode.NotPermitted => (
+                VolumeProblem.Invalid,
+                Name.Snapshot is null ? "it is attached read-only" : "a snapshot cannot be changed"
+            ),
             ResultCode.IoError => (
                 VolumeProblem.Unreadable,
                 "no copy of it can be read; 'storage health --detail' tells more"

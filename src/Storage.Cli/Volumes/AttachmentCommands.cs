@@ -155,7 +155,10 @@ internal static class AttachmentCommands
         var table = new LongTable("NODE", "STATE", "ACCESS", "OPEN", "SINCE");
         foreach (Attachment one in list.Attachments.Concat(list.Fenced))
         {
-            string access = one.State != "attached" ? "none" : one.ReadOnly ? "read-only" : "read-write";
+            string access =
+                one.State != "attached" ? "none"
+                : one.ReadOnly ? "read-only"
+                : "read-write";
             table.Row(one.Node, one.State, access, one.Open ? "yes" : "no", one.Since);
         }
 

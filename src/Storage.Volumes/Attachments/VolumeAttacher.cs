@@ -182,7 +182,10 @@ internal sealed class VolumeAttacher(VolumeStore store)
     private async ValueTask<bool> TryAttachAsync(AttachmentSteps steps, VolumeAttachment wanted, bool isMigration)
     {
         VolumeAttachments before = await steps.ReadAsync();
-        if (before.Find(wanted.Name) is { State: AttachmentState.Attached } same && same.IsReadOnly == wanted.IsReadOnly)
+        if (
+            before.Find(wanted.Name) is { State: AttachmentState.Attached } same
+            && same.IsReadOnly == wanted.IsReadOnly
+        )
         {
             return true;
         }

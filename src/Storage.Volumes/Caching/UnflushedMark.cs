@@ -33,7 +33,9 @@ internal sealed class UnflushedMark(Volume volume, VolumeGateway gateway, Unflus
         volume.Info.CacheBytes > 0 && volume is { IsLost: false, Lock.AllowsWrites: true } && !_isClosed;
 
     // In a live migration, the forced detach of one node must not cost the other one its writes.
-    private bool IsAlone => volume.Info.Attachments.Active.Count <= 1 && volume.Info.Openers.All.All(opener => opener.Session == _session || opener.Snapshot != 0);
+    private bool IsAlone =>
+        volume.Info.Attachments.Active.Count <= 1
+        && volume.Info.Openers.All.All(opener => opener.Session == _session || opener.Snapshot != 0);
 
     /// <summary>Waits until a volume that was just entered as open has no other session's mark.</summary>
     /// <exception cref="VolumeException">The mark stays: writes may be lost.</exception>

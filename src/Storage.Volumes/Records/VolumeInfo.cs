@@ -140,7 +140,14 @@ public sealed record VolumeInfo(
     private const ulong CopyFeature = 64;
     private const ulong AttachmentsFeature = 256;
     private const ulong KnownFeatures =
-        AttachmentsFeature | ParentFeature | ClonesFeature | MapFeature | EncryptionFeature | WholeMapFeature | MirrorFeature | CopyFeature;
+        AttachmentsFeature
+        | ParentFeature
+        | ClonesFeature
+        | MapFeature
+        | EncryptionFeature
+        | WholeMapFeature
+        | MirrorFeature
+        | CopyFeature;
 
     /// <summary>Attribute with <see cref="DataOffset"/>.</summary>
     internal const string EncryptionAttribute = "encryption";

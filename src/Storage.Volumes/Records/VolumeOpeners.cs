@@ -180,7 +180,10 @@ internal sealed class VolumeOpeners
             names[i] = ReadStrings(ref reader);
         }
 
-        return opener with { ClientNames = names };
+        return opener with
+        {
+            ClientNames = names,
+        };
     }
 
     private static string[] ReadStrings(ref WireReader reader)

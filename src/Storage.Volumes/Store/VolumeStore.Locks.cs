@@ -84,7 +84,12 @@ public sealed partial class VolumeStore
     // What a command may do to a volume as a whole it does as the lock's owner, while nobody has the volume open.
     // Without monitors who fence there are no locks. An attached volume is refused, unless the work keeps
     // everything that its node relies on.
-    internal async ValueTask RunLockedAsync(Volume volume, Func<ValueTask> work, CancellationToken cancellation, bool evenIfAttached = false)
+    internal async ValueTask RunLockedAsync(
+        Volume volume,
+        Func<ValueTask> work,
+        CancellationToken cancellation,
+        bool evenIfAttached = false
+    )
     {
         Mirrors.RefuseCopy(volume.Info);
         if (_authority is null)
