@@ -7,7 +7,7 @@ namespace Storage.Gateway;
 /// <summary>
 /// Serves a cluster's volumes to the protocols of one process. All clients of a volume share one open volume, and so
 /// its lock, cache and limits. The volume's header names the gateway and its clients for as long as it is open. The
-/// lock is taken at the first write, and given up when the last client has gone. Used on the loop of the store's client.
+/// lock is taken at the first write, and given up when the last client has gone. Used on the store's loop.
 /// </summary>
 public sealed class GatewayCore : IVolumeProvider
 {

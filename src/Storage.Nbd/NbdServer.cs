@@ -29,7 +29,7 @@ public sealed record NbdOptions
     /// <summary>The names of this machine. Clients on a Unix socket or on loopback match attachments by them.</summary>
     public IReadOnlyList<string> HostNames { get; init; } = [];
 
-    /// <summary>Asks clients for their identities; null, the default, gives everybody everything in plain text.</summary>
+    /// <summary>Asks clients who they are; null, the default, gives everybody everything in plain text.</summary>
     public NbdGuard? Guard { get; init; }
 
     /// <summary>How long a client may take for the handshake. Default 30 s.</summary>

@@ -92,7 +92,8 @@ public sealed class GuaranteeTests
             {
                 TimeSpan sent = _world.Now;
                 await ReadAsync(guest.Volume, 0);
-                guest.Count(VolumeOperation.Read, sizeof(long), ResultCode.Ok, _world.Now - sent); // as a connection does
+                // as a connection does
+                guest.Count(VolumeOperation.Read, sizeof(long), ResultCode.Ok, _world.Now - sent);
                 done++;
             }
         }

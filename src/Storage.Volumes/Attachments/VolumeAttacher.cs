@@ -203,8 +203,8 @@ internal sealed class VolumeAttacher(VolumeStore store)
             inTheWay,
             opener => new VolumeException(
                 VolumeProblem.InUse,
-                $"volume {steps.Info.Name} is open for {opener.Describe()}, which the attachment to {wanted.Name} would "
-                    + "not allow: close it there first"
+                $"volume {steps.Info.Name} is open for {opener.Describe()}, which the attachment to {wanted.Name} "
+                    + "would not allow: close it there first"
                     + (opener.AbsentCount == 0 ? "" : ", or have a guest that is gone forgotten ('volume disconnect')")
             ),
             _ => TimeSpan.Zero

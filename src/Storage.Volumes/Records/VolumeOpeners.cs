@@ -7,9 +7,9 @@ namespace Storage.Volumes;
 /// <summary>
 /// The gateways that have a volume open. Attribute <c>openers</c> of the header object, missing or empty for none:
 /// version u8, count i32, and per gateway a length-prefixed record: gateway (string), instance u64, session u64,
-/// snapshot u64, since i64, flags u8 (1: writes), clients i32, count i32 and that many addresses (strings), absent clients
-/// i32. Records of release 1.3 end there. Newer ones go on: lock owner u64, unlisted names u8, and for each address a
-/// count i32 and that many names (strings). What a later build adds to a record is kept. Immutable.
+/// snapshot u64, since i64, flags u8 (1: writes), clients i32, count i32 and that many addresses (strings), absent
+/// clients i32. Records of release 1.3 end there. Newer ones go on: lock owner u64, unlisted names u8, and for each
+/// address a count i32 and that many names (strings). What a later build adds to a record is kept. Immutable.
 /// </summary>
 internal sealed class VolumeOpeners
 {
