@@ -16,9 +16,6 @@ internal abstract record LuksKeyCost
     /// <summary>RFC 9106's choice for machines that do other things beside: 64 MiB, under a second.</summary>
     public static LuksKeyCost Default { get; } = new Argon(new Argon2(Argon2Kind.Hybrid, 3, 64 << 10, 4), NewSalt());
 
-    /// <summary>Costs next to nothing, and protects no passphrase that can be guessed. For simulations.</summary>
-    public static LuksKeyCost Cheapest { get; } = new Pbkdf2(HashAlgorithmName.SHA256, 1, NewSalt());
-
     /// <summary>What making the key takes.</summary>
     public abstract LuksEffort Effort { get; }
 

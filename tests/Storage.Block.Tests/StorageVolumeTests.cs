@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Storage.Client;
 using Storage.Luks;
 using Storage.Messaging;
@@ -77,7 +78,10 @@ public sealed class StorageVolumeTests : IAsyncLifetime
     {
         var name = VolumeName.Parse("secret");
         byte[] passphrase = "right"u8.ToArray();
-        LuksChange container = LuksHeader.Create(Bytes(LuksHeader.KeyLength), passphrase, LuksKeyCost.Cheapest);
+        LuksKeyCost cheap = LuksKeyCost.Read(
+            JsonNode.Parse("""{"type":"pbkdf2","hash":"sha256","iterations":1,"salt":""}""")!
+        );
+        LuksChange container = LuksHeader.Create(Bytes(LuksHeader.KeyLength), passphrase, cheap);
         await OnLoopAsync(store => store.Containers.CreateEncryptedAsync(name, Size, 22, container));
         byte[] data = Bytes(10_000);
         Task<StorageVolume> wrong = _cluster.OpenVolumeAsync("secret", "wrong"u8.ToArray());
