@@ -69,7 +69,10 @@ internal sealed class ClusterVolumes : IAsyncDisposable
             _cluster.IdentityName is { } identity ? [identity, Environment.MachineName] : [Environment.MachineName]
         );
         IVolumeKeys? keys = passphrase is { } given ? new GivenPassphrase(given) : null;
-        var volume = new StorageVolume(this, await _core.OpenAsync(name.ToString(), program, keys, cancellation));
+        var volume = new StorageVolume(
+            this,
+            await _core.OpenAsync(name.ToString(), program, keys, cancellation).ConfigureAwait(true)
+        );
         _open.Add(volume);
         return volume;
     }

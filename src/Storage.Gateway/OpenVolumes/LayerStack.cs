@@ -21,7 +21,7 @@ internal sealed class LayerStack(
     GatewayOptions options,
     GroupLimits? group,
     IVolumeKeys? clientKeys
-)
+) : IDisposable
 {
     private EncryptedVolume? _encryption;
     private WriteBackVolume? _cache;
@@ -99,7 +99,7 @@ internal sealed class LayerStack(
     }
 
     /// <summary>Clears the data's key from memory.</summary>
-    public void ForgetKey() => _encryption?.Dispose();
+    public void Dispose() => _encryption?.Dispose();
 
     private static async Task<(LuksHeader Header, byte[] Key)> UnlockAsync(
         Volume volume,

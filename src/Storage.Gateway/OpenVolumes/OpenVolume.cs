@@ -127,7 +127,7 @@ internal sealed class OpenVolume
             await UnlessStuckAsync(held.ReleaseAsync());
         }
 
-        _layers.ForgetKey();
+        _layers.Dispose();
         if (Registration is not null && !staysListed)
         {
             await Registration.LeaveAsync();
