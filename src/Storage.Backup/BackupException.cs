@@ -10,6 +10,9 @@ internal class BackupException : IOException
         : base(message, inner) { }
 }
 
+/// <summary>Somebody else backs the volume up at the moment.</summary>
+internal sealed class BackupRunningException(string message) : BackupException(message);
+
 /// <summary>A backup names a chunk that is not there.</summary>
 internal sealed class MissingChunkException : BackupException
 {

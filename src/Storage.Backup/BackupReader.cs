@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace Storage.Backup;
 
 /// <summary>Reads a backup back, in order, several chunks ahead.</summary>
@@ -10,66 +12,50 @@ internal sealed class BackupReader(Repository repository, VolumeBackup backup)
     /// zeroes.</param>
     /// <param name="progress">Told the share done, 0 to 1.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="start">Pieces that end at or before this byte are left out.</param>
     /// <exception cref="IOException">Something is missing or damaged.</exception>
-    public async Task ReadAsync(
+    public Task ReadAsync(
         Func<long, ReadOnlyMemory<byte>, Task> take,
         Action<double>? progress,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        long start = 0
+    ) =>
+        OrderedReads.RunAsync(
+            ListChunksAsync(start, cancellation),
+            (chunk, stop) => repository.ReadChunkAsync(chunk.Name, repository.ChunkSize, stop),
+            async (chunk, content) =>
+            {
+                await take(
+                    chunk.Offset,
+                    content.AsMemory(0, (int)Math.Min(content.Length, backup.Size - chunk.Offset))
+                );
+                progress?.Invoke((double)chunk.Offset / backup.Size);
+            },
+            cancellation
+        );
+
+    private async IAsyncEnumerable<(long Offset, ChunkName Name)> ListChunksAsync(
+        long start,
+        [EnumeratorCancellation] CancellationToken cancellation
     )
     {
-        var ahead = new Queue<(long Offset, Task<byte[]> Content)>();
         ChunkName?[] pages = backup.PageNames();
-        using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        try
+        for (long number = start / repository.ChunkSize / IndexPage.Chunks; number < pages.Length; number++)
         {
-            for (int number = 0; number < pages.Length; number++)
+            if (pages[number] is not { } name)
             {
-                if (pages[number] is not { } name)
-                {
-                    continue;
-                }
+                continue;
+            }
 
-                IndexPage page = await repository.ReadPageAsync(name, cancellation);
-                for (int i = 0; i < IndexPage.Chunks; i++)
+            IndexPage page = await repository.ReadPageAsync(name, cancellation);
+            for (int i = 0; i < IndexPage.Chunks; i++)
+            {
+                long offset = ((number * IndexPage.Chunks) + i) * repository.ChunkSize;
+                if (page[i] is { } chunk && offset < backup.Size && offset + repository.ChunkSize > start)
                 {
-                    long offset = (((long)number * IndexPage.Chunks) + i) * repository.ChunkSize;
-                    if (page[i] is { } chunk && offset < backup.Size)
-                    {
-                        Task<byte[]> reading = Task.Run(
-                            () => repository.ReadChunkAsync(chunk, repository.ChunkSize, giveUp.Token),
-                            giveUp.Token
-                        );
-                        ahead.Enqueue((offset, reading));
-                        if (ahead.Count == Repository.Parallelism)
-                        {
-                            await TakeAsync();
-                        }
-                    }
+                    yield return (offset, chunk);
                 }
             }
-
-            while (ahead.Count > 0)
-            {
-                await TakeAsync();
-            }
-        }
-        finally
-        {
-            await giveUp.CancelAsync();
-            foreach ((_, Task<byte[]> reading) in ahead)
-            {
-                await ((Task)reading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-        }
-
-        async Task TakeAsync()
-        {
-            (long offset, Task<byte[]> reading) = ahead.Peek();
-            byte[] content = await reading;
-            ahead.Dequeue();
-            int length = (int)Math.Min(content.Length, backup.Size - offset);
-            await take(offset, content.AsMemory(0, length));
-            progress?.Invoke((double)offset / backup.Size);
         }
     }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text.Json;
@@ -11,6 +12,8 @@ namespace Storage.Backup;
 /// </summary>
 internal sealed class BackupSession : IAsyncDisposable
 {
+    private static readonly ConcurrentDictionary<uint, bool> s_ofThisProcess = new();
+
     private readonly Repository _repository;
     private readonly SessionMark _mark;
     private readonly CancellationTokenSource _stop = new();
@@ -34,7 +37,7 @@ internal sealed class BackupSession : IAsyncDisposable
     /// <param name="volumeId">Its id.</param>
     /// <param name="notice">Told whom the session waits for; may be null.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <exception cref="BackupException">Somebody else backs it up at the moment.</exception>
+    /// <exception cref="BackupRunningException">Somebody else backs it up at the moment.</exception>
     public static async Task<BackupSession> BeginAsync(
         Repository repository,
         string volume,
@@ -51,9 +54,20 @@ internal sealed class BackupSession : IAsyncDisposable
             Host = Environment.MachineName,
             Machine = repository.Sessions.Machine,
             Process = Environment.ProcessId,
+            OutlivesSession = repository.Sessions.IsDaemon ? true : null,
             Began = repository.Time.GetUtcNow(),
         };
-        await WriteAsync(repository, id, mark, cancellation);
+        s_ofThisProcess[id] = true;
+        try
+        {
+            await WriteAsync(repository, id, mark, cancellation);
+        }
+        catch
+        {
+            s_ofThisProcess.TryRemove(id, out _);
+            throw;
+        }
+
         var session = new BackupSession(repository, id, mark);
         try
         {
@@ -66,7 +80,7 @@ internal sealed class BackupSession : IAsyncDisposable
                     && !await TryEndAsync(repository, other, notice, cancellation)
                 )
                 {
-                    throw new BackupException(
+                    throw new BackupRunningException(
                         $"{volume} is being backed up by process {rival.Process} on {rival.Host} since "
                             + $"{rival.Began:yyyy-MM-ddTHH:mm:ss}Z: try again when that is done"
                     );
@@ -121,6 +135,10 @@ internal sealed class BackupSession : IAsyncDisposable
         {
             // The bucket cannot be reached: others find out that the session is dead.
         }
+        finally
+        {
+            s_ofThisProcess.TryRemove(Id, out _);
+        }
     }
 
     /// <summary>Ends a session of others if it is dead; that takes a while to see.</summary>
@@ -140,14 +158,13 @@ internal sealed class BackupSession : IAsyncDisposable
         }
 
         SessionMark mark = Open(repository, key, first);
-        if (mark.Machine == repository.Sessions.Machine)
+        bool? lives = mark.Machine == repository.Sessions.Machine ? LivesHere(session, mark) : null;
+        if (lives is true)
         {
-            if (IsRunning(mark.Process))
-            {
-                return false;
-            }
+            return false;
         }
-        else
+
+        if (lives is null)
         {
             notice?.Invoke(
                 $"waiting up to {repository.Sessions.Patience.TotalSeconds:0} s for a sign of life of the backup of "
@@ -220,6 +237,13 @@ internal sealed class BackupSession : IAsyncDisposable
 
     private static SessionMark Open(Repository repository, string key, byte[] bytes) =>
         BackupJson.Read(repository.Vault.Open(key, bytes, 1 << 16), BackupJson.Default.SessionMark, key);
+
+    // Null if only signs of life tell: a gateway goes on running after a session whose sign it could not remove.
+    private static bool? LivesHere(uint session, SessionMark mark) =>
+        mark.OutlivesSession is not true ? IsRunning(mark.Process)
+        : mark.Process == Environment.ProcessId ? s_ofThisProcess.ContainsKey(session)
+        : IsRunning(mark.Process) ? null
+        : false;
 
     private static bool IsRunning(int process)
     {

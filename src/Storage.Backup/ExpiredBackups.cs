@@ -25,15 +25,21 @@ internal sealed class ExpiredBackups(Repository repository)
         IReadOnlyList<BackupName> expired = rules.FindExpired(await repository.ListAsync(volume, cancellation));
         foreach (BackupName backup in expired)
         {
-            string key = string.Create(
-                CultureInfo.InvariantCulture,
-                $"{Folder}{BackupName.TimeText(repository.Time.GetUtcNow())}-{backup.Session:x8}"
-            );
-            await repository.Bucket.WriteAsync(key, repository.Vault.Seal(key, []), cancellation);
-            await repository.RemoveAsync(backup, cancellation);
+            await RemoveAsync(backup, cancellation);
         }
 
         return expired;
+    }
+
+    /// <summary>Removes a backup, and notes that its space is still to be freed.</summary>
+    public async Task RemoveAsync(BackupName backup, CancellationToken cancellation)
+    {
+        string key = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{Folder}{BackupName.TimeText(repository.Time.GetUtcNow())}-{backup.Session:x8}"
+        );
+        await repository.Bucket.WriteAsync(key, repository.Vault.Seal(key, []), cancellation);
+        await repository.RemoveAsync(backup, cancellation);
     }
 
     /// <summary>Whether a backup has waited for a day, or as many have expired as are left.</summary>

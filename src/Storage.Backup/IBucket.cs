@@ -19,4 +19,8 @@ internal interface IBucket
 
     /// <summary>Lists names that begin with a text.</summary>
     IAsyncEnumerable<string> ListAsync(string prefix, CancellationToken cancellation);
+
+    /// <summary>Lists names that begin with a text and come after another one, in the order of their bytes.</summary>
+    IAsyncEnumerable<string> ListAsync(string prefix, string after, CancellationToken cancellation) =>
+        ListAsync(prefix, cancellation).Where(name => string.CompareOrdinal(name, after) > 0);
 }

@@ -1,4 +1,4 @@
-using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
 using Storage.Wire;
 
 namespace Storage.Backup;
@@ -52,6 +52,7 @@ internal sealed class Repository : IDisposable
     /// <param name="time">The clock.</param>
     /// <param name="sessions">How writers show that they are alive.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="keys">Remembers the key for the next time; null for a process that opens it only once.</param>
     /// <exception cref="BackupException">There are none, or the passphrase is wrong.</exception>
     public static async Task<Repository> OpenAsync(
         IBucket bucket,
@@ -59,7 +60,8 @@ internal sealed class Repository : IDisposable
         bool create,
         TimeProvider time,
         SessionOptions sessions,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        RepositoryKeys? keys = null
     )
     {
         byte[]? json = await bucket.TryReadAsync(RepositorySettings.Key, cancellation);
@@ -77,7 +79,10 @@ internal sealed class Repository : IDisposable
         RepositorySettings settings = RepositorySettings.Decode(
             json ?? throw new BackupException("there are no backups in this bucket")
         );
-        return new Repository(bucket, settings, settings.Unlock(passphrase), time, sessions);
+        byte[] key = keys is null
+            ? settings.Unlock(passphrase)
+            : await keys.UnlockAsync(settings, passphrase, cancellation);
+        return new Repository(bucket, settings, key, time, sessions);
     }
 
     /// <summary>Checks that the bucket still has the key that this repository was opened with. In a store without
@@ -109,6 +114,26 @@ internal sealed class Repository : IDisposable
                 .Where(backup => !sessions.Ended.Contains(backup.Session))
                 .OrderBy(backup => backup.Time),
         ];
+    }
+
+    /// <summary>Lists backups by volume, and each volume's oldest first. It reads no further than its caller.</summary>
+    /// <param name="volumes">What the names of their volumes begin with.</param>
+    /// <param name="after">The list begins after the backup with this <see cref="BackupName.Key"/>; or empty.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async IAsyncEnumerable<BackupName> ListByVolumeAsync(
+        string volumes,
+        string after,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
+    {
+        SessionList sessions = await SessionList.ReadAsync(Bucket, cancellation);
+        await foreach (string key in Bucket.ListAsync(BackupName.Folder + volumes, after, cancellation))
+        {
+            if (BackupName.Parse(key) is { } name && !sessions.Ended.Contains(name.Session))
+            {
+                yield return name;
+            }
+        }
     }
 
     /// <summary>Lists also backups that do not count, because their session was taken for dead before they

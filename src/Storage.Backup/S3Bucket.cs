@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Security;
 using System.Text;
 using Storage.S3Client;
 using Storage.S3Client.Credentials;
@@ -40,21 +41,13 @@ internal sealed class S3Bucket : IBucket, IDisposable
     /// <exception cref="BackupException">The place makes no sense, or there are no keys.</exception>
     public static S3Bucket Open(string place, string? endpoint, string? credentials, Action<string>? notice = null)
     {
-        string path = place.StartsWith("s3://", StringComparison.Ordinal) ? place[5..] : place;
-        int slash = path.IndexOf('/', StringComparison.Ordinal);
-        string bucket = slash < 0 ? path : path[..slash];
-        string prefix = slash < 0 ? "" : path[(slash + 1)..].Trim('/');
-        if (bucket.Length == 0)
-        {
-            throw new BackupException($"'{place}' names no bucket: write BUCKET or BUCKET/PREFIX");
-        }
-
+        (string bucket, string prefix) = SplitPlace(place);
         try
         {
             var profile = new AwsProfile(credentials);
             return new S3Bucket(
                 profile.FindAddress(bucket, endpoint),
-                prefix.Length == 0 ? "" : prefix + "/",
+                prefix,
                 profile.FindKeys(TimeProvider.System),
                 RetryPolicy.Patient,
                 notice
@@ -63,6 +56,99 @@ internal sealed class S3Bucket : IBucket, IDisposable
         catch (StoreException error)
         {
             throw new BackupException(error.Message, error);
+        }
+    }
+
+    /// <summary>Reads <c>BUCKET</c> or <c>BUCKET/PREFIX</c>; <c>s3://</c> may stand before it.</summary>
+    /// <returns>The bucket, and the prefix: empty, or ending in a slash.</returns>
+    /// <exception cref="BackupException">The text names no bucket.</exception>
+    public static (string Bucket, string Prefix) SplitPlace(string place)
+    {
+        string[] parts = (place.StartsWith("s3://", StringComparison.Ordinal) ? place[5..] : place).Split('/', 2);
+        string prefix = parts.Length == 1 ? "" : parts[1].Trim('/');
+        return parts[0].Length > 0
+            ? (parts[0], prefix.Length == 0 ? "" : prefix + "/")
+            : throw new BackupException($"'{place}' names no bucket: write BUCKET or BUCKET/PREFIX");
+    }
+
+    /// <summary>Creates the bucket, unless it exists.</summary>
+    public async Task CreateAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            _ = await ListAsync("config", cancellation).AnyAsync(cancellation);
+            return;
+        }
+        catch (BackupException error) when (error.InnerException is StoreException { Code: "NoSuchBucket" })
+        {
+            // It has to be created.
+        }
+
+        // AWS wants every region but its first one named.
+        string settings =
+            _client.Region == "us-east-1"
+                ? ""
+                : "<CreateBucketConfiguration xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><LocationConstraint>"
+                    + $"{SecurityElement.Escape(_client.Region)}</LocationConstraint></CreateBucketConfiguration>";
+        try
+        {
+            var request = new StoreRequest(HttpMethod.Put, "") { Body = Encoding.UTF8.GetBytes(settings) };
+            await _client.SendAsync(request, cancellation);
+        }
+        catch (StoreException error)
+        {
+            if (error.Code != "BucketAlreadyOwnedByYou")
+            {
+                throw Failed("", error);
+            }
+        }
+    }
+
+    /// <summary>Finds an object that may be too large to be read at once.</summary>
+    /// <returns>All of its bytes, as it is now; null if there is no such object.</returns>
+    public async Task<ObjectRange?> FindAsync(string name, CancellationToken cancellation)
+    {
+        try
+        {
+            HttpResponseMessage answer = (
+                await _client.SendAsync(new StoreRequest(HttpMethod.Head, _prefix + name), cancellation)
+            ).Message;
+            return answer.Content.Headers.ContentLength is { } length
+                ? new ObjectRange(
+                    _prefix + name,
+                    null,
+                    answer.Headers.NonValidated.TryGetValues("ETag", out var tag) ? tag.ToString() : "",
+                    0,
+                    length
+                )
+                : throw new StoreException($"{_client.Store} does not tell the object's size");
+        }
+        catch (StoreException error)
+        {
+            return error.IsNotFound ? null : throw Failed(name, error);
+        }
+    }
+
+    /// <summary>Reads a part of what <see cref="FindAsync"/> has found, and fails if that was replaced since.</summary>
+    public async Task<byte[]> ReadAsync(ObjectRange found, long offset, int length, CancellationToken cancellation)
+    {
+        try
+        {
+            var content = new byte[length];
+            await using Stream range = await _client.OpenAsync(
+                found with
+                {
+                    Offset = offset,
+                    Length = length,
+                },
+                cancellation
+            );
+            await range.ReadExactlyAsync(content, cancellation);
+            return content;
+        }
+        catch (StoreException error)
+        {
+            throw Failed(found.Key[_prefix.Length..], error);
         }
     }
 
@@ -139,14 +225,18 @@ internal sealed class S3Bucket : IBucket, IDisposable
         }
     }
 
+    public IAsyncEnumerable<string> ListAsync(string prefix, CancellationToken cancellation) =>
+        ListAsync(prefix, "", cancellation);
+
     public async IAsyncEnumerable<string> ListAsync(
         string prefix,
+        string after,
         [EnumeratorCancellation] CancellationToken cancellation
     )
     {
         string whole = _prefix + prefix;
         await using IAsyncEnumerator<IReadOnlyList<ListedVersion>> pages = new BucketLister(_client)
-            .ListObjectsAsync(whole, "", cancellation)
+            .ListObjectsAsync(whole, after.Length == 0 ? "" : _prefix + after, cancellation)
             .GetAsyncEnumerator(cancellation);
         while (await NextAsync())
         {

@@ -12,6 +12,9 @@ internal sealed record SessionOptions(TimeSpan Renewal, TimeSpan Patience, strin
     public SessionOptions()
         : this(TimeSpan.FromSeconds(20), TimeSpan.FromSeconds(90), FindMachine()) { }
 
+    /// <summary>The process may run long after its sessions have ended.</summary>
+    public bool IsDaemon { get; init; }
+
     // This boot of the kernel, and the processes that are seen there: containers see their own.
     private static string FindMachine() =>
         File.ReadAllText("/proc/sys/kernel/random/boot_id").Trim() + " " + new FileInfo("/proc/self/ns/pid").LinkTarget;
@@ -31,6 +34,9 @@ internal sealed record SessionMark
     public required string Machine { get; init; }
 
     public required int Process { get; init; }
+
+    /// <summary>True if a running <see cref="Process"/> does not prove that the session lives; else absent.</summary>
+    public bool? OutlivesSession { get; init; }
 
     public required DateTimeOffset Began { get; init; }
 }

@@ -7,6 +7,15 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>What the services take from the process.</summary>
     public ServiceContext Context => context;
 
+    /// <summary>Lists, verifies and removes backups. Jobs make and restore them.</summary>
+    public BackupService Backups => field ??= new(context);
+
+    /// <summary>Adds, lists and removes backup targets.</summary>
+    public BackupTargetService BackupTargets => field ??= new(context);
+
+    /// <summary>Writes volumes to streams, and makes volumes of streams and images.</summary>
+    public TransferService Transfers => field ??= new(this);
+
     /// <summary>Creates, finds, resizes, renames and removes volumes.</summary>
     public VolumeService Volumes => field ??= new(context);
 
@@ -52,8 +61,17 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>The kind of job that rolls a volume back.</summary>
     public RollbackJob Rollback => field ??= new(context);
 
+    /// <summary>The kind of job that backs volumes up to a target.</summary>
+    public BackupJob BackupJob => field ??= new(context);
+
+    /// <summary>The kind of job that restores a backup from a target.</summary>
+    public RestoreJob RestoreJob => field ??= new(context);
+
+    /// <summary>The kind of job that imports an image from a target.</summary>
+    public ImportJob ImportJob => field ??= new(context);
+
     /// <summary>The kinds of jobs that this process can take over. It leaves others alone.</summary>
-    public IReadOnlyList<JobKind> JobKinds => [Flatten, Move, Copy, Rollback];
+    public IReadOnlyList<JobKind> JobKinds => [Flatten, Move, Copy, Rollback, BackupJob, RestoreJob, ImportJob];
 
     /// <summary>Creates, lists, limits, counts and removes the buckets of all S3 users.</summary>
     public BucketService Buckets => field ??= new(S3);

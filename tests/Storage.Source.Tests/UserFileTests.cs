@@ -15,7 +15,7 @@ public sealed partial class UserFileTests
         "src/Storage.Consensus/Storage/",
         "src/Storage.ObjectStore/",
         "src/Storage.Backup/SessionList.cs",
-        "src/Storage.Cli/Images/ScratchFile.cs",
+        "src/Storage.Services/Backups/Images/ScratchFile.cs",
         "src/Storage.Daemons/Monitors/ClusterObserver.cs",
         "src/Storage.Hosting/NextProgram.cs",
         "src/Storage.Hosting/ProgramBuild.cs",

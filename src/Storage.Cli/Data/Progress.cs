@@ -18,12 +18,15 @@ internal sealed class Progress(string verb) : IDisposable
         }
     }
 
-    /// <summary>Clears the line.</summary>
-    public void Dispose()
+    /// <summary>Clears the line, so that a result can be printed there.</summary>
+    public static void ClearLine()
     {
-        if (_shows)
+        if (!Console.IsErrorRedirected)
         {
             Console.Error.Write("\r\u001b[K");
         }
     }
+
+    /// <summary>Clears the line.</summary>
+    public void Dispose() => ClearLine();
 }

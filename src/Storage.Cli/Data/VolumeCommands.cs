@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using Storage.Block;
+using Storage.Cli.Backups;
 using Storage.Cli.Commands;
 using Storage.Cli.Volumes;
 using Storage.Client;
@@ -32,12 +33,12 @@ internal static class VolumeCommands
             VolumeTransferCommands.ExportChanges(),
             VolumeTransferCommands.ImportChanges(),
             VolumeBackupCommands.Build(),
-            VolumeBackupCommands.Restore(),
+            BackupJobCommands.Restore(),
             VolumeUsageCommand.Build(),
             VolumeLimitCommands.Build(),
             VolumeCacheCommand.Build(),
             VolumeTopCommand.Build(),
-            Cli.Volumes.VolumeKeyCommands.Build(),
+            VolumeKeyCommands.Build(),
             VolumeGroupCommands.Build(),
             VolumeTrashCommands.Build(),
             VolumeNamespaceCommands.Build(),

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Block;
+using Storage.Cli.Backups;
 using Storage.Cli.Commands;
 using Storage.Cli.Data;
 using Storage.Contracts;
@@ -21,7 +22,7 @@ internal static class VolumeGroupCommands
             List(),
             TakeSnapshot(),
             RollBack(),
-            VolumeBackupCommands.OfGroup(Name())
+            BackupJobCommands.OfGroup(Name())
         );
 
     private static Argument<string> Name() =>

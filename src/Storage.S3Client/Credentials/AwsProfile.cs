@@ -145,7 +145,9 @@ public sealed class AwsProfile
         (file.Find(section, AccessKey) is not null && file.Find(section, SecretKey) is not null)
         || file.Find(section, Process) is not null;
 
-    private string? FindEndpoint() =>
+    /// <summary>The configured URL of the store; null for AWS.</summary>
+    /// <exception cref="StoreException">A file cannot be read.</exception>
+    public string? FindEndpoint() =>
         Variable("AWS_ENDPOINT_URL_S3")
         ?? Variable("AWS_ENDPOINT_URL")
         ?? (

@@ -1,3 +1,4 @@
+using System.Text;
 using Storage.Block;
 using Storage.Client;
 using Storage.Messaging;
@@ -12,11 +13,13 @@ namespace Storage.Volumes;
 /// </summary>
 /// <param name="From">The name of the snapshot that the stream builds on; empty if it has all data.</param>
 /// <param name="To">The name of the snapshot that it holds; empty for none.</param>
-/// <param name="Source">That snapshot's identity (<see cref="DiffNote.To"/>); empty if the stream tells none.</param>
-/// <param name="Size">Bytes of the stream's volume; -1 for an image, which cannot be continued.</param>
+/// <param name="Source">That snapshot's identity (<see cref="DiffNote.To"/>); empty if the stream tells none.
+/// For an image it is the <see cref="IImportSource.Identity"/>, if there is one.</param>
+/// <param name="Size">Bytes of the stream's volume; -1 for an image.</param>
 internal sealed record ImportRecord(string From, string To, string Source, long Size)
 {
     private const string Attribute = "import";
+    private const string OriginAttribute = "made_of";
     private const byte FormatVersion = 1;
 
     /// <summary>For whatever is no stream of changes.</summary>
@@ -33,24 +36,30 @@ internal sealed record ImportRecord(string From, string To, string Source, long 
         CancellationToken cancellation
     )
     {
-        if (!volume.IsImporting)
-        {
-            return null;
-        }
-
-        using OperationResult result = await store.Client.ExecuteAsync(
-            volume.PoolId,
-            volume.HeaderObject,
-            new ObjectOperation().Add(OperationCode.GetAttributes),
-            cancellation
-        );
-        result.ThrowIfFailed($"read the header of volume {volume.Name}");
-        return result.AttributesOf(0).TryGetValue(Attribute, out byte[]? bytes) ? Decode(volume.Name, bytes) : null;
+        return volume.IsImporting && await ReadAsync(store, volume, Attribute, cancellation) is { } bytes
+            ? Decode(volume.Name, bytes)
+            : null;
     }
+
+    /// <summary>Whether a volume was made of a source, whatever was written to it since.</summary>
+    public static async ValueTask<bool> IsMadeOfAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        string identity,
+        CancellationToken cancellation
+    ) =>
+        volume is { IsImporting: false, IsRemoving: false, MovedTo: null }
+        && await ReadAsync(store, volume, OriginAttribute, cancellation) is { } bytes
+        && Encoding.UTF8.GetString(bytes) == identity;
 
     /// <summary>Removes the record of a locked volume.</summary>
     public static ValueTask RemoveAsync(VolumeStore store, Volume volume, CancellationToken cancellation) =>
-        PutAsync(store, volume, [], cancellation);
+        PutAsync(store, volume, [(Attribute, [])], cancellation);
+
+    /// <summary>Notes in the attribute <c>made_of</c> that a locked volume now has all of <see cref="Source"/>. That
+    /// stays until another import begins.</summary>
+    public ValueTask WriteOriginAsync(VolumeStore store, Volume volume, CancellationToken cancellation) =>
+        PutAsync(store, volume, [(OriginAttribute, Encoding.UTF8.GetBytes(Source))], cancellation);
 
     /// <summary>Makes this the record of a locked volume.</summary>
     public ValueTask WriteAsync(VolumeStore store, Volume volume, CancellationToken cancellation)
@@ -62,7 +71,24 @@ internal sealed record ImportRecord(string From, string To, string Source, long 
         writer.WriteString(Source);
         writer.WriteInt64(Size);
         writer.WriteInt64(Reached ?? -1);
-        return PutAsync(store, volume, writer.ToArray(), cancellation);
+        return PutAsync(store, volume, [(Attribute, writer.ToArray()), (OriginAttribute, [])], cancellation);
+    }
+
+    private static async ValueTask<byte[]?> ReadAsync(
+        VolumeStore store,
+        VolumeInfo volume,
+        string attribute,
+        CancellationToken cancellation
+    )
+    {
+        using OperationResult result = await store.Client.ExecuteAsync(
+            volume.PoolId,
+            volume.HeaderObject,
+            new ObjectOperation().Add(OperationCode.GetAttributes),
+            cancellation
+        );
+        result.ThrowIfFailed($"read the header of volume {volume.Name}");
+        return result.AttributesOf(0).TryGetValue(attribute, out byte[]? bytes) ? bytes : null;
     }
 
     private static ImportRecord Decode(VolumeName volume, byte[] bytes)
@@ -78,12 +104,16 @@ internal sealed record ImportRecord(string From, string To, string Source, long 
     private static async ValueTask PutAsync(
         VolumeStore store,
         Volume volume,
-        byte[] value,
+        (string Name, byte[] Value)[] attributes,
         CancellationToken cancellation
     )
     {
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        VolumeStore.Put(operation, Attribute, value);
+        foreach ((string name, byte[] value) in attributes)
+        {
+            VolumeStore.Put(operation, name, value);
+        }
+
         await store.ChangeLockedHeaderAsync(volume, operation, cancellation);
     }
 }

@@ -71,9 +71,27 @@ internal sealed class VolumeExport(VolumeStore store)
         Stream to,
         Action<double>? progress = null,
         CancellationToken cancellation = default
+    ) =>
+        await ExportChangesAsync(
+            await store.OpenAsync(name, null, cancellation),
+            from,
+            start,
+            to,
+            progress,
+            cancellation
+        );
+
+    /// <summary>Writes what has changed in a volume or snapshot that is open already.</summary>
+    internal async ValueTask ExportChangesAsync(
+        Volume volume,
+        string? from,
+        long start,
+        Stream to,
+        Action<double>? progress,
+        CancellationToken cancellation
     )
     {
-        Volume volume = await store.OpenAsync(name, null, cancellation);
+        VolumeName name = volume.Info.Name with { Snapshot = volume.Info.Snapshot?.Name };
         VolumeSnapshot? since = from is null ? null : VolumeStore.AtSnapshot(volume.Info, from).Snapshot;
         if (since?.Id >= volume.Info.Snapshot?.Id)
         {

@@ -137,6 +137,91 @@ internal sealed class VolumeImport(VolumeStore store)
             cancellation
         );
 
+    /// <summary>Makes a volume of a source that can be read again, and notes from time to time how far it has come.
+    /// The finished volume remembers its source (<see cref="ImportRecord.IsMadeOfAsync"/>).</summary>
+    /// <param name="name">The volume, which does not exist, or whose import was interrupted.</param>
+    /// <param name="source">The content.</param>
+    /// <param name="resumes">Go on where an interrupted import of the same source has come to.</param>
+    /// <param name="cancellation">Gives up; the volume then cannot be opened until this was repeated.</param>
+    /// <param name="begun">Told which volume is filled, before the first piece is read; may be null.</param>
+    /// <returns>The volume.</returns>
+    /// <exception cref="VolumeException">The name is taken.</exception>
+    /// <exception cref="MalformedDataException">The volume differs from the source; the next try begins anew.
+    /// </exception>
+    internal ValueTask<VolumeInfo> MakeOfSourceAsync(
+        VolumeName name,
+        IImportSource source,
+        bool resumes,
+        CancellationToken cancellation,
+        Func<VolumeInfo, ValueTask>? begun = null
+    )
+    {
+        ImportRecord record = ImportRecord.OfImage with { Source = source.Identity };
+        long start = 0;
+        return FillEmptyAsync(name, source.Size, source.DataOffset, FillAsync, cancellation, Choose);
+
+        ImportRecord Choose(ImportRecord? earlier)
+        {
+            bool goesOn = resumes && earlier is { Reached: not null } && earlier with { Reached = null } == record;
+            start = goesOn ? earlier!.Reached!.Value : 0;
+            return goesOn ? earlier! : record;
+        }
+
+        async ValueTask<long> FillAsync(Volume volume, VolumeWrites writes)
+        {
+            long unrecorded = 0;
+            await (begun?.Invoke(volume.Info) ?? default);
+            await KeepLockAsync(source.ReadAsync(start, TakeAsync, cancellation));
+            await RecordAsync(source.Size);
+            try
+            {
+                await KeepLockAsync(source.CompareAsync(volume, cancellation));
+            }
+            catch (MalformedDataException)
+            {
+                await RecordAsync(null);
+                throw;
+            }
+
+            await record.WriteOriginAsync(store, volume, cancellation);
+            return source.Size;
+
+            async Task TakeAsync(long offset, ReadOnlyMemory<byte> data)
+            {
+                if (unrecorded >= source.BytesBetweenRecords)
+                {
+                    await RecordAsync(offset);
+                    unrecorded = 0;
+                }
+
+                unrecorded += data.Length;
+                await VolumePieces.AddCopyAsync(writes, offset, data.Span.ContainsAnyExcept((byte)0) ? data : default);
+            }
+
+            async ValueTask RecordAsync(long? reached)
+            {
+                await writes.EndAsync();
+                writes.ThrowIfFailed();
+                await (record with { Reached = reached }).WriteAsync(store, volume, cancellation);
+            }
+
+            async ValueTask KeepLockAsync(Task work)
+            {
+                try
+                {
+                    await WaitAsync(volume, work, cancellation);
+                }
+                finally
+                {
+                    // It uses the writes and the source, which end with this method. Without the lock its writes fail.
+                    await Task.WhenAny(work);
+                }
+
+                await work;
+            }
+        }
+    }
+
     /// <summary>Checks that an image may be imported under a name.</summary>
     /// <returns>The volume whose import is to be repeated; null if the name is free.</returns>
     /// <exception cref="VolumeException">The name is taken, or there is no such pool.</exception>
@@ -312,7 +397,8 @@ internal sealed class VolumeImport(VolumeStore store)
         long size,
         long dataOffset,
         Func<Volume, VolumeWrites, ValueTask<long>> fill,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        Func<ImportRecord?, ImportRecord>? chooseRecord = null
     )
     {
         VolumeStore.CheckSize(size);
@@ -328,10 +414,10 @@ internal sealed class VolumeImport(VolumeStore store)
             {
                 // Again, with the lock: a second import under this name may have ended, or died, meanwhile.
                 RefuseUnlessReplaceable(volume.Info);
-                bool isUsed =
-                    there is not null || await ImportRecord.ReadAsync(store, volume.Info, cancellation) is not null;
-                await BeginAsync(volume, ImportRecord.OfImage, cancellation);
-                if (isUsed)
+                ImportRecord? earlier = await ImportRecord.ReadAsync(store, volume.Info, cancellation);
+                ImportRecord record = chooseRecord?.Invoke(earlier) ?? ImportRecord.OfImage;
+                await BeginAsync(volume, record, cancellation);
+                if ((there is not null || earlier is not null) && record.Reached is null)
                 {
                     // It may have data where this image has none. The offset may never lie beyond the size.
                     await ChangeAsync(volume, now => now with { DataOffset = 0 }, cancellation);

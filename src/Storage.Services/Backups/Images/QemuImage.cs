@@ -3,7 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Storage.Coding;
 
-namespace Storage.Cli.Images;
+namespace Storage.Services;
 
 /// <summary>A disk image that <c>qemu-img</c> reads. <see cref="ImageFormat.Detect"/> has accepted it.</summary>
 /// <param name="file">A regular file or a block device.</param>
@@ -18,23 +18,23 @@ internal sealed class QemuImage(FileStream file, string format, string name, Act
     /// <exception cref="OperatorException">The program is missing, or the image is damaged or incomplete.</exception>
     public async Task ConvertAsync(FileStream raw, Action<double>? progress, CancellationToken cancellation)
     {
-        long data = await MeasureAsync(cancellation).ConfigureAwait(false);
+        long data = await MeasureAsync(cancellation);
         using ImageTool tool = Start(data, "convert", "-p", "-O", "raw", Source(), OpenFile.PathOf(raw.SafeFileHandle));
         Task following = FollowAsync(tool.Output, progress, cancellation);
-        while (await Task.WhenAny(following, Task.Delay(s_glance, cancellation)).ConfigureAwait(false) != following)
+        while (await Task.WhenAny(following, Task.Delay(s_glance, cancellation)) != following)
         {
             cancellation.ThrowIfCancellationRequested();
             ScratchFile.ExpectRoom();
         }
 
-        await following.ConfigureAwait(false);
-        await tool.EndAsync($"{name} cannot be converted from {format}", 0, cancellation).ConfigureAwait(false);
+        await following;
+        await tool.EndAsync($"{name} cannot be converted from {format}", 0, cancellation);
     }
 
     // Lines such as "    (12.34/100%)".
     private static async Task FollowAsync(StreamReader lines, Action<double>? progress, CancellationToken cancellation)
     {
-        while (await lines.ReadLineAsync(cancellation).ConfigureAwait(false) is { } line)
+        while (await lines.ReadLineAsync(cancellation) is { } line)
         {
             if (double.TryParse(line.Split('/')[0].Trim(' ', '('), CultureInfo.InvariantCulture, out double percent))
             {
@@ -53,12 +53,12 @@ internal sealed class QemuImage(FileStream file, string format, string name, Act
         {
             const int OnlyLeaks = 3;
             using ImageTool check = Start(length, "check", "-q", Source());
-            await check.EndAsync(failure, OnlyLeaks, cancellation).ConfigureAwait(false);
+            await check.EndAsync(failure, OnlyLeaks, cancellation);
         }
 
         long data = 0;
         using ImageTool map = Start(length, "map", "--output=json", Source());
-        while (await map.Output.ReadLineAsync(cancellation).ConfigureAwait(false) is { } line)
+        while (await map.Output.ReadLineAsync(cancellation) is { } line)
         {
             // It prints a range a line.
             if (line.Trim('[', ']', ',') is ['{', .., '}'] text)
@@ -80,7 +80,7 @@ internal sealed class QemuImage(FileStream file, string format, string name, Act
             }
         }
 
-        await map.EndAsync(failure, 0, cancellation).ConfigureAwait(false);
+        await map.EndAsync(failure, 0, cancellation);
         return data;
     }
 

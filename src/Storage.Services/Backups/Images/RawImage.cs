@@ -1,7 +1,7 @@
 using Storage.Block;
 using Storage.Coding;
 
-namespace Storage.Cli.Images;
+namespace Storage.Services;
 
 /// <summary>The bytes of the disk that a user's file, pipe or device holds, unpacked and converted as needed.</summary>
 internal sealed class RawImage : IDisposable
@@ -28,8 +28,13 @@ internal sealed class RawImage : IDisposable
     /// <summary>The disk begins with a LUKS2 header.</summary>
     public bool IsLuks { get; private set; }
 
+    /// <summary>What to tell the user of a volume that was made of a LUKS2 container.</summary>
+    public static string AdviceForLuks(VolumeName volume) =>
+        $"the image is a LUKS2 container: 'storage volume key adopt {volume}' makes it an encrypted volume";
+
     /// <summary>Opens an image. One that has to be converted is converted before this returns.</summary>
-    /// <param name="path">The file; <c>-</c> for the standard input.</param>
+    /// <param name="input">The file, or any other stream; its owner closes it.</param>
+    /// <param name="name">What errors call it.</param>
     /// <param name="format">One of <see cref="ImageFormat.Names"/>; null to go by the content.</param>
     /// <param name="size">Bytes that the file has; null if they are not known.</param>
     /// <param name="mostUnpacked">Bytes that unpacking or converting may give; never more than a volume has.</param>
@@ -37,7 +42,8 @@ internal sealed class RawImage : IDisposable
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="OperatorException">It cannot be imported; the message says what to do.</exception>
     public static async Task<RawImage> OpenAsync(
-        string path,
+        Stream input,
+        string name,
         string? format,
         long? size,
         long mostUnpacked,
@@ -45,14 +51,11 @@ internal sealed class RawImage : IDisposable
         CancellationToken cancellation
     )
     {
-        var image = new RawImage(
-            path == "-" ? "the standard input" : path,
-            Math.Min(mostUnpacked, VolumeInfo.LargestSize)
-        );
+        var image = new RawImage(name, Math.Min(mostUnpacked, VolumeInfo.LargestSize));
         try
         {
-            image.Begin(image.Own(UserText.OpenFileOrInput(path)), size);
-            await image.UnwrapAsync(format, progress, cancellation).ConfigureAwait(false);
+            image.Begin(input, size);
+            await image.UnwrapAsync(format, progress, cancellation);
             return image;
         }
         catch
@@ -90,10 +93,13 @@ internal sealed class RawImage : IDisposable
         return part;
     }
 
-    private void Begin(FileStream file, long? size)
+    private void Begin(Stream input, long? size)
     {
-        (Content, Size, _file) = (file, size, null);
-        if (OpenFile.StatusOf(file.SafeFileHandle).Kind is FileKind.Regular or FileKind.BlockDevice)
+        (Content, Size, _file) = (input, size, null);
+        if (
+            input is FileStream file
+            && OpenFile.StatusOf(file.SafeFileHandle).Kind is FileKind.Regular or FileKind.BlockDevice
+        )
         {
             Size = Math.Max(0, OpenFile.SizeOf(file.SafeFileHandle) - file.Position);
             _file = file.Position == 0 ? file : null;
@@ -103,7 +109,7 @@ internal sealed class RawImage : IDisposable
 
     private async Task UnwrapAsync(string? wanted, Action<double>? progress, CancellationToken cancellation)
     {
-        ImageFormat found = await InspectAsync(cancellation).ConfigureAwait(false);
+        ImageFormat found = await InspectAsync(cancellation);
         if (wanted == ImageFormat.Raw.Name)
         {
             return;
@@ -112,7 +118,7 @@ internal sealed class RawImage : IDisposable
         while (found.Kind == ImageKind.Compressed && _formats.Count < MostCompressions)
         {
             Unpack(found.Name, cancellation);
-            found = await InspectAsync(cancellation).ConfigureAwait(false);
+            found = await InspectAsync(cancellation);
         }
 
         if (found.Kind is ImageKind.Refused or ImageKind.Compressed)
@@ -130,7 +136,7 @@ internal sealed class RawImage : IDisposable
 
         if (found.Kind == ImageKind.Disk)
         {
-            await ConvertAsync(found.Name, progress, cancellation).ConfigureAwait(false);
+            await ConvertAsync(found.Name, progress, cancellation);
         }
     }
 
@@ -153,14 +159,14 @@ internal sealed class RawImage : IDisposable
                 return Task.CompletedTask;
             });
             Content = input;
-            head = await input.PeekAsync(ImageFormat.HeadBytes, cancellation).ConfigureAwait(false);
+            head = await input.PeekAsync(ImageFormat.HeadBytes, cancellation);
             if (head.IsEmpty && size is null)
             {
                 throw new OperatorException($"{_name} is empty: has the command that writes it failed?");
             }
         }
 
-        IsLuks = head.Span is [(byte)'L', (byte)'U', (byte)'K', (byte)'S', 0xba, 0xbe, 0, 2, ..];
+        IsLuks = ImageFormat.IsLuks2(head.Span);
         return ImageFormat.Detect(head.Span, footer);
     }
 
@@ -192,18 +198,16 @@ internal sealed class RawImage : IDisposable
         using FileStream? spooled = _file is null ? ScratchFile.Create() : null;
         if (spooled is not null)
         {
-            await ScratchFile.FillAsync(spooled, Content, cancellation).ConfigureAwait(false);
+            await ScratchFile.FillAsync(spooled, Content, cancellation);
         }
 
         FileStream raw = Own(ScratchFile.Create());
-        await new QemuImage(spooled ?? _file!, format, _name, RefuseTooLarge)
-            .ConvertAsync(raw, progress, cancellation)
-            .ConfigureAwait(false);
+        await new QemuImage(spooled ?? _file!, format, _name, RefuseTooLarge).ConvertAsync(raw, progress, cancellation);
         Begin(raw, null);
         _formats.Add(format);
 
         // What the disk itself holds is the guest's business, and is never unwrapped.
-        _ = await InspectAsync(cancellation).ConfigureAwait(false);
+        _ = await InspectAsync(cancellation);
     }
 
     private void RefuseTooLarge(long unpacked)

@@ -1,4 +1,4 @@
-namespace Storage.Cli.Images;
+namespace Storage.Services;
 
 /// <summary>A stream that can only be read, whose beginning can be inspected first, and whose end is checked.</summary>
 /// <param name="inner">The bytes; its owner closes it.</param>
@@ -29,7 +29,7 @@ internal sealed class ImageInput(Stream inner, Func<long, Task> checkEnd) : Stre
     public async Task<ReadOnlyMemory<byte>> PeekAsync(int length, CancellationToken cancellation)
     {
         var head = new byte[length];
-        int count = await ReadAtLeastAsync(head, length, throwOnEndOfStream: false, cancellation).ConfigureAwait(false);
+        int count = await ReadAtLeastAsync(head, length, throwOnEndOfStream: false, cancellation);
         return _ahead = head.AsMemory(0, count);
     }
 
@@ -43,12 +43,12 @@ internal sealed class ImageInput(Stream inner, Func<long, Task> checkEnd) : Stre
             return count;
         }
 
-        count = await inner.ReadAsync(buffer, cancellationToken).ConfigureAwait(false);
+        count = await inner.ReadAsync(buffer, cancellationToken);
         _count += count;
         CheckCount?.Invoke(_count);
         if (count == 0)
         {
-            await checkEnd(_count).ConfigureAwait(false);
+            await checkEnd(_count);
         }
 
         return count;

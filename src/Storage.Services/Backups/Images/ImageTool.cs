@@ -1,7 +1,8 @@
 using System.ComponentModel;
 using System.Diagnostics;
+using Storage.Coding;
 
-namespace Storage.Cli.Images;
+namespace Storage.Services;
 
 /// <summary>
 /// A running program that unpacks or converts an image. Disposing it ends the program, and so does the death of this
@@ -74,7 +75,7 @@ internal sealed class ImageTool : IDisposable
     /// <exception cref="OperatorException">It has failed, or is not installed.</exception>
     public async Task EndAsync(string failure, int alsoGood, CancellationToken cancellation)
     {
-        await _process.WaitForExitAsync(cancellation).ConfigureAwait(false);
+        await _process.WaitForExitAsync(cancellation);
         if (_process.ExitCode != 0 && _process.ExitCode != alsoGood)
         {
             throw new OperatorException(
@@ -82,12 +83,12 @@ internal sealed class ImageTool : IDisposable
                 {
                     NotFound => _whenMissing,
                     Killed => $"{failure}: the program was killed; it may take {_seconds} s of processor time",
-                    _ => $"{failure}: {await _complaint.ConfigureAwait(false)}",
+                    _ => $"{failure}: {await _complaint}",
                 }
             );
         }
 
-        await _feeding.ConfigureAwait(false);
+        await _feeding;
     }
 
     public void Dispose()
@@ -120,14 +121,14 @@ internal sealed class ImageTool : IDisposable
     private static async Task<string> ReadComplaintAsync(StreamReader errors)
     {
         var text = new char[LongestComplaint];
-        int length = await errors.ReadBlockAsync(text).ConfigureAwait(false);
-        await errors.BaseStream.CopyToAsync(Stream.Null).ConfigureAwait(false);
+        int length = await errors.ReadBlockAsync(text);
+        await errors.BaseStream.CopyToAsync(Stream.Null);
         return string.Concat(new string(text, 0, length).Trim().Select(c => char.IsControl(c) ? ' ' : c));
     }
 
     private async Task FeedAsync(Stream input, CancellationToken cancellation)
     {
         using Stream pipe = _process.StandardInput.BaseStream;
-        await input.CopyToAsync(pipe, 1 << 20, cancellation).ConfigureAwait(false);
+        await input.CopyToAsync(pipe, 1 << 20, cancellation);
     }
 }

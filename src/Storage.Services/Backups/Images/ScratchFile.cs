@@ -1,4 +1,6 @@
-namespace Storage.Cli.Images;
+using Storage.Coding;
+
+namespace Storage.Services;
 
 /// <summary>
 /// A temporary file for a whole image, in <c>$TMPDIR</c> or else <c>/var/tmp</c>. It has no name, so it is gone when
@@ -39,12 +41,10 @@ internal static class ScratchFile
     {
         var buffer = new byte[4 << 20];
         int count;
-        while (
-            (count = await from.ReadAtLeastAsync(buffer, buffer.Length, false, cancellation).ConfigureAwait(false)) > 0
-        )
+        while ((count = await from.ReadAtLeastAsync(buffer, buffer.Length, false, cancellation)) > 0)
         {
             ExpectRoom();
-            await file.WriteAsync(buffer.AsMemory(0, count), cancellation).ConfigureAwait(false);
+            await file.WriteAsync(buffer.AsMemory(0, count), cancellation);
         }
     }
 

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 
-namespace Storage.Cli.Images;
+namespace Storage.Services;
 
 /// <summary>What has to be done with a file before it is a raw image.</summary>
 internal enum ImageKind
@@ -77,6 +77,10 @@ internal sealed record ImageFormat(string Name, ImageKind Kind, string? Advice =
             _ when footer.StartsWith("conectix"u8) && Has(footer, 60, [0, 0, 0, 2]) => Disk("vpc"),
             _ => Raw,
         };
+
+    /// <summary>Whether a raw image begins with a LUKS2 header.</summary>
+    public static bool IsLuks2(ReadOnlySpan<byte> head) =>
+        head.StartsWith("LUKS"u8) && Has(head, 4, [0xba, 0xbe, 0, 2]);
 
     private static ImageFormat DetectQcow(ReadOnlySpan<byte> head)
     {

@@ -1,11 +1,10 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
-using Storage.Cli.Images;
 using Storage.Coding;
 using Storage.Tests.Kit.Tools;
 using Xunit;
 
-namespace Storage.Cli.Tests;
+namespace Storage.Services.Tests;
 
 /// <summary>Images as people download them, from files and pipes.</summary>
 public sealed class RawImageTests : IDisposable
@@ -162,14 +161,9 @@ public sealed class RawImageTests : IDisposable
             feeding = Task.Run(() => Shell("cat image >pipe"));
         }
 
-        using RawImage image = await RawImage.OpenAsync(
-            throughPipe ? Path.Combine(_folder, "pipe") : Image,
-            format,
-            size,
-            most,
-            null,
-            default
-        );
+        string path = throughPipe ? Path.Combine(_folder, "pipe") : Image;
+        await using FileStream input = UserText.OpenFileOrInput(path);
+        using RawImage image = await RawImage.OpenAsync(input, path, format, size, most, null, default);
         using var content = new MemoryStream();
         var buffer = new byte[1 << 16];
         for (int count = -1; count != 0; )

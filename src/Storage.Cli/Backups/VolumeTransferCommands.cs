@@ -1,0 +1,266 @@
+using System.CommandLine;
+using Storage.Cli.Commands;
+using Storage.Cli.Jobs;
+using Storage.Cli.Volumes;
+using Storage.Services;
+
+namespace Storage.Cli.Backups;
+
+/// <summary>Volumes to files and pipes, and back.</summary>
+internal static class VolumeTransferCommands
+{
+    private const string Pipe = "-";
+
+    public static Verb Export()
+    {
+        var name = new Argument<string>("VOLUME") { Description = "The volume, or VOLUME@SNAPSHOT." };
+        Argument<string> file = File("Where to; '-' for the standard output.");
+        var noFollow = new Option<bool>("--no-follow")
+        {
+            Description = "Refuse the old name of a volume that was moved to another pool.",
+        };
+        return new Verb(
+            "export",
+            "Writes all bytes of a volume to a file, a pipe or a disk: a raw image. A file is replaced only when "
+                + "the export is whole.",
+            "storage volume export vm1@monday vm1.img",
+            "storage volume export vm1@monday | zstd > vm1.img.zst"
+        )
+        {
+            name,
+            file,
+            noFollow,
+        }.Does(
+            (run, cancellation) =>
+                WriteAsync(
+                    run,
+                    run.Get(name),
+                    run.Get(file),
+                    (transfers, to, caller) =>
+                        transfers.ExportAsync(
+                            new ImageExport(run.Get(name), to)
+                            {
+                                NoFollow = run.Get(noFollow),
+                                Announce = to.ExpectRoom,
+                            },
+                            caller,
+                            cancellation
+                        ),
+                    cancellation
+                )
+        );
+    }
+
+    public static Verb Import()
+    {
+        var file = new Argument<string>("FILE") { Description = "The image, or a disk; '-' for the standard input." };
+        Argument<string> name = VolumeOutput.Name();
+        var size = new Option<string?>("--size", "-s")
+        {
+            Description = "Bytes of the image as it comes from a pipe: less is an error then.",
+        };
+        var format = new Option<string?>("--format")
+        {
+            Description = "The image's format; by default its content tells. 'raw' takes the bytes as they are.",
+        };
+        format.AcceptOnlyFromAmong([.. ImageImport.Formats]);
+        var largest = new Option<string?>("--max-unpacked")
+        {
+            Description = "Refuse an image that is larger than this when it is unpacked or converted. Default: 1PiB.",
+        };
+        var target = new Option<string?>("--target")
+        {
+            Description = "FILE is a raw image in the bucket of this backup target.",
+            HelpName = "NAME",
+        };
+        var sha256 = new Option<string?>("--sha256")
+        {
+            Description = "With --target: the image's hash. Without it the image is read twice, to compare it.",
+        };
+        return new Verb(
+            "import",
+            "Makes a volume of an image: raw, qcow2, vmdk, vhdx, vdi or vhd, also compressed. Nobody can open the "
+                + "volume before it is whole.",
+            "storage volume import debian.qcow2 golden",
+            "storage volume import /dev/vg0/vm1 vm1 --format raw"
+        )
+        {
+            file,
+            name,
+            size,
+            format,
+            largest,
+            target,
+            sha256,
+            JobCalls.Detach,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string volume = VolumeOutput.Shown(run.Get(name));
+                Option[] unfit = run.Has(target) ? [size, largest] : [sha256, JobCalls.Detach];
+                if (unfit.FirstOrDefault(run.Has) is { } option)
+                {
+                    throw new OperatorException(
+                        $"{option.Name} works only {(run.Has(target) ? "without" : "with")} --target."
+                    );
+                }
+
+                if (run.Get(target) is { } store)
+                {
+                    var request = new Contracts.ImportVolumeRequest
+                    {
+                        Target = store,
+                        Object = run.Get(file),
+                        Volume = run.Get(name),
+                        Format = run.Get(format) ?? "",
+                        Sha256 = run.Get(sha256) ?? "",
+                        Exclusive = true,
+                    };
+                    if (
+                        await run.RunJobAsync($"importing {volume}", all => all.ImportJob, request, cancellation) is
+                        { } job
+                    )
+                    {
+                        run.Print(job.Volume, $"volume {volume} has {Amount.Bytes(job.Volume.Size)}");
+                    }
+
+                    return;
+                }
+
+                long? bytes = run.Get(size) is { } text ? Amount.ParseBytes(text) : null;
+                long? most = run.Get(largest) is { } limit ? Amount.ParseBytes(limit) : null;
+                await using FileStream from = UserText.OpenFileOrInput(run.Get(file));
+                string source = run.Get(file) == Pipe ? "the standard input" : run.Get(file);
+                var import = new ImageImport(run.Get(name), from, source)
+                {
+                    Format = run.Get(format),
+                    Size = bytes,
+                    MostUnpacked = most,
+                };
+                (Contracts.Volume made, IReadOnlyList<string> formats) = await run.CallAsync(
+                    $"importing {volume}",
+                    (services, caller) => services.Transfers.ImportAsync(import, caller, cancellation),
+                    cancellation
+                );
+                string origin = formats.Count == 0 ? "" : $" (converted from {string.Join(" and ", formats)})";
+                run.Print(made, $"volume {volume} has {Amount.Bytes(made.Size)}{origin}");
+            }
+        );
+    }
+
+    public static Verb ExportChanges()
+    {
+        var name = new Argument<string>("VOLUME") { Description = "The volume, or VOLUME@SNAPSHOT." };
+        Argument<string> file = File("Where to; '-' for the standard output.");
+        var from = new Option<string?>("--from", "--from-snap")
+        {
+            Description = "The snapshot since which changes are written; all data without.",
+        };
+        var start = new Option<long>("--start")
+        {
+            Description = "Begin at this byte of the volume, to go on with a stream that was cut off.",
+        };
+        return new Verb(
+            "export-diff",
+            "Writes what has changed in a volume since a snapshot, with a checksum. 'rbd import-diff' reads it too.",
+            "storage volume export-diff vm1@tuesday --from monday vm1.tuesday",
+            "storage volume export-diff vm1@monday | ssh backup storage volume import-diff - vm1"
+        )
+        {
+            name,
+            file,
+            from,
+            start,
+        }.Does(
+            (run, cancellation) =>
+                WriteAsync(
+                    run,
+                    run.Get(name),
+                    run.Get(file),
+                    (transfers, to, caller) =>
+                        transfers.ExportChangesAsync(
+                            new ChangesExport(run.Get(name), to, run.Get(from), run.Get(start)),
+                            caller,
+                            cancellation
+                        ),
+                    cancellation
+                )
+        );
+    }
+
+    public static Verb ImportChanges()
+    {
+        var file = new Argument<string>("FILE")
+        {
+            Description = "What 'export-diff' or 'rbd export-diff' wrote; '-' for the standard input.",
+        };
+        Argument<string> name = VolumeOutput.Name();
+        var sameBase = new Option<bool>("--same-base")
+        {
+            Description =
+                "The snapshot that the stream builds on equals the volume's of that name, although that one was "
+                + "copied from elsewhere. Samples are compared all the same.",
+        };
+        return new Verb(
+            "import-diff",
+            "Applies changes to a volume, and takes the snapshot that they end with. Refuses a volume that is not "
+                + "what the stream builds on. Makes the volume if the stream has all data.",
+            "storage volume import-diff vm1.tuesday vm1",
+            "ssh ceph rbd export-diff rbd/vm1@monday - | storage volume import-diff - vm1"
+        )
+        {
+            file,
+            name,
+            sameBase,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                string volume = VolumeOutput.Shown(run.Get(name));
+                await using FileStream from = UserText.OpenFileOrInput(run.Get(file), bufferBytes: 1 << 20);
+                var import = new ChangesImport(run.Get(name), from, run.Get(sameBase));
+                (Contracts.Volume changed, IReadOnlyList<string> doubts) = await run.CallAsync(
+                    $"importing {volume}",
+                    (services, caller) => services.Transfers.ImportChangesAsync(import, caller, cancellation),
+                    cancellation
+                );
+                foreach (string doubt in doubts)
+                {
+                    ServiceCalls.Warn(doubt);
+                }
+
+                run.Print(
+                    changed,
+                    !changed.HasSnapshot ? $"volume {volume} has the changes"
+                        : doubts.Count == 0 ? $"volume {volume} is what the other was at {changed.Snapshot}"
+                        : $"volume {volume} has the changes up to {changed.Snapshot}; not everything could be compared"
+                );
+            }
+        );
+    }
+
+    private static Argument<string> File(string description) =>
+        new("FILE") { Description = description, DefaultValueFactory = _ => Pipe };
+
+    private static async Task WriteAsync(
+        Invocation run,
+        string name,
+        string file,
+        Func<TransferService, UserOutputStream, Caller, Task<long>> export,
+        CancellationToken cancellation
+    )
+    {
+        string volume = VolumeOutput.Shown(name);
+        if (file == Pipe && !Console.IsOutputRedirected)
+        {
+            throw new OperatorException("a volume's bytes are nothing for a terminal: name a file, or use a pipe.");
+        }
+
+        using UserOutputStream to = UserOutputStream.Open(file);
+        _ = await run.CallAsync(
+            $"exporting {volume}",
+            (services, caller) => export(services.Transfers, to, caller),
+            cancellation
+        );
+        to.Commit();
+    }
+}

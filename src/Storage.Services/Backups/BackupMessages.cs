@@ -1,0 +1,37 @@
+using Storage.Backup;
+using Storage.Contracts;
+
+namespace Storage.Services;
+
+/// <summary>Translates between what a repository holds and the messages of requests and results.</summary>
+internal static class BackupMessages
+{
+    public static Contracts.Backup Describe(BackupName name, VolumeBackup content) =>
+        new()
+        {
+            Name = name.ToString(),
+            Volume = name.Volume,
+            Time = Times.Text(name.Time),
+            Size = content.Size - content.DataOffset,
+            EncryptedVolume = content.DataOffset > 0,
+            Snapshot = content.Snapshot,
+            ReadBytes = content.ReadBytes,
+            AddedBytes = content.AddedBytes,
+        };
+
+    public static BackupCheck Check(BackupName name, string? problem) =>
+        new()
+        {
+            Volume = name.Volume,
+            Time = Times.Text(name.Time),
+            Whole = problem is null,
+            Problem = problem,
+        };
+
+    /// <exception cref="ServiceException">A number is negative.</exception>
+    public static Retention RulesOf(BackupRetention? keep) =>
+        keep is null ? new Retention(0, 0, 0, 0, 0)
+        : keep is { Last: >= 0, Hourly: >= 0, Daily: >= 0, Weekly: >= 0, Monthly: >= 0 }
+            ? new Retention(keep.Last, keep.Hourly, keep.Daily, keep.Weekly, keep.Monthly)
+        : throw new ServiceException(ErrorCode.Invalid, "the numbers of backups to keep begin at 0");
+}

@@ -1,0 +1,54 @@
+using Storage.Backup;
+
+namespace Storage.Services;
+
+/// <summary>Applies retention rules, and frees the space of removed backups. Runs on the thread pool.</summary>
+/// <param name="repository">The backups.</param>
+/// <param name="access">The caller.</param>
+/// <param name="cancellation">Gives up.</param>
+internal sealed class BackupPruning(Repository repository, BackupAccess access, CancellationToken cancellation)
+{
+    private readonly ExpiredBackups _expired = new(repository);
+
+    /// <summary>Removes those backups of some volumes that no rule keeps, and returns their names.</summary>
+    public async Task<List<string>> ExpireAsync(IEnumerable<string> volumes, Retention rules)
+    {
+        var removed = new List<string>();
+        foreach (string volume in volumes.Distinct().ToArray())
+        {
+            foreach (BackupName expired in await _expired.ExpireAsync(volume, rules, cancellation))
+            {
+                access.Caller.Warn($"removed {expired}");
+                removed.Add(expired.ToString());
+            }
+        }
+
+        return removed;
+    }
+
+    /// <summary>Frees space. That reads the index of the whole bucket, so only operators can have it done early.
+    /// </summary>
+    public async Task CollectAsync(bool evenIfNotDue)
+    {
+        if (!(evenIfNotDue && access.Rights.IsOperator) && !await _expired.IsCollectionDueAsync(cancellation))
+        {
+            return;
+        }
+
+        try
+        {
+            GarbageReport report = await _expired.CollectAsync(access.OperatorNotice, cancellation);
+            if (report.Waiting > 0)
+            {
+                access.OperatorNotice?.Invoke(
+                    $"{report.Waiting} chunks are freed the next time, because backups are running"
+                );
+            }
+        }
+        catch (Exception e) when (!access.Rights.IsOperator && e is BackupException or Wire.MalformedDataException)
+        {
+            // The cause may be another tenant's backup, which must neither be named nor fail this tenant's work.
+            access.Caller.Warn("no space was freed; 'storage volume backup prune' tells an operator why");
+        }
+    }
+}

@@ -1,0 +1,217 @@
+using Storage.Backup;
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>One run of a backup job: finds the volumes, backs each one up, and applies the retention rules. Runs on the
+/// thread pool.</summary>
+/// <param name="store">The volumes; used on their loop only.</param>
+/// <param name="loop">Leads to that loop.</param>
+/// <param name="access">The caller's rights.</param>
+/// <param name="repository">Where backups go.</param>
+/// <param name="cancellation">Gives up.</param>
+internal sealed class BackupRun(
+    VolumeStore store,
+    LoopCalls loop,
+    BackupAccess access,
+    Repository repository,
+    CancellationToken cancellation
+)
+{
+    private const int LongestResult = 24 << 10;
+
+    private readonly List<BackupName> _made = [];
+    private readonly List<(VolumeName Volume, Exception Cause)> _failed = [];
+    private readonly CreateBackupResult _result = new();
+
+    /// <summary>As <see cref="SnapshotBackup.ResumedJobBegan"/>.</summary>
+    public DateTimeOffset? ResumedJobBegan { get; init; }
+
+    /// <summary>Told of each backup when it stands.</summary>
+    public Action<Contracts.Backup>? Made { get; init; }
+
+    /// <summary>Reads the volumes of a group, on the client's loop, and requires the right to back each one up.
+    /// </summary>
+    public static async ValueTask<IReadOnlyList<VolumeInfo>> ReadMembersAsync(
+        VolumeStore store,
+        BackupAccess access,
+        VolumeGroup group,
+        CancellationToken cancellation
+    )
+    {
+        IReadOnlyList<VolumeInfo> members = await store.Groups.ReadGroupAsync(group, cancellation);
+        foreach (VolumeInfo member in members)
+        {
+            access.Require(BackupPlace.Of(member.Name), Access.All);
+        }
+
+        return members;
+    }
+
+    /// <summary>Makes the backups that a checked request asks for.</summary>
+    /// <param name="request">The request.</param>
+    /// <param name="volumeId">The id that its only volume must have; null for any.</param>
+    /// <exception cref="ServiceException">Some of several have failed; the others were made.</exception>
+    public async Task<CreateBackupResult> RunAsync(CreateBackupRequest request, string? volumeId)
+    {
+        bool isGroup = request.Group.Length > 0;
+        if (isGroup)
+        {
+            await BackUpGroupAsync(VolumeName.Parse(request.Group));
+        }
+        else
+        {
+            List<(VolumeName, string?)> wanted =
+            [
+                .. request.Volumes.Select(text => (VolumeName.Parse(text), volumeId)),
+            ];
+            if (request.All.Length > 0)
+            {
+                wanted.AddRange(await loop.RunAsync(() => ListWholeAsync(BackupPlace.Parse(request.All))));
+            }
+
+            await BackUpAsync(wanted);
+        }
+
+        // Nothing of a group is removed after a failure, so that its last whole set of backups stays.
+        Retention rules = BackupMessages.RulesOf(request.Keep);
+        if (!rules.KeepsAll && (_failed.Count == 0 || !isGroup))
+        {
+            var pruning = new BackupPruning(repository, access, cancellation);
+            await pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules);
+            await pruning.CollectAsync(evenIfNotDue: false);
+        }
+
+        return _failed is [var (volume, cause), ..]
+            ? throw new ServiceException(
+                BackupFailures.CodeOf(cause),
+                $"{_failed.Count} of {_failed.Count + _made.Count} backups have failed, the first that of {volume}: "
+                    + Failures.Describe(cause)
+            )
+            : _result;
+    }
+
+    private async Task BackUpAsync(List<(VolumeName Name, string? Id)> wanted)
+    {
+        var single = new SnapshotBackup(store, loop, access, repository, cancellation)
+        {
+            ResumedJobBegan = ResumedJobBegan,
+        };
+        foreach ((int done, (VolumeName name, string? id)) in wanted.Index())
+        {
+            try
+            {
+                access.Require(BackupPlace.Of(name), Access.All);
+                (BackupName backup, VolumeBackup content) = await single.RunAsync(name, id, share =>
+                    access.Caller.Progress((done + share) / wanted.Count)
+                );
+                Contracts.Backup shown = BackupMessages.Describe(backup, content);
+                _made.Add(backup);
+                _result.BackupCount++;
+                if (_result.CalculateSize() < LongestResult)
+                {
+                    _result.Backups.Add(shown);
+                }
+
+                Made?.Invoke(shown);
+            }
+            catch (Exception e)
+                when (wanted.Count > 1 && !cancellation.IsCancellationRequested && Failures.Describe(e) is { } text)
+            {
+                // The others are to have their backups all the same.
+                access.Caller.Warn($"{name}: {text}");
+                _failed.Add((name, e));
+            }
+        }
+    }
+
+    // All backups have the time of the group's snapshot.
+    private async Task BackUpGroupAsync(VolumeName name)
+    {
+        string prefix = "group-" + SnapshotBackup.SnapshotPrefix(repository);
+        VolumeGroup group = await loop.RunAsync(() => store.Groups.GetGroupAsync(name, cancellation));
+        VolumeGroupSnapshot[] earlier =
+        [
+            .. group.Snapshots.Where(old => old.Name.StartsWith(prefix, StringComparison.Ordinal)),
+        ];
+        _ = await loop.RunAsync(() => ReadMembersAsync(store, access, group, cancellation));
+        while (
+            earlier.Any(old => old.CreatedUnixMilliseconds / 1000 == repository.Time.GetUtcNow().ToUnixTimeSeconds())
+        )
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(100), repository.Time, cancellation);
+        }
+
+        name = name with { Snapshot = prefix + BackupName.TimeText(repository.Time.GetUtcNow()) };
+        VolumeGroupSnapshot taken = await loop.RunAsync(() =>
+            store.Groups.CreateGroupSnapshotAsync(name, cancellation)
+        );
+        try
+        {
+            VolumeGroup parts = group with { Members = [.. taken.Parts.Select(part => part.Volume)] };
+            IReadOnlyList<VolumeInfo> members = await loop.RunAsync(() =>
+                ReadMembersAsync(store, access, parts, cancellation)
+            );
+            await BackUpAsync([.. members.Select(one => (one.Name with { Snapshot = taken.Name }, (string?)one.Id))]);
+        }
+        finally
+        {
+            if (_made.Count == 0)
+            {
+                await TryRemoveUnusedAsync(name);
+            }
+        }
+
+        // After a failure the next run may need an earlier snapshot to tell what has changed.
+        foreach (VolumeGroupSnapshot old in _failed.Count == 0 ? earlier : [])
+        {
+            await loop.RunAsync(() =>
+                store.Groups.RemoveGroupSnapshotAsync(name with { Snapshot = old.Name }, cancellation)
+            );
+        }
+    }
+
+    private async Task TryRemoveUnusedAsync(VolumeName snapshot)
+    {
+        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(20));
+        try
+        {
+            await loop.RunAsync(() => store.Groups.RemoveGroupSnapshotAsync(snapshot, patience.Token));
+        }
+        catch (Exception e) when (ServiceException.CodeOf(e) != ErrorCode.Internal)
+        {
+            access.Caller.Warn($"snapshot {snapshot} stays until the group's next backup: {e.Message}");
+        }
+    }
+
+    // Neither what is being removed or imported, nor old names of moved volumes, nor a mirror's copies.
+    private async ValueTask<List<(VolumeName, string?)>> ListWholeAsync(BackupPlace place)
+    {
+        var whole = new List<(VolumeName, string?)>();
+        string prefix = place.Namespace is null ? "" : place.Namespace + "/";
+        foreach (VolumeName name in await store.ListBeginningWithAsync(place.Pool, prefix, cancellation))
+        {
+            try
+            {
+                VolumeInfo info = await store.GetAsync(name, cancellation);
+                if (info is { IsRemoving: false, IsImporting: false, MovedTo: null, Mirror.IsCopy: false })
+                {
+                    whole.Add((name, info.Id));
+                }
+            }
+            catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
+            {
+                // It was removed since it was listed.
+            }
+            catch (Wire.MalformedDataException)
+            {
+                whole.Add((name, null)); // its own backup reports that, and the others are made
+            }
+        }
+
+        return whole;
+    }
+}

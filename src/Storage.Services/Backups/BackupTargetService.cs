@@ -1,0 +1,167 @@
+using System.Security.Cryptography;
+using Storage.Backup;
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.S3Client;
+
+namespace Storage.Services;
+
+/// <summary>Adds, lists and removes backup targets: buckets whose keys the cluster keeps.</summary>
+/// <param name="context">What it takes from the process.</param>
+public sealed class BackupTargetService(ServiceContext context)
+{
+    private const int MostTargets = 100;
+
+    private readonly TargetTable _table = new(context.Client);
+
+    /// <summary>Adds a target after trying it out. Only operators may, because gateways dial its address.</summary>
+    /// <exception cref="ServiceException">The name belongs to another target, or the store refuses.</exception>
+    public async Task<BackupTarget> AddAsync(
+        AddBackupTargetRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        await context.Rights.RequireOperatorAsync(caller, cancellation);
+        var target = TargetRecord.From(request);
+        byte[] value = target.Encode();
+        TargetTable.Entry? before = await FindReplaceableAsync();
+        await BackupFailures.OffLoopAsync(() => TryOutAsync(target, request.CreateBucket, cancellation));
+        while (!await _table.TryReplaceAsync(target.Name, before, value, cancellation))
+        {
+            before = await FindReplaceableAsync();
+        }
+
+        return target.Describe(forOperator: true);
+
+        async Task<TargetTable.Entry?> FindReplaceableAsync()
+        {
+            List<TargetTable.Entry> all = await _table.ListAsync("", cancellation);
+            TargetTable.Entry? found = all.Find(entry => entry.Name == target.Name);
+            if (found is null && all.Count >= MostTargets)
+            {
+                throw new ServiceException(ErrorCode.Full, $"a cluster has up to {MostTargets} targets: remove one");
+            }
+
+            return found is null || request.Replace || found.Value.AsSpan().SequenceEqual(value)
+                ? found
+                : throw new ServiceException(
+                    ErrorCode.Exists,
+                    $"backup target {target.Name} exists with other settings: --replace changes it"
+                );
+        }
+    }
+
+    /// <summary>Lists the targets: all of them for operators, and the names of those that are open to them for others.
+    /// </summary>
+    public async Task<ListBackupTargetsReply> ListAsync(
+        ListBackupTargetsRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        BackupRights rights = await BackupRights.OfAsync(context, caller, cancellation);
+        int size = Pages.SizeOf(request.PageSize);
+        string after = Pages.KeyOf(request.PageToken);
+        var reply = new ListBackupTargetsReply();
+        foreach (TargetTable.Entry entry in await _table.ListAsync("", cancellation))
+        {
+            if (string.CompareOrdinal(entry.Name, after) <= 0 || TryDecode(entry) is not { } target)
+            {
+                continue;
+            }
+
+            if (rights.MayKnow(target) && reply.Targets.Count == size)
+            {
+                reply.NextPageToken = Pages.TokenOf(reply.Targets[^1].Name);
+                break;
+            }
+
+            if (rights.MayKnow(target))
+            {
+                reply.Targets.Add(target.Describe(rights.IsOperator));
+            }
+        }
+
+        return reply;
+
+        // A damaged target must not hide the others.
+        TargetRecord? TryDecode(TargetTable.Entry entry)
+        {
+            try
+            {
+                return TargetRecord.Decode(entry.Name, entry.Value);
+            }
+            catch (Wire.MalformedDataException e)
+            {
+                caller.Warn(rights.IsOperator ? e.Message : "a backup target is damaged");
+                return null;
+            }
+        }
+    }
+
+    /// <summary>Forgets a target; its backups stay in the bucket. For operators.</summary>
+    public async Task<RemoveBackupTargetReply> RemoveAsync(
+        RemoveBackupTargetRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        await context.Rights.RequireOperatorAsync(caller, cancellation);
+        TargetRecord.CheckName(request.Name);
+        bool removed = false;
+        while (await _table.FindAsync(request.Name, cancellation) is { } entry)
+        {
+            removed |= await _table.TryReplaceAsync(entry.Name, entry, null, cancellation);
+        }
+
+        return new RemoveBackupTargetReply { Removed = removed };
+    }
+
+    // Does what a backup will do. A wrong passphrase or a missing right should show now, and not at night.
+    private static async Task<bool> TryOutAsync(TargetRecord target, bool creates, CancellationToken cancellation)
+    {
+        using S3Bucket bucket = target.Open(RetryPolicy.Brief, null);
+        if (creates)
+        {
+            await bucket.CreateAsync(cancellation);
+        }
+
+        bool hasBackups = await bucket
+            .ListAsync(RepositorySettings.Key, cancellation)
+            .ContainsAsync(RepositorySettings.Key, cancellationToken: cancellation);
+        if (!target.IsReadOnly)
+        {
+            await ProbeAsync(bucket, cancellation);
+        }
+
+        if (hasBackups || !target.IsReadOnly)
+        {
+            using Repository opened = await Repository.OpenAsync(
+                bucket,
+                target.Passphrase,
+                create: !target.IsReadOnly,
+                TimeProvider.System,
+                new SessionOptions(),
+                cancellation
+            );
+        }
+
+        return true;
+    }
+
+    private static async Task ProbeAsync(S3Bucket bucket, CancellationToken cancellation)
+    {
+        byte[] content = RandomNumberGenerator.GetBytes(16);
+        string name = "probe-" + Convert.ToHexStringLower(content);
+        await bucket.WriteAsync(name, content, cancellation);
+        bool isShown =
+            (await bucket.TryReadAsync(name, cancellation)).AsSpan().SequenceEqual(content)
+            && await bucket.ListAsync(name, cancellation).AnyAsync(cancellation);
+        await bucket.RemoveAsync(name, cancellation);
+        if (!isShown)
+        {
+            throw new BackupException("the store does not show at once what was written, and backups rely on that");
+        }
+    }
+}

@@ -1,0 +1,79 @@
+using Storage.Block;
+using Storage.Contracts;
+using Storage.Contracts.Records;
+
+namespace Storage.Services;
+
+/// <summary>Makes a volume of a backup. A later attempt goes on near the place where the last one has ended.</summary>
+/// <param name="context">The process.</param>
+public sealed class RestoreJob(ServiceContext context) : JobKind<RestoreBackupRequest, FillState>
+{
+    /// <inheritdoc/>
+    public override string Name => "restore";
+
+    /// <summary>The bucket that a command names in place of a target; the job then stays in this process.</summary>
+    public DirectBucket? Bucket { get; init; }
+
+    /// <summary>Told the backup's name with its exact time, when this process has found it.</summary>
+    public Action<string>? Found { get; init; }
+
+    /// <inheritdoc/>
+    protected override async ValueTask<JobScope> AuthorizeAsync(
+        RestoreBackupRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName name = (await WorkAsync(request, context.Store, caller, cancellation)).Require(request);
+        VolumeName source = BackupAccess.ParseBackup(request.Backup).Volume;
+        return new JobScope(
+            name,
+            JobScope.Making(name),
+            $"a backup of {source} to {name}",
+            BackupJob.InKnownPools(context, [source])
+        );
+    }
+
+    /// <inheritdoc/>
+    protected override bool ClearSecrets(RestoreBackupRequest request) => Bucket is not null;
+
+    /// <inheritdoc/>
+    protected override async ValueTask<FillState> PrepareAsync(
+        RestoreBackupRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        RestoreWork work = await WorkAsync(request, context.Store, caller, cancellation);
+        (string backup, string identity) = await work.CheckAsync(request);
+        Found?.Invoke(backup);
+        return new FillState { Backup = backup, Source = identity };
+    }
+
+    /// <inheritdoc/>
+    protected override async Task<Job> RunAsync(
+        RestoreBackupRequest request,
+        FillState state,
+        JobRun run,
+        CancellationToken cancellation
+    )
+    {
+        RestoreWork work = await WorkAsync(request, run.Store, run.Caller, cancellation);
+        return VolumeReferences.ResultOf(await work.RunAsync(request, state, run));
+    }
+
+    /// <inheritdoc/>
+    protected override Task CleanUpAsync(
+        RestoreBackupRequest request,
+        FillState state,
+        JobRun run,
+        CancellationToken cancellation
+    ) => RestoreWork.CleanUpAsync(request.Volume, state.Source, run, cancellation);
+
+    private async Task<RestoreWork> WorkAsync(
+        RestoreBackupRequest request,
+        VolumeStore store,
+        Caller caller,
+        CancellationToken cancellation
+    ) => new(store, await BackupAccess.FindAsync(context, request.Target, Bucket, caller, cancellation), cancellation);
+}

@@ -1,0 +1,252 @@
+using Storage.Backup;
+using Storage.Block;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Backs one volume up: takes a snapshot, stores what has changed since the last backup's snapshot, and keeps
+/// the new one for the next time. It may be killed at any step and repeated. Runs on the thread pool.</summary>
+/// <param name="store">The volumes; used on their loop only.</param>
+/// <param name="loop">Leads to that loop.</param>
+/// <param name="access">The caller.</param>
+/// <param name="repository">Where backups go.</param>
+/// <param name="cancellation">Gives up; what was stored helps the next try.</param>
+internal sealed class SnapshotBackup(
+    VolumeStore store,
+    LoopCalls loop,
+    BackupAccess access,
+    Repository repository,
+    CancellationToken cancellation
+)
+{
+    private static readonly TimeSpan s_cleaningUp = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan s_rivalPatience = TimeSpan.FromMinutes(5);
+
+    /// <summary>When the job began, if it goes on after an interruption: a backup that is younger is the job's own.
+    /// </summary>
+    public DateTimeOffset? ResumedJobBegan { get; init; }
+
+    /// <summary>What the names of the snapshots that backups take for a repository begin with.</summary>
+    public static string SnapshotPrefix(Repository repository) => $"backup-{repository.Id}-";
+
+    /// <summary>Backs a volume up.</summary>
+    /// <param name="name">The volume, or a snapshot of it.</param>
+    /// <param name="volumeId">The id that the volume must have; null for any.</param>
+    /// <param name="progress">Told the share done, 0 to 1.</param>
+    /// <returns>The backup.</returns>
+    public async Task<(BackupName Name, VolumeBackup Backup)> RunAsync(
+        VolumeName name,
+        string? volumeId,
+        Action<double> progress
+    )
+    {
+        VolumeInfo info = await ReadAsync(name with { Snapshot = null }, volumeId);
+        VolumeStore.RefuseMoved(info);
+        await using BackupSession session = await BeginAsync(info);
+
+        // Only now: what the session finds from here on stays until it ends.
+        IReadOnlyList<BackupName> earlier = await repository.ListAsync(info.Name.ToString(), cancellation);
+        VolumeBackup? previous = await FindPreviousAsync(earlier, info);
+        if (name.Snapshot is not null)
+        {
+            return await WriteAsync(name, info.Id, session, earlier, previous, progress);
+        }
+
+        info = await ReadAsync(info.Name, info.Id);
+        if (previous is not null && IsOfThisJob(FindReady(info, previous.SnapshotId)))
+        {
+            await RemoveSnapshotsAsync(info, other => other != previous.Snapshot, cancellation);
+            return (earlier[^1], previous);
+        }
+
+        // Killed runs have left these, and would else pile up until the volume can take no snapshot.
+        await TryRemoveSnapshotsAsync(info, other => other != previous?.Snapshot, cancellation);
+        name = name with { Snapshot = await NameSnapshotAsync(await ReadAsync(info.Name, info.Id), earlier) };
+        (BackupName, VolumeBackup) made;
+        try
+        {
+            _ = await loop.RunAsync(() => store.CreateSnapshotAsync(name, info.Id, cancellation));
+            made = await WriteAsync(name, info.Id, session, earlier, previous, progress);
+        }
+        catch
+        {
+            using var patience = new CancellationTokenSource(s_cleaningUp);
+            await TryRemoveSnapshotsAsync(info, own => own == name.Snapshot, patience.Token);
+            throw;
+        }
+
+        await RemoveSnapshotsAsync(info, other => other != name.Snapshot, cancellation);
+        return made;
+    }
+
+    private static VolumeSnapshot? FindReady(VolumeInfo volume, ulong? id) =>
+        volume.Snapshots.All.FirstOrDefault(snapshot => snapshot.Id == id && snapshot.State == SnapshotState.Ready);
+
+    private static void ExpectId(VolumeInfo found, string? id)
+    {
+        if (found.Id != (id ?? found.Id))
+        {
+            throw new VolumeException(VolumeProblem.Conflict, $"volume {found.Name} was replaced meanwhile: try again");
+        }
+    }
+
+    private bool IsOwn(VolumeSnapshot snapshot) =>
+        snapshot.Name.StartsWith(SnapshotPrefix(repository), StringComparison.Ordinal);
+
+    private bool IsOfThisJob(VolumeSnapshot? snapshot) =>
+        snapshot is not null
+        && IsOwn(snapshot)
+        && snapshot.CreatedUnixMilliseconds > ResumedJobBegan?.ToUnixTimeMilliseconds();
+
+    private async Task<VolumeInfo> ReadAsync(VolumeName name, string? id)
+    {
+        VolumeInfo info = await loop.RunAsync(() => store.GetAsync(name, cancellation));
+        ExpectId(info, id);
+        return info;
+    }
+
+    private async Task<BackupSession> BeginAsync(VolumeInfo info)
+    {
+        long began = repository.Time.GetTimestamp();
+        while (true)
+        {
+            try
+            {
+                return await BackupSession.BeginAsync(
+                    repository,
+                    info.Name.ToString(),
+                    info.Id,
+                    access.Caller.Warn,
+                    cancellation
+                );
+            }
+            catch (BackupRunningException)
+                when (ResumedJobBegan is not null && repository.Time.GetElapsedTime(began) < s_rivalPatience)
+            {
+                // The gateway that had this job may live, and not have noticed yet that it has lost the job.
+                await Task.Delay(TimeSpan.FromSeconds(2), repository.Time, cancellation);
+            }
+        }
+    }
+
+    // Backups and their snapshots are told apart by the second.
+    private async Task<string> NameSnapshotAsync(VolumeInfo info, IReadOnlyList<BackupName> earlier)
+    {
+        while (true)
+        {
+            DateTimeOffset now = repository.Time.GetUtcNow();
+            string name = SnapshotPrefix(repository) + BackupName.TimeText(now);
+            if (
+                info.Snapshots.Find(name) is null
+                && earlier.All(backup => backup.Time.ToUnixTimeSeconds() != now.ToUnixTimeSeconds())
+            )
+            {
+                return name;
+            }
+
+            await Task.Delay(TimeSpan.FromMilliseconds(1001 - now.Millisecond), repository.Time, cancellation);
+        }
+    }
+
+    private async Task<(BackupName, VolumeBackup)> WriteAsync(
+        VolumeName name,
+        string volumeId,
+        BackupSession session,
+        IReadOnlyList<BackupName> earlier,
+        VolumeBackup? previous,
+        Action<double> progress
+    )
+    {
+        VolumeName whole = name with { Snapshot = null };
+        Volume volume = await loop.RunAsync(() => store.OpenAsync(name, null, cancellation));
+        ExpectId(volume.Info, volumeId);
+        VolumeSnapshot snapshot = volume.Info.Snapshot!;
+        VolumeSnapshot? since = FindReady(volume.Info, previous?.SnapshotId);
+
+        // Ids count within a pool: in another cluster that has this volume, the id may be another snapshot's.
+        since = since?.Id < snapshot.Id && since.FormerName == previous!.Snapshot ? since : null;
+        var writer = new BackupWriter(repository, session, new SnapshotImage(loop, volume, since));
+        (IReadOnlyList<string?> pages, long readBytes, long addedBytes) = await writer.WriteAsync(
+            previous,
+            since is not null,
+            progress,
+            cancellation
+        );
+
+        // A snapshot that is removed while it is read looks like one with less in it.
+        VolumeInfo after = await ReadAsync(whole, volumeId);
+        if (FindReady(after, snapshot.Id) is null || (since is not null && FindReady(after, since.Id) is null))
+        {
+            throw new BackupException($"a snapshot of {whole} was removed while the backup needed it: repeat it");
+        }
+
+        var content = new VolumeBackup
+        {
+            VolumeId = volumeId,
+            Size = volume.Size,
+            DataOffset = volume.Info.DataOffset,
+            Snapshot = snapshot.Name,
+            SnapshotId = snapshot.Id,
+            ReadBytes = readBytes,
+            AddedBytes = addedBytes,
+            Pages = pages,
+        };
+        var backup = new BackupName(
+            whole.ToString(),
+            DateTimeOffset.FromUnixTimeSeconds(snapshot.CreatedUnixMilliseconds / 1000),
+            session.Id
+        );
+        await session.FinishAsync(backup, content, cancellation);
+
+        // A snapshot that is backed up again still has one backup.
+        foreach (BackupName twin in earlier.Where(other => other.Time == backup.Time))
+        {
+            if (await TryReadAsync(twin) is { } old && (old.VolumeId, old.SnapshotId) == (volumeId, snapshot.Id))
+            {
+                await new ExpiredBackups(repository).RemoveAsync(twin, cancellation);
+            }
+        }
+
+        return (backup, content);
+    }
+
+    private async Task<VolumeBackup?> FindPreviousAsync(IReadOnlyList<BackupName> earlier, VolumeInfo volume) =>
+        earlier.Count > 0 && await TryReadAsync(earlier[^1]) is { } last && last.VolumeId == volume.Id ? last : null;
+
+    private async Task<VolumeBackup?> TryReadAsync(BackupName backup)
+    {
+        try
+        {
+            return await repository.ReadAsync(backup, cancellation);
+        }
+        catch (Wire.MalformedDataException e)
+        {
+            access.Caller.Warn($"the whole volume is read, because its last backup is damaged: {e.Message}");
+            return null;
+        }
+    }
+
+    private async Task TryRemoveSnapshotsAsync(VolumeInfo volume, Func<string, bool> goes, CancellationToken stop)
+    {
+        try
+        {
+            await RemoveSnapshotsAsync(volume, goes, stop);
+        }
+        catch (Exception e) when (ServiceException.CodeOf(e) != ErrorCode.Internal)
+        {
+            access.Caller.Warn($"a snapshot of {volume.Name} stays until its next backup: {e.Message}");
+        }
+    }
+
+    // Chooses only among the snapshots that backups have taken for this repository.
+    private Task RemoveSnapshotsAsync(VolumeInfo volume, Func<string, bool> goes, CancellationToken stop) =>
+        loop.RunAsync(async () =>
+        {
+            VolumeInfo now = await store.GetAsync(volume.Name, stop);
+            ExpectId(now, volume.Id);
+            foreach (VolumeSnapshot snapshot in now.Snapshots.All.Where(one => IsOwn(one) && goes(one.Name)))
+            {
+                await store.RemoveSnapshotAsync(now.Name with { Snapshot = snapshot.Name }, stop);
+            }
+        });
+}
