@@ -24,15 +24,22 @@ public static class Files
     /// <summary>An ext4 image without files.</summary>
     public static Task EmptyExtImageAsync(string path, int megabytes) => MakeExtAsync(path, megabytes);
 
-    /// <summary>An ext4 image made from a real tree of files: the test's own program folder, and random data that fills
-    /// it up.</summary>
+    /// <summary>An ext4 image made from a real tree of files: the test's own programs in at most a quarter of it, and
+    /// random data in one half.</summary>
     public static async Task ExtImageAsync(string path, int megabytes)
     {
         string tree = path + ".tree";
         Directory.CreateDirectory(tree);
-        foreach (string file in Directory.EnumerateFiles(AppContext.BaseDirectory))
+        long room = (long)megabytes / 4 << 20;
+        foreach (FileInfo file in new DirectoryInfo(AppContext.BaseDirectory).EnumerateFiles())
         {
-            File.Copy(file, Path.Combine(tree, Path.GetFileName(file)), overwrite: true);
+            // The length of a symbolic link is not that of its file.
+            long length = (file.ResolveLinkTarget(returnFinalTarget: true) as FileInfo ?? file).Length;
+            if (length <= room)
+            {
+                file.CopyTo(Path.Combine(tree, file.Name), overwrite: true);
+                room -= length;
+            }
         }
 
         await RandomAsync(Path.Combine(tree, "random"), megabytes / 2 << 20, 1);
