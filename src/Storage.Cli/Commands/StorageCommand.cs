@@ -11,6 +11,7 @@ using Storage.Cli.Monitoring;
 using Storage.Cli.Nodes;
 using Storage.Cli.Offline;
 using Storage.Cli.Sites;
+using Storage.Cli.Volumes;
 
 namespace Storage.Cli.Commands;
 

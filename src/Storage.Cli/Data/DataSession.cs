@@ -24,20 +24,6 @@ internal static class DataSession
             await function(session.Client).ConfigureAwait(false);
         }
     }
-
-    /// <summary>Runs a function with a client that has a map, on the client's own loop.</summary>
-    public static async Task<T> RunOnLoopAsync<T>(
-        Invocation run,
-        CancellationToken cancellation,
-        Func<IObjectClient, Task<T>> function
-    )
-    {
-        ClientSession session = await OpenAsync(run, cancellation).ConfigureAwait(false);
-        await using (session.ConfigureAwait(false))
-        {
-            return await session.Thread.InvokeAsync(() => function(session.Inner)).ConfigureAwait(false);
-        }
-    }
 #pragma warning restore CA1068
 
     /// <summary>Opens a client that has a map.</summary>

@@ -20,9 +20,6 @@ internal static class VolumeOutput
     public static string Shown(string text) =>
         CallerRights.IsIdentifier(text) ? text : VolumeName.Parse(text).ToString();
 
-    /// <summary>Prints a line, or with --json the volume.</summary>
-    public static void Print(Invocation run, Volume volume, string text) => run.Print(volume, text);
-
     /// <summary>Prints a line, or nothing with --json: for commands whose exit code is their whole result.</summary>
     public static void Say(Invocation run, string text)
     {

@@ -1,0 +1,49 @@
+using System.CommandLine;
+using Storage.Cli.Backups;
+using Storage.Cli.Commands;
+using Storage.Cli.Jobs;
+
+namespace Storage.Cli.Volumes;
+
+/// <summary><c>volume</c>: virtual disks.</summary>
+internal static class VolumeCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "volume",
+            "Volumes: thin virtual disks, served over NBD.",
+            VolumeChangeCommands.Create(),
+            VolumeQueryCommands.List(),
+            VolumeQueryCommands.Info(),
+            VolumeChangeCommands.Remove(),
+            VolumeChangeCommands.Resize(),
+            VolumeChangeCommands.Rename(),
+            VolumeJobCommands.Move(),
+            VolumeJobCommands.Copy(),
+            VolumeCloneCommands.Clone(),
+            VolumeCloneCommands.Children(),
+            VolumeJobCommands.Flatten(),
+            VolumeTransferCommands.Export(),
+            VolumeTransferCommands.Import(),
+            VolumeTransferCommands.ExportChanges(),
+            VolumeTransferCommands.ImportChanges(),
+            VolumeBackupCommands.Build(),
+            BackupJobCommands.Restore(),
+            VolumeUsageCommand.Build(),
+            VolumeLimitCommands.Build(),
+            VolumeCacheCommand.Build(),
+            VolumeTopCommand.Build(),
+            VolumeKeyCommands.Build(),
+            VolumeGroupCommands.Build(),
+            VolumeTrashCommands.Build(),
+            VolumeNamespaceCommands.Build(),
+            VolumeMetadataCommands.Build(),
+            AttachmentCommands.Attach(),
+            AttachmentCommands.Detach(),
+            AttachmentCommands.List(),
+            VolumeOpenerCommands.Reconnect(),
+            VolumeOpenerCommands.Disconnect(),
+            VolumeSnapshotCommands.Build(),
+            VolumeLockCommands.Build()
+        );
+}
