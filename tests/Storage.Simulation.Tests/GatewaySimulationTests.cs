@@ -6,13 +6,27 @@ namespace Storage.Simulation.Tests;
 public sealed class GatewaySimulationTests
 {
     [Fact]
+    public void GuestsOfTheRealCoreReadWhatTheModelAllowsAndASeedRepeatsItself()
+    {
+        SimulationResult Run(int seed) => new SimulationRun((ulong)seed, Scenario.Load("gateways")).Execute();
+        SimulationResult[] results = [.. Enumerable.Range(1, 20).Select(Run)];
+
+        Assert.All(results, result => Assert.True(result.Failure is null, $"seed {result.Seed}: {result.Failure}"));
+        Assert.All(
+            ["core.detached_by_force", "core.written_to_cache", "core.read_ahead", "core.held_back", "core.encrypted"],
+            path => Assert.Contains(results, result => result.Coverage.ContainsKey(path))
+        );
+        Assert.All(results[..4], result => Assert.Equal(result.TraceHash, Run((int)result.Seed).TraceHash));
+    }
+
+    [Fact]
     public void TheMapTellsWhichGatewaysLiveAfterFaultsAndUpgrades()
     {
         SimulationResult[] results =
         [
             .. Enumerable
                 .Range(1, 6)
-                .Select(seed => new SimulationRun((ulong)seed, Scenario.Load("gateways")).Execute()),
+                .Select(seed => new SimulationRun((ulong)seed, Scenario.Load("beacons")).Execute()),
         ];
 
         Assert.All(results, result => Assert.True(result.Failure is null, $"seed {result.Seed}: {result.Failure}"));

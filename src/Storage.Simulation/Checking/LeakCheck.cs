@@ -59,7 +59,7 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
             );
         }
 
-        if (cluster.Scenario.Guests > 0)
+        if (cluster.Scenario.Guests + cluster.Scenario.BlockGateways > 0)
         {
             Task[] gateways =
             [

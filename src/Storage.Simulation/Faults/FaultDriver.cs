@@ -419,6 +419,11 @@ internal sealed partial class FaultDriver
                 {
                     FenceClient(fenced, fault.Duration);
                 }
+                else if (done && fault.Targets[1] % 2 == 0 && gone is Gateways.GatewayNode)
+                {
+                    gone.CrashAfter(fault.Targets[3] % 12);
+                    After(fault.Duration, gone.Start);
+                }
                 else if (done)
                 {
                     CrashFor(gone!, fault.Duration, power: false);

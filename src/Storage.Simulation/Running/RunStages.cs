@@ -3,6 +3,7 @@ using Storage.Simulation.Buckets;
 using Storage.Simulation.Checking;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Faults;
+using Storage.Simulation.Gateways;
 using Storage.Simulation.Histories;
 using Storage.Simulation.Mirrors;
 using Storage.Simulation.Workloads;
@@ -86,14 +87,16 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             .. Enumerable.Range(0, cluster.Scenario.ReportingGateways).Select(i => new BeaconNode(cluster, i)),
         ];
         Array.ForEach(beacons, beacon => beacon.Start());
+        GatewayStage? served = cluster.Scenario.BlockGateways > 0 ? new(cluster, history, clock) : null;
         var driver = new FaultDriver(
             cluster,
-            [.. clients, .. lockers, .. guests, .. groupers, .. gateways, .. beacons],
+            [.. clients, .. lockers, .. guests, .. groupers, .. gateways, .. beacons, .. served?.Gateways ?? []],
             clock.OnBroken
         );
         driver.Start(plan);
         Task upgrade = RunUnderFaults(driver);
         driver.HealAll();
+        served?.Stop();
 
         // Clients go on for a while on the healed cluster, then end.
         clock.RunFor(TimeSpan.FromSeconds(5));
@@ -178,6 +181,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             "calls without an answer"
         );
 
+        served?.Finish(deadline);
         new GatewayCheck(cluster, clock).Run(beacons);
 
         // What every client sees in the end is a part of the history; unless an operator has given data up, which no

@@ -147,6 +147,10 @@ public sealed record Scenario
     /// formats.</summary>
     public int S3Gateways { get; init; }
 
+    /// <summary>Block gateways that serve one volume through the real core, while an operator attaches and detaches it.
+    /// Only without upgrades: attachments need the newest formats.</summary>
+    public int BlockGateways { get; init; }
+
     /// <summary>Gateways that serve nobody, and report to the monitors as real ones do.</summary>
     public int ReportingGateways { get; init; }
 
@@ -213,7 +217,7 @@ public sealed record Scenario
             || MinSize > Size
             || PgCount is < 1 or > 256
             || Objects < 1
-            || Clients < (Cloners > 0 ? 0 : 1)
+            || Clients < (Cloners + BlockGateways > 0 ? 0 : 1)
             || Concurrency < 1
             || LogEntries < 1
             || Operators < 0
@@ -225,6 +229,7 @@ public sealed record Scenario
             || Mirrors is not (0 or 1)
             || S3Gateways < 0
             || ReportingGateways < 0
+            || BlockGateways < 0
             || BackfillBatchObjects < 1
             || RecoveryChunkBytes < 4096
             || RaftAppendBytes < 1
@@ -315,6 +320,7 @@ public sealed record Scenario
             ("sites", Sites),
             ("mirrors", Mirrors),
             ("s3_gateways", S3Gateways),
+            ("block_gateways", BlockGateways),
             ("reporting_gateways", ReportingGateways),
             ("duration_s", Duration.TotalSeconds),
             ("fault_interval_s", FaultInterval.TotalSeconds),
@@ -368,6 +374,7 @@ public sealed record Scenario
             "guests" => this with { Guests = (int)number },
             "cloners" => this with { Cloners = (int)number },
             "s3_gateways" => this with { S3Gateways = (int)number },
+            "block_gateways" => this with { BlockGateways = (int)number },
             "reporting_gateways" => this with { ReportingGateways = (int)number },
             "mirrors" => this with { Mirrors = (int)number },
             "sites" => this with { Sites = (int)number },

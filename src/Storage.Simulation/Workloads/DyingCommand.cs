@@ -21,6 +21,9 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
     /// <summary>It has died.</summary>
     public bool IsDead => _left < 0;
 
+    /// <summary>Told of each lock owner before it is fenced; may be null.</summary>
+    public Action<ulong>? Fencing { get; init; }
+
     public override ValueTask<OperationResult> ExecuteAsync(
         long pool,
         string objectName,
@@ -65,6 +68,7 @@ internal sealed class DyingCommand(SimulatedCluster cluster, IObjectClient clien
     public ValueTask<Epoch> FenceAsync(ulong lockOwner, CancellationToken cancellation)
     {
         Step();
+        Fencing?.Invoke(lockOwner);
         return _authority.FenceAsync(lockOwner, cancellation);
     }
 

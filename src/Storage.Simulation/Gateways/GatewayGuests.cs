@@ -1,0 +1,227 @@
+using System.Runtime.InteropServices;
+using Storage.Block;
+using Storage.Gateway;
+using Storage.Messaging;
+using Storage.Reactor;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
+using Storage.Simulation.Tracing;
+using Storage.Simulation.Workloads;
+
+namespace Storage.Simulation.Gateways;
+
+/// <summary>The guests of one gateway. Each connects under the name of some node, does what a protocol's server would
+/// do for it, and holds every answer against the model.</summary>
+internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskModel model)
+    : Workload(node.Loop!, node.Cluster.NextRandom())
+{
+    /// <summary>The distance between cells: an encrypted sector. Two gateways must not write to one sector at once.
+    /// </summary>
+    public const int CellStride = 512;
+
+    /// <summary>The cells that guests use. The volume ends before the last one until it has grown.</summary>
+    public const int Cells = 18;
+
+    /// <summary>The cells in the first data object. Read-ahead begins while a guest reads these in order, and fetches
+    /// the others.</summary>
+    public const int CellsInFirstObject = 10;
+
+    // Half a sector, so that encryption has to read before it writes.
+    private const int CellBytes = CellStride / 2;
+
+    private readonly BufferPool _buffers = new(idleBudget: 0);
+
+    /// <summary>The names of the nodes.</summary>
+    public static IReadOnlyList<string> Nodes { get; } = ["a", "b", "c"];
+
+    protected override int Lanes => 2;
+
+    private Coverage Coverage => node.Cluster.Coverage;
+
+    /// <summary>Connects as an operator's own guest, when no other is left, and reads every cell.</summary>
+    public async Task ReadAllAsync()
+    {
+        (VolumeSession session, GuestConnection guest) = await OpenAsync(Nodes[0]);
+        if (!await ScanAsync(session, guest))
+        {
+            throw new SimulationFailedException("the volume cannot be read in the end");
+        }
+
+        await session.CloseAsync();
+    }
+
+    protected override async Task LaneAsync()
+    {
+        while (!IsStopped)
+        {
+            await PauseAsync(node.Cluster.Scenario.ThinkTime * 4, TimeSpan.FromSeconds(2));
+            IReadOnlyList<string> names = model.Attached.Count > 0 && Draws.Next(4) > 0 ? [.. model.Attached] : Nodes;
+
+            // Mostly one guest at a time: only then does a gateway use its cache.
+            if (!IsStopped && (Loop.TrueNow - model.LastUse > node.Cluster.Scenario.ThinkTime * 3 || Draws.Next(8) == 0))
+            {
+                await TryServeAsync(names[Draws.Next(names.Count)]);
+            }
+        }
+    }
+
+    private async Task TryServeAsync(string name)
+    {
+        VolumeSession session;
+        GuestConnection guest;
+        try
+        {
+            (session, guest) = await OpenAsync(name);
+        }
+        catch (VolumeException e) when (e.Problem is VolumeProblem.InUse or VolumeProblem.Interrupted)
+        {
+            model.NeedsOperator |= e.Problem == VolumeProblem.Interrupted;
+            Coverage.Count(e.Problem == VolumeProblem.InUse ? "core.refused" : "core.cache_lost");
+            return;
+        }
+
+        session.Resized += _ => Coverage.Count("core.resized");
+        session.Revoked += _ => Coverage.Count("core.revoked");
+        bool works = await FlushAsync(session, guest);
+        while (works && !IsStopped && Draws.Next(16) > 0)
+        {
+            await PauseAsync(node.Cluster.Scenario.ThinkTime, TimeSpan.FromSeconds(1));
+            model.LastUse = Loop.TrueNow;
+            int cell = Draws.Next(CellsOf(session));
+            works = await (
+                Draws.Next(12) switch
+                {
+                    0 => FlushAsync(session, guest),
+                    1 => ScanAsync(session, guest),
+                    2 => WriteAsync(session, guest, cell, zeroes: true),
+                    < 6 => ReadAsync(session, guest, cell),
+                    _ => WriteAsync(session, guest, cell, zeroes: false),
+                }
+            );
+        }
+
+        session.WasCutOff = Draws.Next(3) == 0;
+        session.HangUp();
+        session.Dispose();
+    }
+
+    private async Task<(VolumeSession Session, GuestConnection Guest)> OpenAsync(string name)
+    {
+        (long began, long size) = (model.Tick(), model.Size);
+        VolumeSession session = await core.OpenAsync(
+            GatewayOperator.Volume.ToString(),
+            new Initiator($"{name}:{began}", [name]),
+            default
+        );
+        var guest = new GuestConnection(name, node.Name) { LockOwner = session.LockOwner };
+        model.Opened(guest, began);
+        model.LastUse = Loop.TrueNow;
+        Trace(guest, "connects");
+        return session.Size >= size
+            ? (session, guest)
+            : throw new SimulationFailedException($"{guest} sees {session.Size} bytes after a resize to {size}");
+    }
+
+    private int CellsOf(VolumeSession session) => (int)Math.Min(Cells, (session.Size - model.FirstCellAt) / CellStride);
+
+    private long OffsetOf(int cell) => model.FirstCellAt + (cell * CellStride);
+
+    private async Task<bool> WriteAsync(VolumeSession session, GuestConnection guest, int cell, bool zeroes)
+    {
+        CellWrite write = model.BeginWrite(guest, cell, zeroes);
+        PageBuffer buffer = _buffers.Rent(CellBytes);
+        MemoryMarshal.Cast<byte, long>(buffer.Span[..CellBytes]).Fill(write.Value);
+        ValueTask<ResultCode> writing = zeroes
+            ? session.ZeroAsync(OffsetOf(cell), CellBytes)
+            : session.WriteAsync(OffsetOf(cell), buffer.Slice(0, CellBytes));
+        MaybeStandStill();
+        ResultCode result = await writing;
+        buffer.Release();
+        Trace(guest, $"writes {write.Value} to cell {cell}: {result}{(session.HasUnflushedWrites ? ", cached" : "")}");
+        if (result == ResultCode.Ok)
+        {
+            model.Acknowledged(write, isDurable: !session.HasUnflushedWrites);
+            Coverage.Count(session.HasUnflushedWrites ? "core.written_to_cache" : "core.written");
+        }
+
+        return Succeeded(result, guest);
+    }
+
+    private async Task<bool> FlushAsync(VolumeSession session, GuestConnection guest)
+    {
+        ResultCode result = await session.FlushAsync();
+        Trace(guest, $"flushes: {result}");
+        if (result == ResultCode.Ok)
+        {
+            model.Flushed(guest);
+        }
+
+        return Succeeded(result, guest);
+    }
+
+    private async Task<bool> ScanAsync(VolumeSession session, GuestConnection guest)
+    {
+        bool works = true;
+        for (int cell = 0; works && cell < CellsOf(session); cell++)
+        {
+            works = await ReadAsync(session, guest, cell);
+        }
+
+        return works;
+    }
+
+    private async Task<bool> ReadAsync(VolumeSession session, GuestConnection guest, int cell)
+    {
+        long began = model.Tick();
+        var read = new VolumeRead();
+        ValueTask<ResultCode> reading = session.ReadAsync(OffsetOf(cell), CellBytes, read);
+        if (reading.IsCompletedSuccessfully && !session.IsLost && !session.IsRevoked)
+        {
+            Coverage.Count("core.read_ahead");
+        }
+
+        if (session.IsHoldingBack)
+        {
+            Coverage.Count("core.held_back");
+        }
+
+        ResultCode result = await reading;
+        if (result == ResultCode.Ok)
+        {
+            long[] words = new long[CellBytes / sizeof(long)];
+            read.CopyTo(MemoryMarshal.AsBytes(words.AsSpan()));
+            Trace(guest, $"reads {words[0]} in cell {cell}");
+            model.Read(guest, cell, words.All(word => word == words[0]) ? words[0] : -1, began);
+        }
+
+        read.Clear();
+        return Succeeded(result, guest);
+    }
+
+    // The worst moment for a forced detach: the gateway has a write in its hands, and learns nothing.
+    private void MaybeStandStill()
+    {
+        if (Draws.Next(20) == 0 && node.Cluster.Scenario.FaultInterval > TimeSpan.Zero)
+        {
+            node.Pause();
+            node.Cluster.Loop.Schedule(TimeSpan.FromSeconds(Draws.NextDouble() * 2), _ => node.Resume(), null);
+        }
+    }
+
+    private bool Succeeded(ResultCode result, GuestConnection guest)
+    {
+        if (result != ResultCode.Ok)
+        {
+            Coverage.Count("core.request_failed");
+            if (!model.FencedOwners.Contains(guest.LockOwner) && !model.WereForced.Contains(guest.Node))
+            {
+                throw new SimulationFailedException($"{guest} is told {result}, and was neither fenced nor detached");
+            }
+        }
+
+        return result == ResultCode.Ok;
+    }
+
+    private void Trace(GuestConnection guest, string text) =>
+        node.Cluster.Trace.Add(TraceKind.Complete, node.Name, Loop.TrueNow, $"{guest.Node} {text}");
+}
