@@ -299,7 +299,7 @@ internal sealed partial class NbdConnection
             session = option == NbdOption.Go ? await _server.Volumes.OpenAsync(name, Initiator, _gone.Token) : null;
             volume = session?.Describe() ?? await _server.Volumes.InspectAsync(name, Initiator, _gone.Token);
         }
-        catch (VolumeException exception)
+        catch (VolumeException exception) when (exception.Problem != VolumeProblem.InUse)
         {
             Refuse(option, NbdOptionReply.Unknown, exception.Message);
             return;
