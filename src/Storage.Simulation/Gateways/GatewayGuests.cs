@@ -58,7 +58,9 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
             IReadOnlyList<string> names = model.Attached.Count > 0 && Draws.Next(4) > 0 ? [.. model.Attached] : Nodes;
 
             // Mostly one guest at a time: only then does a gateway use its cache.
-            if (!IsStopped && (Loop.TrueNow - model.LastUse > node.Cluster.Scenario.ThinkTime * 3 || Draws.Next(8) == 0))
+            if (
+                !IsStopped && (Loop.TrueNow - model.LastUse > node.Cluster.Scenario.ThinkTime * 3 || Draws.Next(8) == 0)
+            )
             {
                 await TryServeAsync(names[Draws.Next(names.Count)]);
             }

@@ -51,7 +51,10 @@ internal sealed class GatewayNode(SimulatedCluster cluster, int number, DiskMode
 
     /// <summary>A core for one life of a process.</summary>
     public static GatewayCore NewCore(SimulatedNode node, DiskModel model) =>
-        new(NewStore(node, model), new GatewayOptions(node.Name) { Keys = new TinyContainer(), Cpu = CpuWorker.Inline });
+        new(
+            NewStore(node, model),
+            new GatewayOptions(node.Name) { Keys = new TinyContainer(), Cpu = CpuWorker.Inline }
+        );
 
     protected override ulong IdOf(ulong instance) => instance;
 

@@ -10,7 +10,8 @@ namespace Storage.Simulation.Gateways;
 /// commands that die at any step, and repeats each command until it has an answer.</summary>
 /// <param name="node">The process of its commands.</param>
 /// <param name="model">What guests may see.</param>
-internal sealed class GatewayOperator(ClientNode node, DiskModel model) : Workload(node.Loop!, node.Cluster.NextRandom())
+internal sealed class GatewayOperator(ClientNode node, DiskModel model)
+    : Workload(node.Loop!, node.Cluster.NextRandom())
 {
     // A data object is as long as a window of read-ahead.
     private const int ObjectOrder = 19;
@@ -75,7 +76,8 @@ internal sealed class GatewayOperator(ClientNode node, DiskModel model) : Worklo
         {
             await PauseAsync(node.Cluster.Scenario.ThinkTime * 5, TimeSpan.FromSeconds(2));
             string any = GatewayGuests.Nodes[Draws.Next(GatewayGuests.Nodes.Count)];
-            string attached = model.Attached.Count == 0 ? any : model.Attached.ElementAt(Draws.Next(model.Attached.Count));
+            string attached =
+                model.Attached.Count == 0 ? any : model.Attached.ElementAt(Draws.Next(model.Attached.Count));
             await (
                 Draws.Next(10) switch
                 {
@@ -95,7 +97,11 @@ internal sealed class GatewayOperator(ClientNode node, DiskModel model) : Worklo
     private async Task AttachAsync(string name, bool isMigration)
     {
         model.BeginChange();
-        if (await TryAsync($"attach {name}", async store => await store.Attacher.AttachAsync(Volume, name, false, isMigration)))
+        if (
+            await TryAsync($"attach {name}", async store =>
+                await store.Attacher.AttachAsync(Volume, name, false, isMigration)
+            )
+        )
         {
             model.Attached.Add(name);
             model.Fenced.Remove(name);
@@ -113,13 +119,17 @@ internal sealed class GatewayOperator(ClientNode node, DiskModel model) : Worklo
         {
             model.WereForced.Add(name);
             model.NextCacheEra();
-            isDetached = await TryAsync($"force {name}", async store => await store.Attacher.DetachByForceAsync(Volume, name));
+            isDetached = await TryAsync($"force {name}", async store =>
+                await store.Attacher.DetachByForceAsync(Volume, name)
+            );
             model.NextCacheEra();
             model.Fenced.Add(name);
         }
         else
         {
-            isDetached = await TryAsync($"detach {name}", async store => await store.Attacher.DetachAsync(Volume, name));
+            isDetached = await TryAsync($"detach {name}", async store =>
+                await store.Attacher.DetachAsync(Volume, name)
+            );
         }
 
         if (isDetached)

@@ -51,6 +51,10 @@ internal sealed class GatewayStage
             deadline,
             "guests of gateways, or their operator, without an answer"
         );
-        _clock.AwaitAll([_node.Do(_operator.FinishAsync)], TimeSpan.FromSeconds(60), "the served volume is not removed");
+        _clock.AwaitAll(
+            [_node.Do(_operator.FinishAsync)],
+            TimeSpan.FromSeconds(60),
+            "the served volume is not removed"
+        );
     }
 }
