@@ -10,6 +10,8 @@ internal abstract class ForwardingClient(IObjectClient client) : IObjectClient
 
     public ulong ClientId => client.ClientId;
 
+    Principal? IObjectClient.Identity => client.Identity;
+
     public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>
         client.WaitForMapAsync(atLeast, cancellation);
 

@@ -20,6 +20,9 @@ public interface IObjectClient
     /// <summary>Identifies this client to OSDs and in the blocklist.</summary>
     ulong ClientId { get; }
 
+    /// <summary>As whom it appears to the cluster; null if it has no identity.</summary>
+    internal Principal? Identity => null;
+
     /// <summary>Waits for a map.</summary>
     /// <param name="atLeast">Its epoch or a later one; <see cref="Epoch.None"/> takes the first that comes.</param>
     /// <param name="cancellation">Ends the waiting.</param>

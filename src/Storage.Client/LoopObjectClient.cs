@@ -33,6 +33,9 @@ public sealed class LoopObjectClient : IObjectClient
     public ulong ClientId => _inner.ClientId;
 
     /// <inheritdoc/>
+    Principal? IObjectClient.Identity => ((IObjectClient)_inner).Identity;
+
+    /// <inheritdoc/>
     public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default)
     {
         ClusterMap? map = Map;

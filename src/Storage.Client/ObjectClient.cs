@@ -77,6 +77,9 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     /// <inheritdoc/>
     public ulong ClientId => _options.ClientId;
 
+    /// <inheritdoc/>
+    Principal? IObjectClient.Identity => Transport.Identity;
+
     /// <summary>Operations issued and not yet answered.</summary>
     public int OperationsPending => _operations.Count;
 

@@ -20,6 +20,7 @@ public sealed class ClusterMap
     private readonly Dictionary<long, PoolMappings?> _mappings; // the keys never change, so readers need no lock
     private uint[]? _weights;
     private StrongBox<Stretch?>? _stretch;
+    private VolumeTenants? _tenants;
 
     private ClusterMap(ClusterMap? from, OsdInfo?[] osds, Dictionary<long, PoolInfo> pools, CrushMap crush)
     {
@@ -94,6 +95,9 @@ public sealed class ClusterMap
 
     /// <summary>Null unless the cluster is stretched over two sites.</summary>
     public Stretch? Stretch => (_stretch ??= new(Stretch.Read(Crush, Configuration.GetValueOrDefault))).Value;
+
+    /// <summary>Which namespaces the volumes belong to.</summary>
+    public VolumeTenants Tenants => _tenants ??= new VolumeTenants(Configuration);
 
     /// <summary>The highest pool id ever given out.</summary>
     public long LastPoolId { get; private init; }
@@ -204,6 +208,7 @@ public sealed class ClusterMap
     /// <summary>Takes over what the map before this one had worked out and this one does not change.</summary>
     private ClusterMap Inherit(ClusterMap before, ClusterMapIncrement increment)
     {
+        _tenants = increment.Configuration.Keys.Any(VolumeTenants.IsRead) ? null : before._tenants;
         if (increment.Crush is not null)
         {
             return this;

@@ -62,6 +62,10 @@ public static class FormatLevel
     /// <summary>Volumes may be attached to nodes; older gateways would refuse such volumes.</summary>
     public const byte Attachments = Gateways;
 
+    /// <summary>Namespaces have tags, by which OSDs let their identities reach their volumes. Older OSDs would let a
+    /// volume leave its namespace unnoticed.</summary>
+    public const byte NamespaceTags = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

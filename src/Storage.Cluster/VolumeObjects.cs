@@ -15,6 +15,18 @@ public static class VolumeObjects
     /// <summary>How the names of object maps begin; the volume's id follows.</summary>
     public const string MapPrefix = "volume_map.";
 
+    /// <summary>How the names of headers begin; the volume's id follows.</summary>
+    public const string HeaderPrefix = "volume_header.";
+
+    /// <summary>The object whose omap has the names of a pool's volumes.</summary>
+    public const string Directory = "volume_directory";
+
+    /// <summary>How the names of gateways' signs of life begin; the gateway's name follows.</summary>
+    public const string GatewayPrefix = "volume_gateway.";
+
+    /// <summary>How the names of the lists of what gateways have open begin; the gateway's name follows.</summary>
+    public const string OpenedPrefix = "volume_opened.";
+
     private const int IdLength = 16;
 
     /// <summary>Reads a volume's id; false if the text is none.</summary>
@@ -23,10 +35,29 @@ public static class VolumeObjects
         volume = 0;
         return id.Length == IdLength
             && !id.ContainsAnyInRange('A', 'F')
+            && !id.Contains('\0')
             && ulong.TryParse(id, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out volume);
     }
 
-    /// <summary>The id that <see cref="TryParseId"/> reads as this number.</summary>
+    /// <summary>Reads a volume's id in ASCII; false if the text is none.</summary>
+    public static bool TryParseId(ReadOnlySpan<byte> id, out ulong volume)
+    {
+        volume = 0;
+        return id.Length == IdLength
+            && !id.ContainsAnyInRange((byte)'A', (byte)'F')
+            && !id.Contains((byte)0)
+            && ulong.TryParse(id, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out volume);
+    }
+
+    /// <summary>Finds the volume of a header; false for any other object.</summary>
+    public static bool TryParseHeader(string objectName, out ulong volume)
+    {
+        volume = 0;
+        return objectName.StartsWith(HeaderPrefix, StringComparison.Ordinal)
+            && TryParseId(objectName.AsSpan(HeaderPrefix.Length), out volume);
+    }
+
+    /// <summary>The id that stands for this number.</summary>
     public static string IdOf(ulong volume) => volume.ToString("x16", CultureInfo.InvariantCulture);
 
     /// <summary>Finds the volume of a data object; false for any other object.</summary>

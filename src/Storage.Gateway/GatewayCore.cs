@@ -169,7 +169,7 @@ public sealed class GatewayCore : IVolumeProvider
     public Task WhenIdleAsync() => _table.WhenIdleAsync();
 
     private IEnumerable<PoolInfo> ReadablePools(ClusterMap map) =>
-        map.Pools.Where(pool => Options.ClientIdentity is not { } own || own.RightsIn(map)?.In(pool) != Access.None);
+        map.Pools.Where(pool => Options.ClientIdentity is not { } own || own.RightsIn(map)?.Reaches(pool) != false);
 
     // The rights are checked twice, because the old name of a moved volume leads into another pool.
     private async ValueTask<Volume> FindAsync(

@@ -8,6 +8,9 @@ namespace Storage.Messaging;
 /// loop.</summary>
 public interface ITransport
 {
+    /// <summary>As whom it appears to its peers; null if it has no identity.</summary>
+    Principal? Identity => null;
+
     /// <summary>Starts to connect; never fails by itself: the outcome goes to the handler.</summary>
     /// <param name="address">Where the peer listens.</param>
     /// <param name="handler">Told what happens, later.</param>

@@ -104,6 +104,14 @@ public sealed class MembershipSecurityTests(ClusterFixture shared)
         );
         (await cluster.PlainAsync("s3", "user", "ls", "--data", tenant)).Expect(1);
 
+        // Against the OSDs directly, without a gateway.
+        (await DirectlyAsync("volume snapshot create volumes/acme/disk@own")).Expect();
+        (await DirectlyAsync("volume copy volumes/acme/disk@own volumes/acme/copy")).Expect();
+        (await QemuAsync(certificate, "volumes/acme/copy", "read -P 7 0 3M")).Expect();
+        (await DirectlyAsync("volume info demo")).Expect(1);
+        await cluster.OkAsync("volume", "rename", "volumes/acme/copy", "volumes/given");
+        (await DirectlyAsync("volume info volumes/given")).Expect(1);
+
         await File.WriteAllTextAsync(Path.Combine(node, "keys.psk"), $"tenant:{new string('1', 64)}\r\n");
         foreach (char digit in "21")
         {

@@ -13,7 +13,8 @@ public sealed partial class MonitorClusterTests
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
         + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList";
-    private const string Volumes = "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd";
+    private const string Volumes = "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
+    private const string Data = $"{Volumes} VolumeRelease";
     private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge OsdMove OsdSetDevice";
     private const string Changes =
         "OsdDown OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
@@ -28,16 +29,16 @@ public sealed partial class MonitorClusterTests
     [InlineData("cluster r", $"{ForKnown} {Looks}")]
     [InlineData("cluster rw", $"{ForKnown} {Looks} {Volumes} {Osds} {Changes}")]
     [InlineData("volumes r", ForKnown)]
-    [InlineData("volumes rw", $"{ForKnown} {Volumes}")]
-    [InlineData("profile rbd pool=vms", $"{ForKnown} {Volumes}")]
+    [InlineData("volumes rw", $"{ForKnown} {Data}")]
+    [InlineData("profile rbd pool=vms", $"{ForKnown} {Data}")]
     [InlineData("volumes rw pool=other", ForKnown)]
     [InlineData("volumes rw pool=vms namespace=acme", ForKnown)]
     [InlineData("objects r", ForKnown)]
-    [InlineData("objects rw", $"{ForKnown} {Volumes}")]
+    [InlineData("objects rw", $"{ForKnown} {Data}")]
     [InlineData("s3 rw", ForKnown)]
-    [InlineData("node", $"{ForKnown} {Looks} {Volumes} {Osds} NodeProbe")]
-    [InlineData("admin", $"{ForKnown} {Looks} {Volumes} {Osds} {Changes} {Trusts}")]
-    [InlineData("monitor", $"{ForKnown} {Looks} {Volumes} {Osds} {Changes} {Trusts} NodeProbe")]
+    [InlineData("node", $"{ForKnown} {Looks} {Data} {Osds} NodeProbe")]
+    [InlineData("admin", $"{ForKnown} {Looks} {Data} {Osds} {Changes} {Trusts}")]
+    [InlineData("monitor", $"{ForKnown} {Looks} {Data} {Osds} {Changes} {Trusts} NodeProbe")]
     public void EachCapabilityAllowsItsVerbsAndNoOthers(string capability, string allowed)
     {
         ByteString key = IdentityTests.NewKey();
@@ -104,7 +105,7 @@ public sealed partial class MonitorClusterTests
             "AuthRenew" => new AuthKeyRequest { Name = who.Name, PublicKey = key },
             "NodeProbe" => new NodeProbeRequest { Name = who.Name },
             "BlocklistAdd" => new BlocklistAddRequest { Kind = BlocklistKind.LockOwner },
-            "PoolSnapshotCreate" or "PoolSnapshotPublish" or "PoolSnapshotRemove" => new PoolSnapshotPublishRequest
+            "PoolSnapshotCreate" or "PoolSnapshotPublish" or "PoolSnapshotRemove" or "NamespaceTagCreate" or "VolumeRelease" => new PoolSnapshotPublishRequest
             {
                 PoolId = 1,
             },

@@ -42,13 +42,27 @@ public sealed class Capabilities(IReadOnlyList<Capability> items)
             : throw new FormatException($"an identity has 1 to {Most} capabilities (--allow)");
     }
 
-    /// <summary>What OSDs let it do. They cannot tell an object's namespace, so who has one only gets nothing from
-    /// them.</summary>
+    /// <summary>What it may do with all objects of a pool. Rights to namespaces do not count here.</summary>
     /// <param name="pool">With the objects of this pool.</param>
     /// <returns>All that is allowed.</returns>
     public Access In(PoolInfo pool) => Sum(item => item.Namespace is null && item.Covers(pool));
 
-    /// <summary>What gateways let it do with a volume.</summary>
+    /// <summary>The namespaces of a pool that its capabilities name, each once, in bytewise order.</summary>
+    /// <param name="pool">The pool.</param>
+    /// <returns>Their names.</returns>
+    public IEnumerable<string> NamespacesIn(PoolInfo pool) =>
+        items
+            .Where(item => item.Namespace is [not '.', ..] && item.Covers(pool))
+            .Select(item => item.Namespace!)
+            .Distinct()
+            .Order(StringComparer.Ordinal);
+
+    /// <summary>Whether it may read a pool, or at least one of its namespaces.</summary>
+    /// <param name="pool">The pool.</param>
+    /// <returns>False if it reaches nothing there.</returns>
+    public bool Reaches(PoolInfo pool) => items.Any(item => item.Covers(pool));
+
+    /// <summary>What it may do with a volume.</summary>
     /// <param name="pool">The volume's pool.</param>
     /// <param name="inside">Its namespace; null for none.</param>
     /// <returns>All that is allowed.</returns>

@@ -318,6 +318,9 @@ public sealed class MemoryTransport : ITransport
     /// <summary>Whom others take it for.</summary>
     public Principal Principal { get; set; } = Principal.Anybody;
 
+    /// <inheritdoc/>
+    public Principal? Identity => Principal;
+
     /// <summary>Its cluster; may be set once it is known.</summary>
     public Guid Fsid { get; set; }
 

@@ -143,7 +143,7 @@ public readonly ref struct OperationStep
     /// <summary>Reads the next step.</summary>
     /// <param name="reader">Where from.</param>
     /// <returns>The step.</returns>
-    public static OperationStep Decode(ref WireReader reader) =>
+    public static OperationStep Decode(scoped ref WireReader reader) =>
         new()
         {
             Code = (OperationCode)reader.ReadByte(),

@@ -106,6 +106,9 @@ public sealed class TcpTransport : ITransport
 
     internal ConnectionGuard Guard { get; }
 
+    /// <inheritdoc/>
+    public Cluster.Principal? Identity => Guard.Own;
+
     internal AcceptedConnections Incoming { get; }
 
     /// <inheritdoc/>

@@ -10,27 +10,25 @@ internal sealed partial class AdminChanges
 {
     // A lock may be taken over only by fencing its owner; so many dead owners within the life of their fences mean that
     // something else is wrong.
-    private const int MostFences = 200_000;
+    public const int MostFences = 200_000;
 
     /// <summary>A client's id as operators and gateways write it: hexadecimal, with or without <c>0x</c> or
     /// <c>client.</c>.</summary>
-    public static ulong ParseClient(string text)
-    {
-        ReadOnlySpan<char> digits = text.AsSpan().Trim();
-        digits = digits.StartsWith("client.", StringComparison.Ordinal) ? digits[7..] : digits;
-        digits = digits.StartsWith("0x", StringComparison.OrdinalIgnoreCase) ? digits[2..] : digits;
-        bool isNumber = ulong.TryParse(
-            digits,
-            NumberStyles.AllowHexSpecifier,
-            CultureInfo.InvariantCulture,
-            out ulong id
-        );
-        return isNumber && id != 0
+    public static ulong ParseClient(string text) =>
+        TryParseClient(text, out ulong id)
             ? id
             : throw new RefusedException(
                 RefusalReason.InvalidRequest,
                 $"'{text}' is no client id (hexadecimal, as in client.1f3a)"
             );
+
+    /// <summary>As <see cref="ParseClient"/>; false if the text is no id.</summary>
+    public static bool TryParseClient(string text, out ulong id)
+    {
+        ReadOnlySpan<char> digits = text.AsSpan().Trim();
+        digits = digits.StartsWith("client.", StringComparison.Ordinal) ? digits[7..] : digits;
+        digits = digits.StartsWith("0x", StringComparison.OrdinalIgnoreCase) ? digits[2..] : digits;
+        return ulong.TryParse(digits, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out id) && id != 0;
     }
 
     private void Block(BlocklistAddRequest request, AdminReplyTo reply)

@@ -222,6 +222,7 @@ internal sealed partial class AdminChanges
                 }
 
                 draft.RemovePool(pool.Id);
+                NamespaceVerbs.ForgetPool(draft, pool.Id);
                 draft.Log(EventLevel.Warn, "admin", $"pool '{request.Name}' removed");
                 return Verdict.Drafted;
             },

@@ -41,6 +41,15 @@ internal sealed partial class AdminChanges
                     }
 
                     given = pool.SnapshotSequence + 1;
+                    if (!NamespaceVerbs.TryAddSnapshot(draft, pool.Id, request.RequestId, given))
+                    {
+                        return change.Refuse(
+                            RefusalReason.LimitReached,
+                            $"the identities of this namespace have taken {VolumeTenants.MostSnapshots} snapshots "
+                                + "themselves: remove some, or take further ones through a gateway's API"
+                        );
+                    }
+
                     draft.Set(
                         pool with
                         {
@@ -118,6 +127,16 @@ internal sealed partial class AdminChanges
                 if (removed.Equals(pool.RemovedSnapshots))
                 {
                     return Verdict.NoChange;
+                }
+
+                // A command of release 1.3 does not say whose snapshots these are.
+                IEnumerable<ulong> owners =
+                    request.Volumes.Count > 0
+                        ? request.Volumes
+                        : draft.Base.Tenants.All.Select(tagged => (ulong)tagged.Tag << 32);
+                foreach (ulong volume in owners.DistinctBy(VolumeTenants.TagOf))
+                {
+                    NamespaceVerbs.ForgetSnapshots(draft, pool.Id, volume, request.Snapshots);
                 }
 
                 draft.Set(MoveBarrier(draft, pool with { RemovedSnapshots = removed }, request.Volumes));

@@ -35,6 +35,7 @@ internal sealed partial class AdminChanges(
         verbs.Change<PoolSnapshotCreateRequest>("PoolSnapshotCreate", CreateSnapshot);
         verbs.Change<PoolSnapshotPublishRequest>("PoolSnapshotPublish", PublishSnapshots);
         verbs.Change<PoolSnapshotRemoveRequest>("PoolSnapshotRemove", RemoveSnapshots);
+        new NamespaceVerbs(leader, random).AddTo(verbs);
         verbs.Change<CrushSetRequest>("CrushSet", SetCrush);
         verbs.Change<CrushEditRequest>("CrushEdit", EditCrush);
         verbs.Change<ConfigSetRequest>("ConfigSet", SetConfiguration);

@@ -186,6 +186,11 @@ public sealed class MapDraft
     public string? GetConfiguration(string key) =>
         _configuration.TryGetValue(key, out string? drafted) ? drafted : Base.Configuration.GetValueOrDefault(key);
 
+    /// <summary>Whether this draft gives some setting a value.</summary>
+    /// <param name="value">The value.</param>
+    /// <returns>False if only the map before it has that value.</returns>
+    public bool SetsValue(string value) => _configuration.ContainsValue(value);
+
     /// <summary>Lets daemons write newer formats from this change on.</summary>
     /// <param name="level">The level; at least that of the map.</param>
     public void RaiseLevel(byte level) => _level = Math.Max(_level, level);

@@ -217,7 +217,7 @@ internal sealed partial class ClientGate(
             return;
         }
 
-        if (!operation.Session.May(operation.IsWrite ? Access.Write : Access.Read, operation.Object.Name, pool, map))
+        if (!operation.Session.May(operation, pool, map))
         {
             RefuseStranger(operation, pool);
             return;
@@ -286,7 +286,7 @@ internal sealed partial class ClientGate(
             return;
         }
 
-        if (operation.Connection.Principal == Principal.Anybody)
+        if (operation.Connection.Principal == Principal.Anybody && state.Map!.Security.IsEnforced)
         {
             // The cluster has just become secure: the client asks again, under TLS.
             operation.Connection.Close();

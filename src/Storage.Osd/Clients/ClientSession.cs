@@ -11,7 +11,7 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
 {
     private const long MostUntaken = 32 << 20; // bytes of answers
 
-    private readonly Dictionary<long, Access> _access = []; // by pool
+    private readonly Dictionary<long, (Access Whole, TenantRights? Tenant)> _access = []; // by pool
     private ClusterMap? _judgedBy;
     private bool _isOperator;
     private int _underWay;
@@ -26,8 +26,8 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
     /// <summary>Whether it is the first time that something of this client is refused, which is worth a word.</summary>
     public bool IsFirstRefusal() => !_wasRefused && (_wasRefused = true);
 
-    /// <summary>Whether the client may do something with an object.</summary>
-    public bool May(Access wanted, string objectName, PoolInfo pool, ClusterMap map)
+    /// <summary>Whether the client may do an operation. Notes in it if it is allowed only as a tenant's.</summary>
+    public bool May(ClientOperation operation, PoolInfo pool, ClusterMap map)
     {
         if (_judgedBy != map)
         {
@@ -36,13 +36,23 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
             _isOperator = connection.Principal.RightsIn(map)?.IsOperator ?? false;
         }
 
-        if (!_access.TryGetValue(pool.Id, out Access allowed))
+        if (!_access.TryGetValue(pool.Id, out (Access Whole, TenantRights? Tenant) allowed))
         {
-            allowed = connection.Principal.RightsIn(map)?.In(pool) ?? Access.None;
+            Capabilities? rights = connection.Principal.RightsIn(map);
+            allowed = rights is null ? default : (rights.In(pool), TenantRights.Of(rights, pool, map));
             _access.Add(pool.Id, allowed);
         }
 
-        return (allowed & wanted) != 0 && (_isOperator || !OperatorObjects.Contains(objectName));
+        if ((allowed.Whole & (operation.IsWrite ? Access.Write : Access.Read)) == 0)
+        {
+            operation.Tenant = allowed.Tenant;
+            return allowed.Tenant?.Allows(operation) ?? false;
+        }
+
+        string name = operation.Object.Name;
+        return operation.IsWrite && name == VolumeObjects.Directory
+            ? !DirectoryRules.TakesVolumeOut(operation, map.Tenants)
+            : _isOperator || !OperatorObjects.Contains(name);
     }
 
     /// <summary>An operation of so many bytes begins.</summary>

@@ -1,5 +1,4 @@
 using Storage.Block;
-using Storage.Client;
 using Storage.Cluster;
 
 namespace Storage.Services;
@@ -20,14 +19,13 @@ internal static class DirectoryPages
     )
     {
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Client.ReadOmapPageAsync(
+        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Tenant.ReadDirectoryAsync(
             info.Id,
-            VolumeStore.Directory,
             $"read the directory of pool {pool}",
             prefix,
+            cancellation,
             prefix + Pages.KeyOf(pageToken),
-            Pages.SizeOf(pageSize),
-            cancellation
+            Pages.SizeOf(pageSize)
         );
         return (entries, more ? Pages.TokenOf(entries[^1].Key[prefix.Length..]) : "");
     }

@@ -7,7 +7,7 @@ namespace Storage.Volumes;
 
 /// <summary>Snapshots and fences by the monitors' admin API.</summary>
 /// <param name="admin">Gives the client of the day.</param>
-internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAuthority
+internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAuthority, ITenantAuthority
 {
     // An entry has to outlast whatever may come back from the dead.
     private static readonly TimeSpan s_fenced = TimeSpan.FromDays(30);
@@ -55,6 +55,40 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
         var request = new PoolSnapshotRemoveRequest { PoolId = pool, Volumes = { volumes } };
         request.Snapshots.Add(snapshot);
         await admin().PoolSnapshotRemoveAsync(request, cancellationToken: cancellation).ConfigureAwait(false);
+    }
+
+    public async ValueTask<Epoch> CreateTagAsync(long pool, string name, CancellationToken cancellation)
+    {
+        var request = new NamespaceTagCreateRequest { PoolId = pool, Namespace = name };
+        try
+        {
+            return new Epoch(
+                (await admin().NamespaceTagCreateAsync(request, cancellationToken: cancellation).ConfigureAwait(false)).Epoch
+            );
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
+        {
+            return Epoch.None;
+        }
+    }
+
+    public async ValueTask<Epoch> ReleaseAsync(
+        long pool,
+        ulong volume,
+        IEnumerable<ulong> snapshots,
+        CancellationToken cancellation
+    )
+    {
+        var request = new VolumeReleaseRequest { PoolId = pool, Volume = volume, Snapshots = { snapshots } };
+        return new Epoch(
+            (await admin().VolumeReleaseAsync(request, cancellationToken: cancellation).ConfigureAwait(false)).Epoch
+        );
+    }
+
+    public async ValueTask ForgetAsync(long pool, ulong volume, CancellationToken cancellation)
+    {
+        var request = new VolumeReleaseRequest { PoolId = pool, Volume = volume, IsRemoved = true };
+        await admin().VolumeReleaseAsync(request, cancellationToken: cancellation).ConfigureAwait(false);
     }
 
     public async ValueTask<Epoch> FenceAsync(ulong lockOwner, CancellationToken cancellation)

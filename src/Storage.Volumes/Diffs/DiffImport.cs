@@ -449,7 +449,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
     private async ValueTask<VolumeSnapshot> BeginSnapshotAsync(Volume volume, string to)
     {
         VolumeInfo info = volume.Info;
-        ulong id = await store.Authority.CreateAsync(info.PoolId, store.NewNumber(), cancellation);
+        ulong id = await store.Tags.NewSnapshotAsync(info, cancellation);
         long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
         var snapshot = new VolumeSnapshot(id, to, info.Size, now, SnapshotState.Creating)
         {

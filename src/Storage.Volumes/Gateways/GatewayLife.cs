@@ -21,7 +21,7 @@ internal sealed record GatewayLife(ulong Instance, ulong Renewals, long TimeUnix
 {
     private const byte FormatVersion = 1;
 
-    public static string ObjectOf(string gateway) => "volume_gateway." + gateway;
+    public static string ObjectOf(string gateway) => Cluster.VolumeObjects.GatewayPrefix + gateway;
 
     public static byte[] KeyOf(ulong instance) => Encoding.ASCII.GetBytes(NameOf(instance));
 

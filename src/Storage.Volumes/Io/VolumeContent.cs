@@ -69,7 +69,7 @@ internal static class VolumeContent
             }
         }
         catch (Exception exception)
-            when (exception is NotSupportedException or ObjectOperationException { Result: ResultCode.NotSupported })
+            when (exception is NotSupportedException or ObjectOperationException { Result: ResultCode.NotSupported or ResultCode.NotPermitted })
         {
             return null;
         }

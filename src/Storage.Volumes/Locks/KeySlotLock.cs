@@ -35,7 +35,7 @@ internal sealed class KeySlotLock
     )
     {
         var steps = new VolumeLockSteps(store.Client, volume);
-        ulong owner = store.NewNumber();
+        ulong owner = store.Tags.NewOwner(volume);
         long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
         var mine = new VolumeLockRecord(owner, 1, now, $"storage key command {owner:x}");
         while (true)

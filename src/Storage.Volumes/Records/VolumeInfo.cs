@@ -173,7 +173,7 @@ public sealed record VolumeInfo(
     /// <summary>Name of the header object.</summary>
     public string HeaderObject => HeaderObjectOf(Id);
 
-    internal static string HeaderObjectOf(string id) => "volume_header." + id;
+    internal static string HeaderObjectOf(string id) => Cluster.VolumeObjects.HeaderPrefix + id;
 
     /// <summary>Name of a data object.</summary>
     /// <param name="index">Its index, from 0.</param>
@@ -261,6 +261,7 @@ public sealed record VolumeInfo(
             || state > 1
             || order is < SmallestObjectOrder or > LargestObjectOrder
             || size is < 0 or > LargestSize
+            || !UnixTime.IsValid(created)
         )
         {
             throw new MalformedDataException(

@@ -147,7 +147,8 @@ public sealed record VolumeSnapshots(ulong Newest, IReadOnlyList<VolumeSnapshot>
                 id <= before
                 || id > newest
                 || state > SnapshotState.Removing
-                || all[i].Size < 0
+                || all[i].Size is < 0 or > VolumeInfo.LargestSize
+                || !UnixTime.IsValid(all[i].CreatedUnixMilliseconds)
                 || all[i].ParentOverlap < 0
             )
             {

@@ -40,6 +40,7 @@ internal sealed class CloneFlattener(VolumeStore store)
         CancellationToken cancellation
     )
     {
+        await store.Tenant.RefuseUnlessAllIsOwnAsync(clone, withSnapshots: false, cancellation);
         while (true)
         {
             var volume = new Volume(store.Client, clone, null, store);
@@ -187,8 +188,13 @@ internal sealed class CloneFlattener(VolumeStore store)
     }
 
     // Follows from the clone and its parent: who is interrupted need not have written it down.
-    internal static string CopyIdOf(VolumeInfo clone, VolumeParent parent)
+    internal string CopyIdOf(VolumeInfo clone, VolumeParent parent)
     {
+        if (store.Tags.CopyIdOf(clone) is { } tagged)
+        {
+            return tagged;
+        }
+
         string text = string.Create(
             CultureInfo.InvariantCulture,
             $"{clone.Id}/{parent.PoolId}/{parent.VolumeId}/{parent.SnapshotId}"

@@ -188,7 +188,7 @@ internal sealed class CopyFilling(
     private async ValueTask AddSnapshotAsync(string name)
     {
         VolumeInfo info = copy.Info;
-        ulong id = await store.Authority.CreateAsync(info.PoolId, store.NewNumber(), cancellation);
+        ulong id = await store.Tags.NewSnapshotAsync(info, cancellation);
         long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
         VolumeSnapshots snapshots = info.Snapshots.Add(
             new VolumeSnapshot(id, name, info.Size, now, SnapshotState.Ready)

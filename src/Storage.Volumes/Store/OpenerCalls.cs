@@ -1,4 +1,6 @@
 using Storage.Block;
+using Storage.Client;
+using Storage.Messaging;
 
 namespace Storage.Volumes;
 
@@ -13,8 +15,11 @@ internal sealed class OpenerCalls(VolumeStore store)
     /// <param name="address">Where it listens, HOST:PORT, as other machines reach it: who is refused there knows that
     /// it has ended. Empty if there is no such address.</param>
     /// <returns>The process, to be used on the client's loop.</returns>
-    internal VolumeGateway CreateGateway(string name, string address = "") =>
-        new(store, store.Client, store.Time, store.NewNumber(), name, address);
+    internal VolumeGateway CreateGateway(string name, string address = "")
+    {
+        (name, address) = store.Tenant.NameGateway(name, address);
+        return new(store, store.Client, store.Time, store.NewNumber(), name, address);
+    }
 
     /// <summary>Has the clients of a volume come back, so that they see its new size: gateways end their connections in
     /// good order.</summary>
@@ -48,6 +53,8 @@ internal sealed class OpenerCalls(VolumeStore store)
         VolumeInfo? now = await store.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation);
         foreach (VolumeOpener opener in now?.Openers.All.Where(opener => opener.Snapshot == 0) ?? [])
         {
+            try
+            {
             await GatewayRequests.AddAsync(
                 store.Client,
                 info.PoolId,
@@ -56,6 +63,12 @@ internal sealed class OpenerCalls(VolumeStore store)
                 info.Id,
                 cancellation
             );
+            }
+            catch (ObjectOperationException e) when (e.Result == ResultCode.NotPermitted)
+            {
+                // An identity with namespaces only may ask nothing of the cluster's gateways. The change is made.
+                store.Waiting?.Invoke($"gateway {opener.Gateway} was not told: its clients see the change when they reconnect");
+            }
         }
     }
 

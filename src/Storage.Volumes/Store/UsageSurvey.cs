@@ -48,6 +48,7 @@ internal sealed class UsageSurvey(VolumeStore store)
     )
     {
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        areAll &= !store.Tenant.IsConfined(info.Id, Access.Read);
         var incomplete = new List<VolumeRange>();
         Dictionary<ulong, Count> counts =
             store.Client.Map is { Level: >= FormatLevel.VolumeUsage }
@@ -86,7 +87,7 @@ internal sealed class UsageSurvey(VolumeStore store)
     {
         var counts = new Dictionary<ulong, Count>();
         var reader = new UsageReader(store.Client, pool, sum => Add(counts, sum));
-        IEnumerable<VolumeRange> ranges = volumes is null or { Count: > VolumesAskedAlone }
+        IEnumerable<VolumeRange> ranges = volumes is null || (volumes.Count > VolumesAskedAlone && !store.Tenant.IsConfined(pool.Id, Access.Read))
             ? [VolumeRange.All]
             : volumes.Select(NumberOf).Distinct().Select(volume => new VolumeRange(volume, volume));
         foreach (VolumeRange range in ranges)

@@ -64,7 +64,7 @@ internal sealed class VolumeClones(VolumeStore store)
         VolumeSnapshot snapshot = VolumeStore.AtSnapshot(origin, wanted).Snapshot!;
         var clone = new VolumeInfo(
             name,
-            store.NewId(),
+            await store.Tags.NewIdAsync(pool.Id, name, cancellation),
             pool.Id,
             snapshot.Size,
             origin.ObjectOrder,
@@ -79,7 +79,7 @@ internal sealed class VolumeClones(VolumeStore store)
 
         // The parent knows of the clone before anybody can use it. A clone that it knows and that has no header, or
         // another parent, is none.
-        ulong maker = store.NewNumber();
+        ulong maker = store.Tags.NewOwner(clone);
         await store.Creation.BeginAsync(clone, maker, cancellation, metadata);
         while (!await TryEnterAtParentAsync())
         {
@@ -230,6 +230,12 @@ internal sealed class VolumeClones(VolumeStore store)
                             $"snapshot {parent.SnapshotId} of volume {name}, which clones need, is gone"
                         )
                 );
+            }
+
+            // A clone is younger than its parent's snapshot. Headers that say otherwise could lead in a circle.
+            if (!parent.IsOwnCopy && info.Parent is { } next && next.PoolId == parent.PoolId && next.SnapshotId >= parent.SnapshotId)
+            {
+                throw new VolumeException(VolumeProblem.Invalid, $"volume {name} is older than its parent");
             }
 
             return new Volume(store.Client, info, await store.MakeContextAsync(info, barrier, default), store);
@@ -423,7 +429,7 @@ internal sealed class VolumeClones(VolumeStore store)
             await store.Flattener.RemoveCopyAsync(parent.PoolId, parent.VolumeId, cancellation);
         }
 
-        string copy = parent.IsOwnCopy && !wasMoved ? parent.VolumeId : CloneFlattener.CopyIdOf(clone, parent);
+        string copy = parent.IsOwnCopy && !wasMoved ? parent.VolumeId : store.Flattener.CopyIdOf(clone, parent);
         if (clone.IsRemoving || clone.Parent?.VolumeId != copy)
         {
             await store.Flattener.RemoveCopyAsync(clone.PoolId, copy, cancellation);
@@ -487,6 +493,7 @@ internal sealed class VolumeClones(VolumeStore store)
             evenIfFull: true
         );
         VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"forget volume {name}");
+        await store.Release.AfterRemovalAsync(info.Place, cancellation);
     }
 
     // Without clones the volume is one that older builds know as well.

@@ -73,13 +73,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     )
     {
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
-            info.Id,
-            VolumeStore.Directory,
-            $"list the groups of pool {pool}",
-            cancellation,
-            VolumeGroup.Keys
-        );
+        List<KeyValuePair<string, byte[]>> entries = (await store.Tenant.ReadDirectoryAsync(info.Id, $"list the groups of pool {pool}", VolumeGroup.Keys, cancellation)).Entries;
         return
         [
             .. entries.Select(entry =>

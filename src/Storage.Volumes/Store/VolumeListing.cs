@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Wire;
 
 namespace Storage.Volumes;
@@ -48,14 +49,13 @@ internal sealed class VolumeListing(VolumeStore store)
         // The keys of the trash, groups and namespaces begin with a dot. A slash sorts between them and all names.
         const string BeforeAllNames = "/";
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Client.ReadOmapPageAsync(
+        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Tenant.ReadDirectoryAsync(
             info.Id,
-            VolumeStore.Directory,
             $"list the volumes of pool {pool}",
             prefix,
+            cancellation,
             string.CompareOrdinal(after, BeforeAllNames) < 0 ? BeforeAllNames : after,
-            most,
-            cancellation
+            most
         );
         List<ListedVolume?> volumes = await EachAsync(entries, entry =>
             ReadAsync(info.Id, new VolumeName(pool, entry.Key), entry.Value, cancellation)
@@ -101,7 +101,7 @@ internal sealed class VolumeListing(VolumeStore store)
         {
             return e.Problem == VolumeProblem.Removing ? new ListedVolume(name, null) : null;
         }
-        catch (MalformedDataException e)
+        catch (Exception e) when (e is MalformedDataException or ObjectOperationException { Result: ResultCode.NotPermitted })
         {
             return new ListedVolume(name, null, e.Message);
         }

@@ -220,6 +220,9 @@ internal sealed class VolumeMover(VolumeStore store)
         if (source.MovedTo is null)
         {
             await CheckAsync(source, target, cancellation);
+            await store.Release.BeforeLeavingAsync(volume, target, cancellation);
+            source = await store.RereadAsync(source, cancellation);
+            RefuseWithPast(source);
             source = await LeadOnAsync(volume, source, target, pool, cancellation);
         }
 

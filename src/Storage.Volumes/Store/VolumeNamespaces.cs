@@ -107,13 +107,7 @@ internal sealed class VolumeNamespaces(VolumeStore store)
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         var usages = new List<NamespaceUsage>();
         foreach (
-            (string key, byte[] value) in await store.Client.ReadOmapAsync(
-                info.Id,
-                VolumeStore.Directory,
-                $"list the namespaces of pool {pool}",
-                cancellation,
-                VolumeNamespace.Keys
-            )
+            (string key, byte[] value) in (await store.Tenant.ReadDirectoryAsync(info.Id, $"list the namespaces of pool {pool}", VolumeNamespace.Keys, cancellation)).Entries
         )
         {
             usages.Add(await MeasureAsync(VolumeNamespace.Decode(pool, key, value), cancellation));
@@ -125,8 +119,13 @@ internal sealed class VolumeNamespaces(VolumeStore store)
     /// <summary>Counts a namespace's volumes and adds up their sizes. This reads each volume's header.</summary>
     internal async ValueTask<NamespaceUsage> MeasureAsync(VolumeNamespace of, CancellationToken cancellation)
     {
-        IReadOnlyList<VolumeInfo> volumes = await ReadMembersAsync(of, cancellation);
-        return new NamespaceUsage(of, volumes.Count, Sum(volumes.Select(volume => volume.UsableSize)));
+        // A header that cannot be read must not hide the other namespaces: its volume counts, without its size.
+        IReadOnlyList<ListedVolume> volumes = await store.Listing.ReadAsync(of.Pool, of.Name + "/", cancellation);
+        return new NamespaceUsage(
+            of,
+            volumes.Count(volume => volume.Info is not null || volume.Damage is not null),
+            Sum(volumes.Select(volume => volume.Info?.UsableSize ?? 0))
+        );
     }
 
     /// <summary>Adds to a step that brings a volume into a namespace what keeps the namespace's limits.</summary>

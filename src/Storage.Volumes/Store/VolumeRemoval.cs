@@ -32,7 +32,8 @@ internal sealed class VolumeRemoval(VolumeStore store)
         PoolInfo pool = await store.FindPoolAsync(name, cancellation);
         byte[] entry = await ReadEntryAsync(pool.Id, name, expected, cancellation);
         bool isKept = false;
-        if (await store.ReadHeaderAsync(pool.Id, name, VolumeStore.DecodeEntry(name, entry), cancellation) is { } info)
+        string id = VolumeStore.DecodeEntry(name, entry);
+        if (await store.ReadHeaderAsync(pool.Id, name, id, cancellation) is { } info)
         {
             await CheckAsync(info, withSnapshots, cancellation);
             var volume = new Volume(store.Client, info, null, store);
@@ -74,6 +75,7 @@ internal sealed class VolumeRemoval(VolumeStore store)
                 result,
                 $"remove volume {name} from the directory"
             );
+            await store.Release.AfterRemovalAsync(new VolumePlace(pool.Id, id), cancellation);
         }
 
         progress?.Invoke(1);
@@ -118,6 +120,7 @@ internal sealed class VolumeRemoval(VolumeStore store)
         }
 
         await store.Moved.RefuseWhileNeededAsync(info, cancellation);
+        await store.Tenant.RefuseUnlessAllIsOwnAsync(info, withSnapshots: true, cancellation);
     }
 
     // Nobody opens the volume or its snapshots from here on, so nobody sees it with half of its data.

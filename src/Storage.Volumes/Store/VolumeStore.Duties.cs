@@ -57,4 +57,16 @@ public sealed partial class VolumeStore
 
     /// <summary>Finds volumes by their identifiers.</summary>
     internal VolumeLookup Lookup => field ??= new(this);
+
+    /// <summary>Draws ids and numbers that tell a volume's namespace.</summary>
+    internal VolumeTags Tags => field ??= new(this);
+
+    /// <summary>What differs if this store's identity has only namespaces.</summary>
+    internal VolumeTenant Tenant => field ??= new(this);
+
+    /// <summary>Takes volumes away from their namespaces.</summary>
+    internal VolumeRelease Release => field ??= new(this);
+
+    /// <summary>The monitors' part in namespaces; null if this store has no way to them.</summary>
+    internal ITenantAuthority? TenantAuthority => _authority as ITenantAuthority;
 }

@@ -102,6 +102,11 @@ public sealed partial class VolumeStore
             return null;
         }
 
+        if (result.Result == ResultCode.NotPermitted && Tenant.IsConfined(pool, Access.Read))
+        {
+            throw VolumeTenant.Refusal($"volume {name} was not created in its namespace by this release");
+        }
+
         result.ThrowIfFailed($"read the header of volume {name}");
         Dictionary<string, byte[]> attributes = result.AttributesOf(0);
         return VolumeInfo.DecodeHeader(

@@ -104,7 +104,7 @@ public sealed partial class VolumeStore
             _authority,
             _time,
             LockTimes,
-            MirrorOwner != 0 ? MirrorOwner : (_client as JobClient)?.Owner ?? NewNumber(),
+            MirrorOwner != 0 ? MirrorOwner : (_client as JobClient)?.Owner ?? Tags.NewOwner(volume.Info),
             Waiting,
             evenIfAttached,
             cancellation

@@ -69,7 +69,7 @@ public sealed partial class VolumeStore
             // The header need not be read again afterwards: its replacement fails if it has changed meanwhile.
             while (id <= info.Snapshots.Newest)
             {
-                id = await Authority.CreateAsync(info.PoolId, (ulong)_random.NextInt64(1, long.MaxValue), cancellation);
+                id = await Tags.NewSnapshotAsync(info, cancellation);
             }
 
             var snapshot = new VolumeSnapshot(
@@ -140,6 +140,7 @@ public sealed partial class VolumeStore
     {
         VolumeName volume = info.Name;
         VolumeSnapshot snapshot = info.Snapshots.Find(wanted) ?? throw NoSnapshot(volume, wanted);
+        Tenant.RefuseOthersSnapshots(info, [snapshot]);
         GatewayWatch? gateways = null;
         for (; ; info = await RereadAsync(info, cancellation))
         {
@@ -401,27 +402,39 @@ public sealed partial class VolumeStore
     {
         PoolInfo pool = map.FindPool(info.PoolId)
             ?? throw new VolumeException(VolumeProblem.NotFound, $"the pool of volume {info.Name} is gone");
-        var seeds = new HashSet<uint>();
+        var seeds = new Dictionary<uint, long>(); // each PG with one of its objects
         for (long index = 0; index < info.ObjectCount && seeds.Count < pool.PgCount; index++)
         {
-            seeds.Add(ClusterMap.GroupOf(pool, Placement.HashName(info.DataObject(index))).Seed);
+            seeds.TryAdd(ClusterMap.GroupOf(pool, Placement.HashName(info.DataObject(index))).Seed, index);
         }
 
         var underWay = new Queue<Task>();
-        foreach (uint seed in seeds)
+        bool mayList = !Tenant.IsConfined(pool.Id, Access.Read);
+        foreach ((uint seed, long index) in seeds)
         {
             if (underWay.Count >= GroupsUnderWay)
             {
                 await underWay.Dequeue();
             }
 
-            underWay.Enqueue(_client.ListObjectsAsync(pool.Id, seed, null, 1, cancellation).AsTask());
+            underWay.Enqueue(
+                mayList
+                    ? _client.ListObjectsAsync(pool.Id, seed, null, 1, cancellation).AsTask()
+                    : ReachObjectAsync(info, index, cancellation)
+            );
         }
 
         while (underWay.TryDequeue(out Task? last))
         {
             await last;
         }
+    }
+
+    private async Task ReachObjectAsync(VolumeInfo info, long index, CancellationToken cancellation)
+    {
+        ObjectOperation look = new ObjectOperation().Add(OperationCode.AssertExists);
+        ResultCode result = await TryRunAsync(info.PoolId, info.DataObject(index), look, cancellation);
+        ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"reach the OSDs of volume {info.Name}");
     }
 
     internal async ValueTask<VolumeInfo> GetWholeAsync(VolumeName volume, CancellationToken cancellation)

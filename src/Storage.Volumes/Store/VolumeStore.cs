@@ -16,7 +16,7 @@ namespace Storage.Block;
 /// </summary>
 public sealed partial class VolumeStore
 {
-    internal const string Directory = "volume_directory";
+    internal const string Directory = VolumeObjects.Directory;
     internal const byte EntryVersion = 1;
     internal const int IdLength = 16;
     private readonly IObjectClient _client;
@@ -104,7 +104,7 @@ public sealed partial class VolumeStore
         PoolInfo pool = await FindPoolAsync(name, cancellation);
         var info = new VolumeInfo(
             name,
-            NewId(),
+            await Tags.NewIdAsync(pool.Id, name, cancellation),
             pool.Id,
             size,
             objectOrder,
@@ -255,7 +255,7 @@ public sealed partial class VolumeStore
         VolumeLock? exclusive =
             holder is null || name.Snapshot is not null
                 ? null
-                : new VolumeLock(_client, info, Authority, _time, NewNumber(), holder, LockTimes)
+                : new VolumeLock(_client, info, Authority, _time, Tags.NewOwner(info), holder, LockTimes)
                 {
                     CallGateway = CallGateway,
                 };
@@ -283,13 +283,7 @@ public sealed partial class VolumeStore
     )
     {
         PoolInfo info = await FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = await _client.ReadOmapAsync(
-            info.Id,
-            Directory,
-            $"list the volumes of pool {pool}",
-            cancellation,
-            prefix
-        );
+        List<KeyValuePair<string, byte[]>> entries = (await Tenant.ReadDirectoryAsync(info.Id, $"list the volumes of pool {pool}", prefix, cancellation)).Entries;
         // No volume's name begins with a dot: later releases may keep other things there.
         return [.. entries.Where(entry => !entry.Key.StartsWith('.')).Select(entry => new VolumeName(pool, entry.Key))];
     }
@@ -462,6 +456,7 @@ public sealed partial class VolumeStore
         if (newName.Namespace != name.Namespace)
         {
             await Namespaces.AddToNamespaceAsync(operation, info with { Name = newName }, cancellation);
+            await Release.BeforeLeavingAsync(volume, newName, cancellation);
         }
 
         operation

@@ -139,14 +139,13 @@ internal sealed class VolumeTrash(VolumeStore store)
     )
     {
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Client.ReadOmapPageAsync(
+        (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Tenant.ReadDirectoryAsync(
             info.Id,
-            VolumeStore.Directory,
             $"list the trash of pool {pool}",
             TrashedVolume.Keys,
+            cancellation,
             TrashedVolume.Keys + afterId,
-            most,
-            cancellation
+            most
         );
         return (entries.ConvertAll(entry => TrashedVolume.Decode(new VolumeName(pool, entry.Key), entry.Value)!), more);
     }
@@ -159,7 +158,7 @@ internal sealed class VolumeTrash(VolumeStore store)
     {
         PoolInfo pool = await store.FindPoolAsync(wanted, cancellation);
         var key = new VolumeName(wanted.Pool, TrashedVolume.Keys + wanted.Name);
-        return await store.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
+        return VolumeObjects.TryParseId(wanted.Name, out _) && await store.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
             ? [TrashedVolume.Decode(key, entry)!]
             : [.. (await ListTrashAsync(wanted.Pool, cancellation)).Where(volume => volume.Name == wanted)];
     }
@@ -291,6 +290,11 @@ internal sealed class VolumeTrash(VolumeStore store)
         )
         {
             await store.Namespaces.AddToNamespaceAsync(operation, info, cancellation);
+        }
+
+        if (from.Name.StartsWith(TrashedVolume.Keys, StringComparison.Ordinal))
+        {
+            await store.Release.BeforeLeavingAsync(volume, to, cancellation);
         }
 
         ResultCode result = await store.TryRunAsync(

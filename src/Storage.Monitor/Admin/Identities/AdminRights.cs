@@ -35,6 +35,7 @@ internal static class AdminRights
                 + $"It has '{rights}' (storage auth caps changes that)";
         }
 
+        var tenant = new NamespaceRights(rights, map);
         bool isAllowed = method switch
         {
             "MonStatus" => true,
@@ -59,13 +60,20 @@ internal static class AdminRights
                 && NodeProbeRequest.Parser.ParseFrom(request).Name == who.Name,
             "OsdCreate" or "OsdOut" or "OsdIn" or "OsdReweight" or "OsdPurge" or "OsdMove" or "OsdSetDevice" => operates
                 || rights.Role >= EntityRole.Node,
-            "PoolSnapshotCreate" => Writes(PoolSnapshotCreateRequest.Parser.ParseFrom(request).PoolId),
-            "PoolSnapshotPublish" => Writes(PoolSnapshotPublishRequest.Parser.ParseFrom(request).PoolId),
-            "PoolSnapshotRemove" => Writes(PoolSnapshotRemoveRequest.Parser.ParseFrom(request).PoolId),
+            "PoolSnapshotCreate" => PoolSnapshotCreateRequest.Parser.ParseFrom(request) is var create
+                && (Writes(create.PoolId) || tenant.Allow(create)),
+            "PoolSnapshotPublish" => PoolSnapshotPublishRequest.Parser.ParseFrom(request) is var publish
+                && (Writes(publish.PoolId) || tenant.Allow(publish)),
+            "PoolSnapshotRemove" => PoolSnapshotRemoveRequest.Parser.ParseFrom(request) is var remove
+                && (Writes(remove.PoolId) || tenant.Allow(remove)),
+            "NamespaceTagCreate" => NamespaceTagCreateRequest.Parser.ParseFrom(request) is var tag
+                && (Writes(tag.PoolId) || tenant.Allow(tag)),
+            // It can give a volume back to its namespace, so it takes rights to the data.
+            "VolumeRelease" => rights.IsAdmin || WritesData(VolumeReleaseRequest.Parser.ParseFrom(request).PoolId),
             "BlocklistAdd" => operates
                 || (
-                    BlocklistAddRequest.Parser.ParseFrom(request).Kind == BlocklistKind.LockOwner
-                    && map.Pools.Any(pool => Writes(pool.Id))
+                    BlocklistAddRequest.Parser.ParseFrom(request) is { Kind: BlocklistKind.LockOwner } fence
+                    && (map.Pools.Any(pool => Writes(pool.Id)) || tenant.Allow(fence))
                 ),
             _ => kind == AdminVerbKind.Query ? rights.Cluster != Access.None : operates,
         };
@@ -76,7 +84,9 @@ internal static class AdminRights
         // A key that is being replaced may have been stolen.
         bool IsNewestOf(string name) => name == who.Name && map.Security.Entities[name].Keys[0] == who.Key;
 
-        bool Writes(long id) => operates || (map.FindPool(id) is { } pool && rights.In(pool) == Access.All);
+        bool Writes(long id) => operates || WritesData(id);
+
+        bool WritesData(long id) => map.FindPool(id) is { } pool && rights.In(pool) == Access.All;
     }
 
     private static bool DecidesWhoReachesData(

@@ -21,6 +21,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
     /// <summary>Of the client that sent it.</summary>
     public ClientSession Session { get; private set; } = null!;
 
+    /// <summary>The client's rights, if they reach only namespaces of the pool; else null.</summary>
+    public TenantRights? Tenant { get; set; }
+
     public OperationId Id { get; private set; }
 
     public ushort Attempt { get; private set; }
@@ -134,6 +137,7 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
         Data.Buffer?.Release();
         Data = default;
         Session = null!;
+        Tenant = null;
         Connection = null!;
         Object = null!;
         Target = null!;

@@ -111,7 +111,7 @@ internal sealed class ClientReads
                     operation.Target,
                     read.Version,
                     in step,
-                    read.Reply
+                    read.Reply, operation.Tenant
                 ),
             };
             if (read.Reply.Length > OperationLimits.LongestAnswer)

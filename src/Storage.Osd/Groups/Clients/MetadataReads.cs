@@ -47,7 +47,8 @@ internal static class MetadataReads
         ObjectId id,
         PgVersion version,
         in OperationStep step,
-        WireWriter reply
+        WireWriter reply,
+        TenantRights? tenant
     )
     {
         bool exists = store.TryStat(collection, id, out long size);
@@ -97,7 +98,7 @@ internal static class MetadataReads
                 ListAttributes(store, collection, id, reply);
                 return ResultCode.Ok;
             case OperationCode.ListOmap:
-                return ListOmap(store, collection, id, in step, reply);
+                return ListOmap(store, collection, id, in step, reply, tenant);
             case OperationCode.ListExtents:
                 return ListExtents(store, collection, id, in step, reply);
             default:
@@ -165,7 +166,8 @@ internal static class MetadataReads
         CollectionId collection,
         ObjectId id,
         in OperationStep step,
-        WireWriter reply
+        WireWriter reply,
+        TenantRights? tenant
     )
     {
         if (step.Length < 1)
@@ -192,6 +194,11 @@ internal static class MetadataReads
                 {
                     storeHasMore = false;
                     break;
+                }
+
+                if (tenant is not null && DirectoryRules.IsHidden(key.Span, tenant))
+                {
+                    continue;
                 }
 
                 if (count >= step.Length || (count > 0 && reply.Length - start + key.Length + value.Length > ListBytes))
