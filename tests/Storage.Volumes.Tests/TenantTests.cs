@@ -332,7 +332,7 @@ public sealed class TenantTests
             VolumeStore second = _world.NewStore(removes);
             Volume volume = await first.OpenAsync(disk.Name);
             VolumeGateway gateway = first.Openers.CreateGateway("nbd", "192.0.2.1:10809");
-            await gateway.EnterAsync(volume, "192.0.2.2:1");
+            await gateway.EnterAsync(volume, new VolumeClient("192.0.2.2:1", []));
             VolumeException refusal = await VolumeWorld.RefusalAsync(async () => await second.RemoveAsync(disk.Name));
             Assert.Equal(VolumeProblem.InUse, refusal.Problem);
             await second.ResizeAsync(disk.Name, 2 * disk.Size);
