@@ -131,7 +131,8 @@ public sealed class MembershipSecurityTests(ClusterFixture shared)
             StringComparison.Ordinal
         );
 
-        Task<Tool.Result> DirectlyAsync(string command) => cluster.PlainAsync([.. command.Split(' '), "--data", tenant]);
+        Task<Tool.Result> DirectlyAsync(string command) =>
+            cluster.PlainAsync([.. command.Split(' '), "--data", tenant]);
 
         Task<Tool.Result> QemuAsync(string credentials, string export, string command) =>
             Tool.RunAsync(

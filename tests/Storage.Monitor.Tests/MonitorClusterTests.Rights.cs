@@ -13,7 +13,8 @@ public sealed partial class MonitorClusterTests
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
         + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList";
-    private const string Volumes = "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
+    private const string Volumes =
+        "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease";
     private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge OsdMove OsdSetDevice";
     private const string Changes =
@@ -105,10 +106,11 @@ public sealed partial class MonitorClusterTests
             "AuthRenew" => new AuthKeyRequest { Name = who.Name, PublicKey = key },
             "NodeProbe" => new NodeProbeRequest { Name = who.Name },
             "BlocklistAdd" => new BlocklistAddRequest { Kind = BlocklistKind.LockOwner },
-            "PoolSnapshotCreate" or "PoolSnapshotPublish" or "PoolSnapshotRemove" or "NamespaceTagCreate" or "VolumeRelease" => new PoolSnapshotPublishRequest
-            {
-                PoolId = 1,
-            },
+            "PoolSnapshotCreate"
+            or "PoolSnapshotPublish"
+            or "PoolSnapshotRemove"
+            or "NamespaceTagCreate"
+            or "VolumeRelease" => new PoolSnapshotPublishRequest { PoolId = 1 },
             _ => new ReadyRequest(),
         };
         Exception? failure = Record.Exception(() =>

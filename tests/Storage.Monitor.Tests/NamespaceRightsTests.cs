@@ -16,7 +16,14 @@ public sealed class NamespaceRightsTests
 
     public NamespaceRightsTests()
     {
-        Do(new PoolCreateRequest { Name = "vms", Application = "block", Confirmed = true });
+        Do(
+            new PoolCreateRequest
+            {
+                Name = "vms",
+                Application = "block",
+                Confirmed = true,
+            }
+        );
         (_own, _other) = (VolumeIn("acme"), VolumeIn("rival"));
     }
 
@@ -33,7 +40,9 @@ public sealed class NamespaceRightsTests
         Snapshot(_own);
         Do(new VolumeReleaseRequest { PoolId = Pool, Volume = _own });
         Do(new PoolRemoveRequest { Name = "vms", Confirmed = true });
-        Assert.DoesNotContain(_core.Map.Configuration.Keys, name => name.StartsWith("volumes/", StringComparison.Ordinal));
+        Assert.DoesNotContain(_core.Map.Configuration.Keys, name =>
+            name.StartsWith("volumes/", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
@@ -69,10 +78,26 @@ public sealed class NamespaceRightsTests
         Assert.True(May(publish));
         Assert.False(May(new PoolSnapshotPublishRequest { PoolId = Pool }));
         Assert.False(May(new PoolSnapshotPublishRequest { PoolId = Pool, Volumes = { _own, _other } }));
-        Do(new VolumeReleaseRequest { PoolId = Pool, Volume = _own, Snapshots = { snapshot } });
+        Do(
+            new VolumeReleaseRequest
+            {
+                PoolId = Pool,
+                Volume = _own,
+                Snapshots = { snapshot },
+            }
+        );
         Assert.False(May(publish));
         Assert.False(May(Removal(_own + 2, snapshot)));
-        Assert.False(May(new VolumeReleaseRequest { PoolId = Pool, Volume = _own, IsRemoved = true }));
+        Assert.False(
+            May(
+                new VolumeReleaseRequest
+                {
+                    PoolId = Pool,
+                    Volume = _own,
+                    IsRemoved = true,
+                }
+            )
+        );
     }
 
     [Fact]
@@ -97,7 +122,9 @@ public sealed class NamespaceRightsTests
     [Fact]
     public void ATenantTakesOnlySoManySnapshots()
     {
-        string? all = VolumeTenants.FormatSnapshots(Enumerable.Range(1, VolumeTenants.MostSnapshots).Select(id => (ulong)id));
+        string? all = VolumeTenants.FormatSnapshots(
+            Enumerable.Range(1, VolumeTenants.MostSnapshots).Select(id => (ulong)id)
+        );
         _core.Change(draft => draft.SetConfiguration(VolumeTenants.SnapshotsKey(VolumeTenants.TagOf(_own)), all));
         var request = new PoolSnapshotCreateRequest { PoolId = Pool, RequestId = _own + 1 };
         Assert.Equal(RefusalReason.LimitReached, _core.Admin("PoolSnapshotCreate", request).Refusal.Reason);
@@ -107,10 +134,24 @@ public sealed class NamespaceRightsTests
     private static string MethodOf(IMessage request) => request.Descriptor.Name[..^"Request".Length];
 
     private static PoolSnapshotRemoveRequest Removal(ulong volume, params ulong[] snapshots) =>
-        new() { PoolId = Pool, Volumes = { volume }, Snapshots = { snapshots } };
+        new()
+        {
+            PoolId = Pool,
+            Volumes = { volume },
+            Snapshots = { snapshots },
+        };
 
-    private static BlocklistAddRequest Fence(ulong owner, BlocklistKind kind = BlocklistKind.LockOwner, uint seconds = 60) =>
-        new() { ClientId = $"client.{owner:x}", Kind = kind, DurationSeconds = seconds };
+    private static BlocklistAddRequest Fence(
+        ulong owner,
+        BlocklistKind kind = BlocklistKind.LockOwner,
+        uint seconds = 60
+    ) =>
+        new()
+        {
+            ClientId = $"client.{owner:x}",
+            Kind = kind,
+            DurationSeconds = seconds,
+        };
 
     private bool May(IMessage request)
     {
@@ -123,7 +164,13 @@ public sealed class NamespaceRightsTests
                 Security = _core.Map.Security.With(tenant).ChangesSince(_core.Map.Security),
             }
         );
-        return AdminRights.Judge(new Principal("x", "key"), map, MethodOf(request), AdminVerbKind.Change, request.ToByteArray())
+        return AdminRights.Judge(
+            new Principal("x", "key"),
+            map,
+            MethodOf(request),
+            AdminVerbKind.Change,
+            request.ToByteArray()
+        )
             is null;
     }
 

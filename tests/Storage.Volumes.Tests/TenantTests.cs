@@ -62,7 +62,9 @@ public sealed class TenantTests
             string[] closed =
             [
                 .. others.SelectMany(one => (string[])[one.HeaderObject, one.DataObject(0), ObjectMap.NameOf(one.Id)]),
-                .. "directory jobs activity guarantees surplus probe.0 opened.nbd".Split(' ').Select(n => "volume_" + n),
+                .. "directory jobs activity guarantees surplus probe.0 opened.nbd"
+                    .Split(' ')
+                    .Select(n => "volume_" + n),
                 GatewayLife.ObjectOf("identity:rival/nbd"),
                 "volume_opened.identity:acme2/nbd",
                 "usage_ledger",
@@ -126,7 +128,12 @@ public sealed class TenantTests
             }
 
             VolumeNamespace limits = await Acme.Namespaces.GetNamespaceAsync("pool", "acme", default);
-            var trashed = new TrashedVolume(Name("rival/x"), own.Id, DateTimeOffset.UnixEpoch, DateTimeOffset.UnixEpoch);
+            var trashed = new TrashedVolume(
+                Name("rival/x"),
+                own.Id,
+                DateTimeOffset.UnixEpoch,
+                DateTimeOffset.UnixEpoch
+            );
             Assert.True(await MayReplaceAsync("acme/second", [], VolumeStore.EncodeEntry(own.Id)));
             Assert.False(await MayReplaceAsync("acme/x", [], VolumeStore.EncodeEntry(other.Id)));
             Assert.False(await MayReplaceAsync("acme/x/y", [], VolumeStore.EncodeEntry(own.Id)));
@@ -135,7 +142,9 @@ public sealed class TenantTests
             Assert.False(await MayReplaceAsync(".group/acme/g", [], [1]));
             Assert.False(await MayReplaceAsync(trashed.Key.Name, [], trashed.Encode()));
             Assert.False(await MayReplaceAsync(".kept/" + own.Id, [], [1, .. "rival/x"u8]));
-            Assert.False(await MayReplaceAsync(limits.Key, limits.Encode(), (limits with { MostBytes = null }).Encode()));
+            Assert.False(
+                await MayReplaceAsync(limits.Key, limits.Encode(), (limits with { MostBytes = null }).Encode())
+            );
             Assert.False(await MayReplaceAsync(limits.Key, limits.Encode(), null));
 
             // A volume without a tag is listed, and says why it cannot be opened.
@@ -193,8 +202,61 @@ public sealed class TenantTests
             foreach (string address in (string[])["", "192.0.2.1:10809"])
             {
                 byte[] life = new GatewayLife(1, 1, 1, address).Encode();
-                ObjectOperation beat = new ObjectOperation().Add(OperationCode.SetOmap, 0, 0, GatewayLife.KeyOf(1), life);
+                ObjectOperation beat = new ObjectOperation().Add(
+                    OperationCode.SetOmap,
+                    0,
+                    0,
+                    GatewayLife.KeyOf(1),
+                    life
+                );
                 Assert.Equal(address.Length == 0, await MayAsync(Acme, "volume_gateway.identity:acme/nbd", beat));
+            }
+        });
+
+    [Fact]
+    public void OsdsSurviveRecordsThatAreCutOffOrDamaged() =>
+        _world.Run(async () =>
+        {
+            VolumeInfo own = await CreateAsync(Acme, "acme/disk", 1);
+            VolumeInfo at = await Acme.CreateSnapshotAsync(Name("acme/disk@s"));
+            var trashed = new TrashedVolume(own.Name, own.Id, DateTimeOffset.UnixEpoch, DateTimeOffset.UnixEpoch);
+            var opener = new VolumeOpener("nbd", 1, 2, 0, 3, true, 0, []);
+            (string Object, string Key, byte[] Value)[] records =
+            [
+                (own.HeaderObject, "snapshots", at.Snapshots.Encode()),
+                (own.HeaderObject, "parent", VolumeParent.Encode(new(own.PoolId, own.Id, at.Snapshot!.Id, 1))),
+                (own.HeaderObject, "openers", VolumeOpeners.None.With(opener).Packed),
+                (own.HeaderObject, "lock", new VolumeLockRecord(Acme.Tags.NewOwner(own), 1, 1, "x").Encode()),
+                (VolumeStore.Directory, trashed.Key.Name, trashed.Encode()),
+                (VolumeStore.Directory, ".creating/acme/x@" + own.Id, [1, 0]),
+                ("volume_gateway.identity:acme/nbd", GatewayLife.NameOf(1), new GatewayLife(1, 1, 1, "").Encode()),
+            ];
+            var random = new Random(3);
+            foreach ((string name, string text, byte[] value) in records)
+            {
+                byte[] key = Encoding.UTF8.GetBytes(text);
+                (OperationCode compare, OperationCode set) =
+                    name == own.HeaderObject
+                        ? (OperationCode.CompareAttribute, OperationCode.SetAttribute)
+                        : (OperationCode.CompareOmap, OperationCode.SetOmap);
+                Assert.True(await MayAsync(Acme, name, new ObjectOperation().Add(set, key: key, value: value)), text);
+                int refused = 0;
+                for (int round = 0; round < 150; round++)
+                {
+                    ObjectOperation operation = new ObjectOperation()
+                        .Add(compare, key: key, value: Damage(value))
+                        .Add(set, key: round % 4 == 0 ? Damage(key) : key, value: Damage(value));
+                    refused += await MayAsync(Acme, name, operation) ? 0 : 1;
+                }
+
+                Assert.NotEqual(0, refused);
+            }
+
+            byte[] Damage(byte[] whole)
+            {
+                byte[] damaged = whole[..(random.Next(2) == 0 ? whole.Length : random.Next(1, whole.Length))];
+                damaged[random.Next(damaged.Length)] = (byte)random.Next(256);
+                return damaged;
             }
         });
 
@@ -221,7 +283,11 @@ public sealed class TenantTests
         {
             VolumeInfo own = await CreateAsync(Acme, "acme/disk", 1);
             byte[] header = (own with { CreatedUnixMilliseconds = long.MaxValue }).EncodeHeader();
-            await MayAsync(Acme, own.HeaderObject, new ObjectOperation().AddAttribute(OperationCode.SetAttribute, "volume", header));
+            await MayAsync(
+                Acme,
+                own.HeaderObject,
+                new ObjectOperation().AddAttribute(OperationCode.SetAttribute, "volume", header)
+            );
             Assert.NotNull((await Admin.Listing.ReadAsync("pool", "", default)).Single().Damage);
             Assert.Equal([1, 0], (await Admin.Namespaces.ListNamespacesAsync("pool")).Select(one => one.Volumes));
         });
@@ -242,7 +308,8 @@ public sealed class TenantTests
                     .Add(OperationCode.CompareOmap, key: "acme/alias"u8)
                     .Add(OperationCode.SetOmap, key: "acme/alias"u8, value: VolumeStore.EncodeEntry(disk.Id));
                 Assert.True(await MayAsync(Acme, VolumeStore.Directory, alias));
-                TrashedVolume? trashed = how == "restore" ? await Acme.Trash.TrashAsync(disk.Name, TimeSpan.Zero) : null;
+                TrashedVolume? trashed =
+                    how == "restore" ? await Acme.Trash.TrashAsync(disk.Name, TimeSpan.Zero) : null;
                 try
                 {
                     await LeaveAsync(_world.NewStore("admin", steps: steps));

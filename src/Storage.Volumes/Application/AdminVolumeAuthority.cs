@@ -63,7 +63,11 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
         try
         {
             return new Epoch(
-                (await admin().NamespaceTagCreateAsync(request, cancellationToken: cancellation).ConfigureAwait(false)).Epoch
+                (
+                    await admin()
+                        .NamespaceTagCreateAsync(request, cancellationToken: cancellation)
+                        .ConfigureAwait(false)
+                ).Epoch
             );
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
@@ -79,7 +83,12 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
         CancellationToken cancellation
     )
     {
-        var request = new VolumeReleaseRequest { PoolId = pool, Volume = volume, Snapshots = { snapshots } };
+        var request = new VolumeReleaseRequest
+        {
+            PoolId = pool,
+            Volume = volume,
+            Snapshots = { snapshots },
+        };
         return new Epoch(
             (await admin().VolumeReleaseAsync(request, cancellationToken: cancellation).ConfigureAwait(false)).Epoch
         );
@@ -87,7 +96,12 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
 
     public async ValueTask ForgetAsync(long pool, ulong volume, CancellationToken cancellation)
     {
-        var request = new VolumeReleaseRequest { PoolId = pool, Volume = volume, IsRemoved = true };
+        var request = new VolumeReleaseRequest
+        {
+            PoolId = pool,
+            Volume = volume,
+            IsRemoved = true,
+        };
         await admin().VolumeReleaseAsync(request, cancellationToken: cancellation).ConfigureAwait(false);
     }
 

@@ -69,7 +69,10 @@ internal static class VolumeContent
             }
         }
         catch (Exception exception)
-            when (exception is NotSupportedException or ObjectOperationException { Result: ResultCode.NotSupported or ResultCode.NotPermitted })
+            when (exception
+                    is NotSupportedException
+                        or ObjectOperationException { Result: ResultCode.NotSupported or ResultCode.NotPermitted }
+            )
         {
             return null;
         }

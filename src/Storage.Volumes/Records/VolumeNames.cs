@@ -115,7 +115,9 @@ internal sealed class VolumeNames(VolumeStore store)
     {
         var names = new Dictionary<string, (VolumeName, bool)>(StringComparer.Ordinal);
         foreach (
-            (string key, byte[] value) in (await store.Tenant.ReadDirectoryAsync(pool, $"list the volumes of pool {poolName}", "", cancellation)).Entries
+            (string key, byte[] value) in (
+                await store.Tenant.ReadDirectoryAsync(pool, $"list the volumes of pool {poolName}", "", cancellation)
+            ).Entries
         )
         {
             if (Decode(new VolumeName(poolName, key), value) is { } found)

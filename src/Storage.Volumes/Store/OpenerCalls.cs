@@ -55,19 +55,21 @@ internal sealed class OpenerCalls(VolumeStore store)
         {
             try
             {
-            await GatewayRequests.AddAsync(
-                store.Client,
-                info.PoolId,
-                opener.Gateway,
-                GatewayRequest.Look,
-                info.Id,
-                cancellation
-            );
+                await GatewayRequests.AddAsync(
+                    store.Client,
+                    info.PoolId,
+                    opener.Gateway,
+                    GatewayRequest.Look,
+                    info.Id,
+                    cancellation
+                );
             }
             catch (ObjectOperationException e) when (e.Result == ResultCode.NotPermitted)
             {
                 // An identity with namespaces only may ask nothing of the cluster's gateways. The change is made.
-                store.Waiting?.Invoke($"gateway {opener.Gateway} was not told: its clients see the change when they reconnect");
+                store.Waiting?.Invoke(
+                    $"gateway {opener.Gateway} was not told: its clients see the change when they reconnect"
+                );
             }
         }
     }

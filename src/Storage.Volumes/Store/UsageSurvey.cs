@@ -87,9 +87,10 @@ internal sealed class UsageSurvey(VolumeStore store)
     {
         var counts = new Dictionary<ulong, Count>();
         var reader = new UsageReader(store.Client, pool, sum => Add(counts, sum));
-        IEnumerable<VolumeRange> ranges = volumes is null || (volumes.Count > VolumesAskedAlone && !store.Tenant.IsConfined(pool.Id, Access.Read))
-            ? [VolumeRange.All]
-            : volumes.Select(NumberOf).Distinct().Select(volume => new VolumeRange(volume, volume));
+        IEnumerable<VolumeRange> ranges =
+            volumes is null || (volumes.Count > VolumesAskedAlone && !store.Tenant.IsConfined(pool.Id, Access.Read))
+                ? [VolumeRange.All]
+                : volumes.Select(NumberOf).Distinct().Select(volume => new VolumeRange(volume, volume));
         foreach (VolumeRange range in ranges)
         {
             if (!await reader.ReadAsync(range, cancellation))

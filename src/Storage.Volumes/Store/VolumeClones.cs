@@ -233,7 +233,12 @@ internal sealed class VolumeClones(VolumeStore store)
             }
 
             // A clone is younger than its parent's snapshot. Headers that say otherwise could lead in a circle.
-            if (!parent.IsOwnCopy && info.Parent is { } next && next.PoolId == parent.PoolId && next.SnapshotId >= parent.SnapshotId)
+            if (
+                !parent.IsOwnCopy
+                && info.Parent is { } next
+                && next.PoolId == parent.PoolId
+                && next.SnapshotId >= parent.SnapshotId
+            )
             {
                 throw new VolumeException(VolumeProblem.Invalid, $"volume {name} is older than its parent");
             }

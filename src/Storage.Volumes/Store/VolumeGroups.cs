@@ -73,7 +73,14 @@ internal sealed class VolumeGroups(VolumeStore store)
     )
     {
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = (await store.Tenant.ReadDirectoryAsync(info.Id, $"list the groups of pool {pool}", VolumeGroup.Keys, cancellation)).Entries;
+        List<KeyValuePair<string, byte[]>> entries = (
+            await store.Tenant.ReadDirectoryAsync(
+                info.Id,
+                $"list the groups of pool {pool}",
+                VolumeGroup.Keys,
+                cancellation
+            )
+        ).Entries;
         return
         [
             .. entries.Select(entry =>

@@ -101,7 +101,8 @@ internal sealed class VolumeListing(VolumeStore store)
         {
             return e.Problem == VolumeProblem.Removing ? new ListedVolume(name, null) : null;
         }
-        catch (Exception e) when (e is MalformedDataException or ObjectOperationException { Result: ResultCode.NotPermitted })
+        catch (Exception e)
+            when (e is MalformedDataException or ObjectOperationException { Result: ResultCode.NotPermitted })
         {
             return new ListedVolume(name, null, e.Message);
         }

@@ -107,7 +107,14 @@ internal sealed class VolumeNamespaces(VolumeStore store)
         PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         var usages = new List<NamespaceUsage>();
         foreach (
-            (string key, byte[] value) in (await store.Tenant.ReadDirectoryAsync(info.Id, $"list the namespaces of pool {pool}", VolumeNamespace.Keys, cancellation)).Entries
+            (string key, byte[] value) in (
+                await store.Tenant.ReadDirectoryAsync(
+                    info.Id,
+                    $"list the namespaces of pool {pool}",
+                    VolumeNamespace.Keys,
+                    cancellation
+                )
+            ).Entries
         )
         {
             usages.Add(await MeasureAsync(VolumeNamespace.Decode(pool, key, value), cancellation));

@@ -283,7 +283,9 @@ public sealed partial class VolumeStore
     )
     {
         PoolInfo info = await FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = (await Tenant.ReadDirectoryAsync(info.Id, $"list the volumes of pool {pool}", prefix, cancellation)).Entries;
+        List<KeyValuePair<string, byte[]>> entries = (
+            await Tenant.ReadDirectoryAsync(info.Id, $"list the volumes of pool {pool}", prefix, cancellation)
+        ).Entries;
         // No volume's name begins with a dot: later releases may keep other things there.
         return [.. entries.Where(entry => !entry.Key.StartsWith('.')).Select(entry => new VolumeName(pool, entry.Key))];
     }

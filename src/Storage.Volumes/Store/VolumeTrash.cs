@@ -158,7 +158,9 @@ internal sealed class VolumeTrash(VolumeStore store)
     {
         PoolInfo pool = await store.FindPoolAsync(wanted, cancellation);
         var key = new VolumeName(wanted.Pool, TrashedVolume.Keys + wanted.Name);
-        return VolumeObjects.TryParseId(wanted.Name, out _) && await store.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
+        return
+            VolumeObjects.TryParseId(wanted.Name, out _)
+            && await store.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
             ? [TrashedVolume.Decode(key, entry)!]
             : [.. (await ListTrashAsync(wanted.Pool, cancellation)).Where(volume => volume.Name == wanted)];
     }

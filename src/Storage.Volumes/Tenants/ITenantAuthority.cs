@@ -14,7 +14,12 @@ internal interface ITenantAuthority
 
     /// <summary>Takes a volume and some of its snapshots away from the namespace whose tag it has.</summary>
     /// <returns>Epoch of a map that says so.</returns>
-    ValueTask<Epoch> ReleaseAsync(long pool, ulong volume, IEnumerable<ulong> snapshots, CancellationToken cancellation);
+    ValueTask<Epoch> ReleaseAsync(
+        long pool,
+        ulong volume,
+        IEnumerable<ulong> snapshots,
+        CancellationToken cancellation
+    );
 
     /// <summary>Takes a released volume that is gone off the map.</summary>
     ValueTask ForgetAsync(long pool, ulong volume, CancellationToken cancellation);

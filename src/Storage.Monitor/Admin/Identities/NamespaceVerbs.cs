@@ -18,7 +18,7 @@ internal sealed class NamespaceVerbs(MapLeader leader, Random random)
         verbs.Change<VolumeReleaseRequest>("VolumeRelease", Release);
     }
 
-    /// <summary>Notes that a new snapshot belongs to the namespace whose tag the request's number has, if any.</summary>
+    /// <summary>Notes that a new snapshot belongs to the namespace whose tag the request has, if any.</summary>
     /// <returns>False if that namespace has <see cref="VolumeTenants.MostSnapshots"/> already.</returns>
     public static bool TryAddSnapshot(MapDraft draft, long pool, ulong request, ulong snapshot)
     {

@@ -111,7 +111,8 @@ internal sealed class ClientReads
                     operation.Target,
                     read.Version,
                     in step,
-                    read.Reply, operation.Tenant
+                    read.Reply,
+                    operation.Tenant
                 ),
             };
             if (read.Reply.Length > OperationLimits.LongestAnswer)
