@@ -116,6 +116,7 @@ public sealed class VolumeInterruptionTests
             await WriteAsync(store, 0, 9);
             for (int steps = 0; (await store.GetAsync(s_disk)).IsIdle; steps++)
             {
+                await store.BreakLockAsync(s_disk); // so that each try begins alike, and gets one step further
                 await Assert.ThrowsAnyAsync<Exception>(() => NewStore(steps).RollBackAsync(s_snapshot).AsTask());
             }
 

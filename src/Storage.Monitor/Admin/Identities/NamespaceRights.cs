@@ -1,3 +1,4 @@
+using Google.Protobuf.Collections;
 using Storage.Cluster;
 using Storage.Rpc.Admin;
 using PoolInfo = Storage.Cluster.PoolInfo;
@@ -58,7 +59,7 @@ internal sealed class NamespaceRights(Capabilities rights, ClusterMap map)
     }
 
     // No volumes, or too many, would stand for the whole pool.
-    private bool AreOwn(long pool, IReadOnlyCollection<ulong> volumes) =>
+    private bool AreOwn(long pool, RepeatedField<ulong> volumes) =>
         volumes.Count is > 0 and <= VolumeBarriers.MostVolumes
         && volumes.All(volume => map.Tenants.OwnerOf(pool, volume) is not null && FindWritable(volume) is not null);
 
