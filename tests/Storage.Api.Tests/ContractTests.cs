@@ -1,4 +1,5 @@
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
@@ -51,6 +52,31 @@ public sealed partial class ContractTests(ApiFixture api) : IClassFixture<ApiFix
             method.Descriptor.InputType.FindFieldByName("page_token") is null
             != method.Descriptor.OutputType.FindFieldByName("next_page_token") is null
         );
+
+    [Fact]
+    public void TheManualHasEveryRouteAndCode()
+    {
+        string[][] rows =
+        [
+            .. File.ReadLines(Path.Combine(Path.GetDirectoryName(ThisFile())!, "../../docs/api.md"))
+                .Select(line => line.Split(" | ")),
+        ];
+        IEnumerable<string> routes =
+            from row in rows.Where(row => row.Length == 3)
+            from noun in Quoted(row[0])
+            from verb in Quoted(row[1])
+            where noun.EndsWith('/') && noun[0] != '/'
+            select $"/v1/{noun}{verb}";
+        Assert.Equal(ApiContract.Methods.Select(method => method.Route).Order(), routes.Order());
+        Assert.All(Enum.GetValues<Services.ErrorCode>(), code =>
+            Assert.Contains(
+                [$"| `{ApiErrors.NameOf(code)}`", $"{(int)ApiErrors.StatusOf(code).Grpc}", $"{ApiErrors.StatusOf(code).Http}"],
+                rows.Select(row => row.Take(3).ToArray())
+            )
+        );
+
+        static IEnumerable<string> Quoted(string cell) => cell.Split('`').Where((_, index) => index % 2 == 1);
+    }
 
     [Fact]
     public async Task TheOpenApiDocumentHasEveryRouteAndEverySchemaThatItNames()
@@ -145,6 +171,8 @@ public sealed partial class ContractTests(ApiFixture api) : IClassFixture<ApiFix
             (_, "id") => "0123456789abcdef",
             _ => null,
         };
+
+    private static string ThisFile([CallerFilePath] string path = "") => path;
 
     private static IList<FieldDescriptor> Fields(MessageDescriptor type) => type.Fields.InDeclarationOrder();
 
