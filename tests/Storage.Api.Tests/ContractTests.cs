@@ -70,7 +70,11 @@ public sealed partial class ContractTests(ApiFixture api) : IClassFixture<ApiFix
         Assert.Equal(ApiContract.Methods.Select(method => method.Route).Order(), routes.Order());
         Assert.All(Enum.GetValues<Services.ErrorCode>(), code =>
             Assert.Contains(
-                [$"| `{ApiErrors.NameOf(code)}`", $"{(int)ApiErrors.StatusOf(code).Grpc}", $"{ApiErrors.StatusOf(code).Http}"],
+                [
+                    $"| `{ApiErrors.NameOf(code)}`",
+                    $"{(int)ApiErrors.StatusOf(code).Grpc}",
+                    $"{ApiErrors.StatusOf(code).Http}",
+                ],
                 rows.Select(row => row.Take(3).ToArray())
             )
         );
@@ -143,11 +147,13 @@ public sealed partial class ContractTests(ApiFixture api) : IClassFixture<ApiFix
                 (ApiFixture.CallerHeader, caller)
             );
 
-            // A list may be empty instead, and what is looked up by its id is simply not found.
+            // A list may be empty instead, and a job or a backup target of others is simply not found.
             bool showsNothing = answer.Code switch
             {
                 "OK" => method.IsRead && answer.Json.AsObject().All(one => one.Value?.ToJsonString() is "[]" or "\"\""),
-                "NOT_FOUND" => fields.ContainsKey("id"),
+                "NOT_FOUND" => fields.ContainsKey("id")
+                    || method.Route.StartsWith("/v1/backups/", StringComparison.Ordinal)
+                    || method.Name == "ImportVolume",
                 _ => answer.Code is "NOT_PERMITTED" or "INVALID",
             };
             if (!showsNothing || changes > 0)

@@ -30,7 +30,15 @@ public sealed class ApiTests(ClusterFixture shared)
         string tenant = Path.Combine(cluster.Data, "tenant");
         await cluster.OkAsync("cluster", "secure", "--recovery-file", Path.Combine(cluster.Data, "recovery.pem"));
         await cluster.OkAsync("volume", "namespace", "create", "volumes/acme");
-        await cluster.OkAsync("auth", "create", "tenant", "--allow", "volumes rw pool=volumes namespace=acme", "--out", tenant);
+        await cluster.OkAsync(
+            "auth",
+            "create",
+            "tenant",
+            "--allow",
+            "volumes rw pool=volumes namespace=acme",
+            "--out",
+            tenant
+        );
         JsonElement endpoints = await AddTargetAsync(cluster.Data, "--allow", "volumes/acme");
         string api = Text(endpoints, "api");
         string[] anonymous = ["--cacert", $"{tenant}/ca-cert.pem"];
@@ -40,7 +48,12 @@ public sealed class ApiTests(ClusterFixture shared)
         await ExpectAsync("UNAUTHENTICATED", api, anonymous);
         await ExpectAsync("UNAUTHENTICATED", api.Replace("https:", "http:", StringComparison.Ordinal));
         await ExpectAsync("objectSize", "http://localhost", "--unix-socket", Text(endpoints, "api_socket"));
-        await ExpectAsync("objectSize", "http://localhost", "--unix-socket", Path.Combine(cluster.Data, "s3.0/api.sock"));
+        await ExpectAsync(
+            "objectSize",
+            "http://localhost",
+            "--unix-socket",
+            Path.Combine(cluster.Data, "s3.0/api.sock")
+        );
         (
             await Tool.RunAsync(
                 CrashOf(cluster.Data),
