@@ -10,8 +10,9 @@ namespace Storage.Hosting;
 
 /// <summary>
 /// Where a daemon serves HTTP. A monitor has the port five above its admin API's, a node's other daemons the one a
-/// hundred above their own, and its gateways' API the one two hundred above. Others take a free one, and keep it over
-/// restarts, because ports near theirs may be meant for something else.
+/// hundred above their own. A node's gateways serve the API just below those, which is within the range that firewalls
+/// have opened. Others take a free port, and keep it over restarts, because ports near theirs may be meant for
+/// something else.
 /// </summary>
 /// <param name="Socket">Bound.</param>
 /// <param name="Address">What others are told.</param>
@@ -21,7 +22,7 @@ internal sealed record WebPort(Socket Socket, IPEndPoint Address)
     public const string Off = "off";
 
     private static readonly Use s_web = new("web", 100, "metrics are", "--web-listen");
-    private static readonly Use s_api = new("api", 200, "the API is", "--api-listen");
+    private static readonly Use s_api = new("api", 98, "the API is", "--api-listen");
 
     /// <summary>The address that the daemon of a folder had last.</summary>
     public static IPEndPoint? Last(string? folder) => Last(s_web, folder);

@@ -30,7 +30,7 @@ internal static class DaemonOptions
         new("--api-listen")
         {
             Description =
-                "Where the API is served; off for nowhere. Default: on a node 200 above the gateway's port, else a "
+                "Where the API is served; off for nowhere. Default: on a node 98 above the gateway's port, else a "
                 + "free one, which 'storage endpoints' names.",
             HelpName = "HOST:PORT",
         };
