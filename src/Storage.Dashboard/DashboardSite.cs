@@ -12,7 +12,7 @@ namespace Storage.Dashboard;
 
 /// <summary>
 /// The dashboard. Each page is rendered here, whole, and a browser that wants it live asks again: a monitor holds
-/// nothing for an open tab. Changes are commands (<see cref="Change"/>).
+/// nothing for an open tab. Each change is a <see cref="Button"/>.
 /// </summary>
 /// <param name="view">The monitor.</param>
 /// <param name="describe">What a command's help says that it does.</param>
@@ -28,6 +28,8 @@ internal sealed class DashboardSite(ClusterObserver view, Func<string[], string>
         ["/pg"] = typeof(GroupPage),
         ["/volumes"] = typeof(VolumeList),
         ["/volume"] = typeof(VolumePage),
+        ["/jobs"] = typeof(JobList),
+        ["/api"] = typeof(ApiPage),
         ["/buckets"] = typeof(Buckets),
         ["/bucket"] = typeof(BucketPage),
         ["/users"] = typeof(Users),
@@ -39,7 +41,7 @@ internal sealed class DashboardSite(ClusterObserver view, Func<string[], string>
     };
 
     private readonly Logins _logins = new(view);
-    private readonly Jobs _jobs = new(view);
+    private readonly ChangeRunner _runner = new(view);
 
     public async Task ServeAsync(HttpContext call)
     {
@@ -50,7 +52,7 @@ internal sealed class DashboardSite(ClusterObserver view, Func<string[], string>
         try
         {
             visit = visit with { User = _logins.Find(call) };
-            await RouteAsync(visit = visit with { Job = _jobs.Find(visit["job"], visit.User) });
+            await RouteAsync(visit = visit with { Run = _runner.Find(visit["job"], visit.User) });
         }
         catch (Exception e)
             when (e is OperationCanceledException or InvalidDataException || Failures.Describe(e) is not null)
@@ -146,10 +148,10 @@ internal sealed class DashboardSite(ClusterObserver view, Func<string[], string>
             ),
             ("POST", "/logout") => LogOutAsync(visit),
             ("POST", "/change") => ChangeAsync(visit),
-            ("GET", "/object") => new Transfers(visit, _jobs).SendObjectAsync(),
-            ("PUT", "/object") => new Transfers(visit, _jobs).TakeObjectAsync(),
-            ("GET", "/image") => new Transfers(visit, _jobs).SendImageAsync(),
-            ("PUT", "/image") => new Transfers(visit, _jobs).TakeImageAsync(),
+            ("GET", "/object") => new Transfers(visit, _runner).SendObjectAsync(),
+            ("PUT", "/object") => new Transfers(visit, _runner).TakeObjectAsync(),
+            ("GET", "/image") => new Transfers(visit, _runner).SendImageAsync(),
+            ("PUT", "/image") => new Transfers(visit, _runner).TakeImageAsync(),
             ("GET", { } path) when s_pages.TryGetValue(path, out Type? page) => RenderAsync(visit, page),
             _ => throw new FileNotFoundException("there is no such page."),
         };
@@ -185,17 +187,19 @@ internal sealed class DashboardSite(ClusterObserver view, Func<string[], string>
     private async Task ChangeAsync(Visit visit)
     {
         IFormCollection form = await visit.Call.Request.ReadFormAsync();
-        var job = new Job(visit.User!, Change.Of(form, view.TakesFaults), BackOf(form));
-        if (job.Change.WantsConfirmation)
+        var run = new ChangeRun(view, visit.User!, Change.Of(form, view.TakesFaults), BackOf(form));
+        var button = Button.Find(form["verb"].ToString(), view.TakesFaults);
+        if (run.Change.WantsConfirmation)
         {
-            job.User.Require(job.Change, view.Map); // nobody is asked to confirm what would be refused
-            await RenderAsync(visit with { Job = job, Message = describe(job.Change.Verb) }, typeof(Confirmation));
+            run.User.Require(run.Change, view.Map); // nobody is asked to confirm what would be refused
+            string warning = button.Warning ?? describe(run.Change.Verb);
+            await RenderAsync(visit with { Run = run, Message = warning }, typeof(Confirmation));
             return;
         }
 
         // Most are over at once; of the others the page shows what they print.
-        await _jobs.StartAsync(job, null, null, visit.Patience, CancellationToken.None);
-        await Task.WhenAny(job.Ended, Task.Delay(TimeSpan.FromSeconds(2)));
-        visit.Call.Response.Redirect(QueryHelpers.AddQueryString(job.Back, "job", job.Id));
+        await _runner.StartAsync(run, button.Kind, button.Work, visit.Patience);
+        await Task.WhenAny(run.Ended, Task.Delay(TimeSpan.FromSeconds(2)));
+        visit.Call.Response.Redirect(QueryHelpers.AddQueryString(run.Back, "job", run.Id));
     }
 }

@@ -70,5 +70,5 @@ internal sealed class Logins(ClusterObserver view)
     private static string TokenOf(HttpContext call) => call.Request.Cookies[CookieOf(call)] ?? "";
 
     private Visitor? Judge(Principal? who) =>
-        who?.RightsIn(view.Map) is { Cluster: not Access.None } rights ? new Visitor(who.Name, rights) : null;
+        who?.RightsIn(view.Map) is { Cluster: not Access.None } rights ? new Visitor(who, rights) : null;
 }

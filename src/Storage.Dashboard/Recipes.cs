@@ -1,10 +1,12 @@
 using Storage.Cluster;
 using Storage.Hosting.Configuration;
 using Storage.Local;
+using Storage.Nodes.Administration;
+using Storage.Security;
 
 namespace Storage.Dashboard;
 
-/// <summary>Lines by which programs reach a volume or a bucket; a node's gateways want TLS.</summary>
+/// <summary>Lines by which programs reach a volume, a bucket or the API; a node's gateways want TLS.</summary>
 internal static class Recipes
 {
     public static (string Program, string Lines)[] ForVolume(Visit visit, string volume)
@@ -34,6 +36,27 @@ internal static class Recipes
                     + "reconnect-delay=300 -device virtio-blk-pci,drive=disk1,werror=stop,rerror=stop'"
             ),
         ];
+    }
+
+    public static IEnumerable<(string Task, string Lines)> ForApi(Visit visit)
+    {
+        string url = GatewayEndpoints.ApiUrlOf(visit.Cluster) ?? "https://GATEWAY:API_PORT";
+        string curl = url.StartsWith("https:", StringComparison.Ordinal)
+            ? $"curl --cacert {IdentityFolder.TrustName} --cert {IdentityFolder.IdentityName}"
+            : "curl";
+        yield return ("List volumes", $"{curl} {url}/v1/volumes/list");
+        yield return (
+            "Create a volume",
+            $$"""{{curl}} --json '{"volume": "vm1", "size": 10737418240}' {{url}}/v1/volumes/create"""
+        );
+        yield return ("Fetch the OpenAPI document", $"{curl} {url}/openapi/v1.json");
+        if (GatewayEndpoints.ApiSocketOf(visit.Cluster) is { } socket)
+        {
+            yield return (
+                "Use the Unix socket on this machine",
+                $"curl --unix-socket {Show.Quote(socket)} http://localhost/v1/volumes/list"
+            );
+        }
     }
 
     public static string ForBucket(Visit visit, string bucket)

@@ -13,6 +13,18 @@ internal static class Show
     public static string Time(long unixMilliseconds) =>
         $"{DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds):yyyy-MM-dd HH:mm:ss} UTC";
 
+    /// <summary>Rewrites a time that a service has given, such as <c>2026-01-31T23:59:00Z</c>.</summary>
+    public static string Time(string text) => text.Replace('T', ' ').Replace("Z", " UTC");
+
+    /// <summary>A span of time, rounded down to one unit.</summary>
+    public static string Roughly(long seconds) =>
+        seconds switch
+        {
+            < 120 => $"{seconds} s",
+            < 7200 => $"{seconds / 60} min",
+            _ => $"{seconds / 3600} h",
+        };
+
     public static string Latency(double seconds) => $"{seconds * 1000:0.##} ms";
 
     public static string Rate(double count) => $"{Amount.Count(count)}/s";

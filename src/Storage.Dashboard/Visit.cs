@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Http;
 using Storage.Daemons.Monitors;
 using Storage.Hosting.Configuration;
+using Storage.Services;
 
 namespace Storage.Dashboard;
 
@@ -13,8 +14,8 @@ internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? Us
     /// <summary>Ends when a page has waited too long for the cluster.</summary>
     public CancellationToken Patience { get; init; }
 
-    /// <summary>The command whose outcome is shown.</summary>
-    public Job? Job { get; init; }
+    /// <summary>The change whose outcome is shown.</summary>
+    public ChangeRun? Run { get; init; }
 
     /// <summary>What has gone wrong, or what is to be confirmed.</summary>
     public string Message { get; init; } = "";
@@ -26,6 +27,17 @@ internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? Us
     public ClusterFile Cluster => ClusterFile.TryRead(View.Context.Home.Folder) ?? View.Cluster;
 
     public string this[string parameter] => Call.Request.Query[parameter].ToString();
+
+    /// <summary>Reads through the services, on their loop. Every user sees names and states, also with no capability for volumes, so
+    /// pages read as <see cref="Caller.Self"/>.</summary>
+    public async Task<T> ReadAsync<T>(Func<ClusterServices, Task<T>> read) =>
+        await (await View.OpenClientAsync(Patience)).CallAsync(read);
+
+    /// <summary>Reads all pages of a list.</summary>
+    public static async Task<IEnumerable<T>> ReadAllAsync<TPage, T>(
+        Func<string, Task<TPage>> read,
+        Func<TPage, (IEnumerable<T> Items, string NextToken)> open
+    ) => (await Services.Pages.AllAsync(read, page => open(page).NextToken)).SelectMany(page => open(page).Items);
 
     /// <summary>Where the nearest gateway of a kind is.</summary>
     public string Gateway(string role, int port) =>

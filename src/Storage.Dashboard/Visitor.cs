@@ -19,12 +19,14 @@ internal enum Privilege
     Buckets,
 }
 
-/// <summary>An identity that may see the dashboard. Commands run with the monitor's rights, so this class alone
-/// decides who may ask for them.</summary>
-/// <param name="Name">The identity's name.</param>
+/// <summary>An identity that may see the dashboard. This class decides who may ask for a change. The services
+/// check the capabilities again for volumes and buckets; all other changes use the monitor's rights.</summary>
+/// <param name="Principal">Who it has proved to be.</param>
 /// <param name="Rights">Its capabilities, as the map has them now.</param>
-internal sealed record Visitor(string Name, Capabilities Rights)
+internal sealed record Visitor(Principal Principal, Capabilities Rights)
 {
+    public string Name => Principal.Name;
+
     /// <summary>The role that comes nearest to its rights.</summary>
     public string Role =>
         Rights.IsAdmin ? DashboardRoles.Admin
@@ -54,7 +56,9 @@ internal sealed record Visitor(string Name, Capabilities Rights)
     public void Require(Change change, ClusterMap map)
     {
         Require(change.Needs);
-        if (change.Needs != Privilege.Volumes || Rights.IsAdmin)
+
+        // A job is named by its id, so only the service can tell its pool.
+        if (change.Needs != Privilege.Volumes || Rights.IsAdmin || change.Verb[0] == "job")
         {
             return;
         }

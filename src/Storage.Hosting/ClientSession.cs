@@ -38,7 +38,7 @@ internal sealed class ClientSession : IAsyncDisposable
     public ObjectClient Inner { get; }
 
     /// <summary>The client for any thread.</summary>
-    public LoopObjectClient Client { get; }
+    public LoopObjectClient Client { get; private init; }
 
     /// <summary>Keeps its identity valid; null for a command that has none.</summary>
     public IdentityKeeper? Keeper { get; private init; }
@@ -116,16 +116,28 @@ internal sealed class ClientSession : IAsyncDisposable
     }
 
     /// <summary>A client in a daemon that is none, under the daemon's identity.</summary>
-    public static async Task<ClientSession> OpenInsideAsync(DaemonContext context, ClusterFile cluster)
+    /// <param name="context">The daemon.</param>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="failed">Told of a failure that ended the client's loop. All calls then fail with an
+    /// <see cref="IOException"/>. Without it, such a failure ends the daemon.</param>
+    public static async Task<ClientSession> OpenInsideAsync(
+        DaemonContext context,
+        ClusterFile cluster,
+        Action<Exception>? failed = null
+    )
     {
-        var thread = new LoopThread("client", context.Fail);
+        var thread = new LoopThread("client", failed ?? context.Fail);
         ObjectClient inner = await StartAsync(thread, cluster.MonitorAddresses, null, self => new TcpTransport(
             thread.Loop,
             self,
             cluster.Fsid,
             new TcpTransportOptions { Identity = context.Home.Identity }
         ));
-        return new ClientSession(thread, inner, ownsThread: true) { Identity = context.Home.Identity };
+        return new ClientSession(thread, inner, ownsThread: true)
+        {
+            Identity = context.Home.Identity,
+            Client = failed is null ? new(thread.Loop, inner) : new(thread.Calls, inner),
+        };
     }
 
     /// <summary>Makes the services of this client; they are used on its loop.</summary>

@@ -19,6 +19,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Creates, finds, resizes, renames and removes volumes.</summary>
     public VolumeService Volumes => field ??= new(context);
 
+    /// <summary>Finds volumes by a part of their names; only the dashboard uses this.</summary>
+    public VolumeSearch VolumeSearch => field ??= new(context);
+
     /// <summary>Takes, lists and removes snapshots of volumes.</summary>
     public SnapshotService Snapshots => field ??= new(context);
 

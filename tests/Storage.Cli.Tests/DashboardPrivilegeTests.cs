@@ -1,15 +1,17 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Dashboard;
 using Storage.Monitor.Core;
 using Xunit;
 
 namespace Storage.Cli.Tests;
 
-/// <summary>The dashboard's commands run with a monitor's rights, so its own check is the only one.</summary>
+/// <summary>Who may ask the dashboard for what. For requests to the monitors, this check is the only one.</summary>
 public sealed class DashboardPrivilegeTests
 {
+    private static readonly Principal s_me = new("user.me", "key");
     private static readonly ClusterMap s_map = MapWithPools();
 
     [Theory]
@@ -18,6 +20,9 @@ public sealed class DashboardPrivilegeTests
     [InlineData("verb=volume create&name=vm&size=1G", true)]
     [InlineData("verb=volume clone&snapshot=volumes/acme/db@s&name=copy", true)]
     [InlineData("verb=s3 bucket rm&bucket=photos", true)]
+    [InlineData("verb=job cancel&id=1-ab", true)]
+    [InlineData("verb=volume detach --force&volume=vm&node=host1", true)]
+    [InlineData("verb=volume detach&volume=secrets/vm&node=host1", false)]
     [InlineData("verb=volume create&name=s3.index/vm&size=1G", false)]
     [InlineData("verb=volume clone&snapshot=db@s&name=secrets/copy", false)]
     [InlineData("verb=dashboard user&name=me&role=admin", false)]
@@ -56,7 +61,18 @@ public sealed class DashboardPrivilegeTests
     [InlineData("cluster r, volumes rw pool=volumes", "storage volume export db - --no-follow")]
     [InlineData("admin", "storage volume export db -")]
     public void OnlyAnAdministratorDownloadsAMovedVolumeByItsOldName(string rights, string command) =>
-        Assert.Equal(command, Transfers.Download(new Visitor("user.me", Capabilities.Parse(rights)), "db").ToString());
+        Assert.Equal(command, Transfers.Download(new Visitor(s_me, Capabilities.Parse(rights)), "db").ToString());
+
+    [Fact]
+    public void WorkThatWaitsForDataLeavesRoomForRequestsToTheMonitors()
+    {
+        var limits = new WorkLimits();
+        IDisposable[] waiting = [.. Enumerable.Range(0, 8).Select(_ => limits.Enter(WorkKind.Data))];
+        Assert.Throws<OperatorException>(() => limits.Enter(WorkKind.Data));
+        limits.Enter(Button.Find("osd in", takesFaults: false).Kind).Dispose();
+        waiting[0].Dispose();
+        limits.Enter(WorkKind.Data).Dispose();
+    }
 
     private static Change Read(string form) =>
         Change.Of(
@@ -72,7 +88,7 @@ public sealed class DashboardPrivilegeTests
     {
         try
         {
-            new Visitor("user.me", rights).Require(change, s_map);
+            new Visitor(s_me, rights).Require(change, s_map);
             return true;
         }
         catch (UnauthorizedAccessException)

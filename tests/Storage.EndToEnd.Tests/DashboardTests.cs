@@ -25,6 +25,8 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/pg?id=1.0", "osd.1, for a copy"),
         ("/volumes", "demo"),
         ("/volume?name=demo", "reconnect-delay"),
+        ("/jobs?show=all", "Jobs"),
+        ("/api", "/v1/volumes/list"),
         ("/buckets", "found"),
         ("/users", "user.admin"),
         ("/s3-users", "demo"),
@@ -49,6 +51,20 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         await browser.PressAsync("Take snapshot", "snapshot tour@one taken", ("Snapshot's name", "one"));
         await browser.PressAsync("Clone one", "Done: storage volume clone", ("Name of the clone", "tour2"));
         await browser.PressAsync("Resize", "volume tour has 1 GiB", ("New size", " 1 GiB "));
+        (await cluster.StorageAsync("volume", "attach", "tour", "--to", "host1")).Expect();
+        await browser.Page.ReloadAsync();
+        await browser.SeeAsync("host1");
+        await ExpectAccessibleAsync(browser.Page);
+        await browser.PressAsync("Detach by force host1", "Fences the node");
+        await browser.PressAsync("Do it", "volume tour is detached from host1");
+        await browser.SeeAsync("fenced");
+        await browser.PressAsync("Roll back to one", "what was written since is lost");
+        await browser.PressAsync("Do it", "volume tour is what it was at tour@one");
+        await browser.FollowAsync("Jobs");
+        await browser.FollowAsync("all");
+        await browser.SeeAsync("rollback tour to snapshot one");
+        await ExpectAccessibleAsync(browser.Page);
+        await browser.Page.GotoAsync("/volume?name=tour");
         await browser.PressAsync("Move to trash", "it goes to the trash");
         await browser.PressAsync("Do it", "stays in the trash");
         await browser.PressAsync("Restore tour", "Done: storage volume trash restore");
@@ -94,10 +110,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         {
             await Browser.SeeAsync(tab, shows);
             Assert.Equal((path, 360), (path, await tab.EvaluateAsync<int>("document.documentElement.scrollWidth")));
-            Assert.True(
-                (await tab.RunAxe()).Violations is var found && found.Length == 0,
-                $"{path}: {string.Join("; ", found.Select(one => $"{one.Help}: {one.Nodes[0].Html}"))}"
-            );
+            await ExpectAccessibleAsync(tab);
             await tab.CloseAsync();
         }
 
@@ -201,6 +214,12 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
             Assert.InRange(watch.ElapsedMilliseconds, 0, 1000);
         }
     }
+
+    private static async Task ExpectAccessibleAsync(IPage page) =>
+        Assert.True(
+            (await page.RunAxe()).Violations is var found && found.Length == 0,
+            $"{page.Url}: {string.Join("; ", found.Select(one => $"{one.Help}: {one.Nodes[0].Html}"))}"
+        );
 
     private async Task<Browser> OpenAsync()
     {

@@ -9,8 +9,6 @@ namespace Storage.Cli.Monitoring;
 /// <summary><c>prove</c>: since when all copies of something are known to be equal.</summary>
 internal static class ProveCommands
 {
-    private const int MostListed = 20;
-
     private static readonly Option<bool> s_now = new("--now") { Description = "Read and compare all copies first." };
 
     public static Command Build() =>
@@ -41,33 +39,11 @@ internal static class ProveCommands
                     cancellation
                 );
                 run.Print(report, _ =>
-                    Console.Out.WriteLine(string.Join('\n', LinesOf($"{kind} {run.Get(name)}", report)))
+                    Console.Out.WriteLine(string.Join('\n', ProofText.LinesOf($"{kind} {run.Get(name)}", report)))
                 );
                 return report.Verified ? 0 : Verb.Failure;
             }
         );
-    }
-
-    private static IEnumerable<string> LinesOf(string subject, ProofReport report)
-    {
-        var sum = new Rpc.Admin.ProofSummary
-        {
-            VerifiedPgs = report.VerifiedPgs,
-            UnknownPgs = { report.UnknownPgs },
-            SinceUnixMs = report.SinceUnixMs,
-            TimeUnixMs = report.TimeUnixMs,
-            Epoch = report.Epoch,
-        };
-        yield return $"{subject}: {sum.Describe(Amount.LocalTime)}";
-        yield return $"  {report.VerifiedPgs} of {(long)report.VerifiedPgs + report.Unknown.Count} pgs were equal on "
-            + $"{(report.Verified ? report.Copies : "all")} copies";
-        foreach (UnverifiedPg pg in report.Unknown.Take(MostListed))
-        {
-            yield return $"  pg {pg.Pgid} is {pg.State}: {pg.Why}"
-                + (pg.LastUnixMs == 0 ? "" : $"; last verified {Amount.LocalTime(pg.LastUnixMs)}");
-        }
-
-        yield return "  not known: what disks have done to data since then, and to what was written later";
     }
 
     private static Verb Receipts()

@@ -17,9 +17,6 @@ internal sealed class ClusterData(IObjectClient client, ILogger log)
 
     private TimeSpan _rest;
 
-    /// <summary>A store for one caller.</summary>
-    public VolumeStore Volumes => new(client, TimeProvider.System, ClientSession.NewRandom());
-
     public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
 
     public UsageArchive Usage => new(client, Buckets, CountAsync);
@@ -36,7 +33,8 @@ internal sealed class ClusterData(IObjectClient client, ILogger log)
         }
 
         var watch = Stopwatch.StartNew();
-        LastCensus = await Census.TakeAsync(Volumes, Buckets, cancellation);
+        var volumes = new VolumeStore(client, TimeProvider.System, ClientSession.NewRandom());
+        LastCensus = await Census.TakeAsync(volumes, Buckets, cancellation);
 
         // At most a day: it may have waited for a PG.
         _rest = new TimeSpan(Math.Clamp(watch.Elapsed.Ticks * RestPerWork, s_shortestRest.Ticks, TimeSpan.TicksPerDay));

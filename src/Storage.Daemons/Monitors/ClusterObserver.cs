@@ -30,7 +30,7 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
     private readonly Lock _lock = new();
     private readonly string _file = Path.Combine(folder, "history.json");
     private Task _chores = Task.CompletedTask;
-    private Task<(ClientSession Session, ClusterData Data)>? _client;
+    private Task<MonitorDataClient>? _client;
     private long _closedBefore;
     private volatile bool _wantsCensus;
 
@@ -69,18 +69,29 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
         );
 
-    /// <summary>Connects to the OSDs when it is first called.</summary>
-    public async Task<ClusterData> OpenDataAsync(CancellationToken cancellation)
+    /// <summary>Connects to the OSDs when it is first called, and again after the client has failed.</summary>
+    public async Task<MonitorDataClient> OpenClientAsync(CancellationToken cancellation)
     {
+        Task<MonitorDataClient> opening;
         lock (_lock)
         {
-            _client = _client is null or { IsFaulted: true } ? Task.Run(ConnectAsync, CancellationToken.None) : _client;
+            if (_client is null or { IsFaulted: true } or { IsCompletedSuccessfully: true, Result.HasFailed: true })
+            {
+                MonitorDataClient? failed = _client is { IsCompletedSuccessfully: true } ? _client.Result : null;
+                _client = Task.Run(() => ConnectAsync(failed), CancellationToken.None);
+            }
+
+            opening = _client;
         }
 
-        (ClientSession session, ClusterData data) = await _client.WaitAsync(cancellation);
-        await session.Client.WaitForMapAsync(Map.Epoch, cancellation);
-        return data;
+        MonitorDataClient client = await opening.WaitAsync(cancellation);
+        await client.Objects.WaitForMapAsync(Map.Epoch, cancellation);
+        return client;
     }
+
+    /// <summary>Gives the census and the buckets of <see cref="OpenClientAsync"/>.</summary>
+    public async Task<ClusterData> OpenDataAsync(CancellationToken cancellation) =>
+        (await OpenClientAsync(cancellation)).Data;
 
     /// <summary>The last census, if there is one; a newer one is taken in the background.</summary>
     public Census? AskForCensus()
@@ -125,16 +136,20 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
         await TryAsync("the history's file", _ => Task.Run(Save, CancellationToken.None));
         if (_client is { IsCompletedSuccessfully: true } open)
         {
-            await open.Result.Session.DisposeAsync();
+            await open.Result.DisposeAsync();
         }
 
         _ending.Dispose();
     }
 
-    private async Task<(ClientSession, ClusterData)> ConnectAsync()
+    private async Task<MonitorDataClient> ConnectAsync(MonitorDataClient? failed)
     {
-        ClientSession session = await ClientSession.OpenInsideAsync(context, Cluster);
-        return (session, new ClusterData(session.Client, context.Log));
+        if (failed is not null)
+        {
+            await failed.DisposeAsync();
+        }
+
+        return await MonitorDataClient.OpenAsync(context, Cluster);
     }
 
     private async Task LookAsync(CancellationToken cancellation)

@@ -427,13 +427,10 @@ internal sealed class FaultRun(
 
     private async Task ChangeVolumeAsync(Func<VolumeStore, Task> change)
     {
-        ClientSession session = await ClientSession
-            .OpenAsync(cluster, failure => throw new InvalidOperationException("the event loop ended", failure))
-            .ConfigureAwait(false);
-        await using (session.ConfigureAwait(false))
-        {
-            await change(new VolumeStore(session.Client, TimeProvider.System, ClientSession.NewRandom()))
-                .ConfigureAwait(false);
-        }
+        // A failure of the loop reaches the caller as an IOException. It must not end the process, which may be a monitor.
+        await using ClientSession session = await ClientSession.OpenAsync(cluster, static _ => { });
+        await session.Thread.InvokeAsync(() =>
+            change(new VolumeStore(session.Inner, session.Thread.Loop.TimeProvider, ClientSession.NewRandom()))
+        );
     }
 }

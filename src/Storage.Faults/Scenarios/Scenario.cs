@@ -59,6 +59,15 @@ internal sealed record Scenario
 
     public required IReadOnlyList<string> AcceptedHealth { get; init; }
 
+    /// <summary>Whether it may end or pause a monitor, such as <c>mon.a</c>.</summary>
+    public bool MayStopMonitor(string name) =>
+        KillAllAtEnd
+        || Steps
+            .SelectMany(step => step.Among)
+            .Where(fault => fault.Kind is FaultKind.Kill or FaultKind.Pause or FaultKind.Restart)
+            .Select(fault => fault.Target.Split('*')[0])
+            .Any(target => target == name || target is "all" or "mons" or "mon.leader" or "mon.follower" or "mon.any");
+
     /// <summary>Checks what a file says.</summary>
     /// <exception cref="OperatorException">It makes no sense; the message says what.</exception>
     public static Scenario From(string name, string path, ScenarioFile file)

@@ -203,6 +203,12 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 
         // Diagnostics cost a thread and a socket per daemon; a profiler's user asks for them in the environment.
         start.Environment.TryAdd("DOTNET_EnableDiagnostics", "0");
+        // A monitor's dashboard starts daemons too, and they must not inherit the monitor's settings.
+        foreach ((string name, string value) in MonitorRuntime)
+        {
+            start.Environment.Remove(KeyValuePair.Create(name, (string?)value));
+        }
+
         foreach (
             (string name, string value) in ProcessRole switch
             {

@@ -12,20 +12,22 @@ internal sealed class WebFuzzer(FuzzedCluster cluster, string invitation) : IFuz
 {
     private const string Pages =
         "/ /machines /osd /pgs /pg /volumes /volume /buckets /bucket /users /s3-users /settings /log /alerts /faults "
+        + "/jobs /api "
         + "/site.css /site.js /icon.svg /login /object";
 
     // Names, each with its usual values.
     private const string Parameters =
         "id=0,1.0 name=bystander,object bucket=bystander after=a from=1 by=name prefix=o q=o span=1h,60 job=1";
     private const string Fields =
-        "user=admin password=a back=/ osd=100 name=own volume=own snapshot=own@a size=4096 bucket=own key=a owner=own "
+        "id=1-none node=host1 "
+        + "user=admin password=a back=/ osd=100 name=own volume=own snapshot=own@a size=4096 bucket=own key=a owner=own "
         + "code=OSD_DOWN time=1";
 
     // Each starts a process. None of them can harm the bystander, whatever its fields hold.
     private const string Verbs =
         "osd safe-to-destroy,volume create,volume resize,volume clone,volume snapshot create,volume snapshot rm,"
         + "volume trash restore,prove volume,s3 bucket create,s3 bucket rm-object,s3 user info,"
-        + "health mute,health unmute";
+        + "health mute,health unmute,job cancel,volume detach";
 
     private static readonly string s_secret = new('5', 64);
 

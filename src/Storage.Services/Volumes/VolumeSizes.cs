@@ -1,9 +1,10 @@
 using Storage.Block;
+using Storage.Coding;
 
-namespace Storage.Cli.Volumes;
+namespace Storage.Services;
 
 /// <summary>Reads the sizes of volumes. A number without a unit is bytes here, and MiB for <c>rbd</c>.</summary>
-internal static class VolumeSizes
+public static class VolumeSizes
 {
     private const long MiB = 1 << 20;
 

@@ -1,0 +1,73 @@
+using Storage.Contracts;
+using Storage.Services;
+
+namespace Storage.Dashboard;
+
+/// <summary>The buttons for buckets and S3 users. Each calls one method of a service, in the user's name.</summary>
+internal static class BucketButtons
+{
+    public static IReadOnlyList<Button> All { get; } =
+    [
+        new("s3 bucket create", Privilege.Buckets, "{name} --owner={owner}", CreateAsync),
+        new("s3 bucket rm", Privilege.Buckets, "!{bucket}", RemoveAsync),
+        new("s3 bucket recount", Privilege.Buckets, "{bucket}", RecountAsync),
+        new("s3 bucket rm-object", Privilege.Buckets, "!{bucket} {%key}", RemoveObjectAsync),
+        VolumeButtons.Proof(ProofSubject.Bucket, "bucket"),
+        new("s3 user create", Privilege.Admin, "{name}", CreateUserAsync) { Kind = WorkKind.Data },
+        new("s3 user info", Privilege.Admin, "{name}", ShowUserAsync) { Kind = WorkKind.Data },
+        new("s3 user rm", Privilege.Admin, "!{name}", RemoveUserAsync) { Kind = WorkKind.Data },
+    ];
+
+    private static async Task<string> CreateAsync(ChangeRun run)
+    {
+        var request = new CreateBucketRequest { Bucket = run.Subject, Owner = run.Change.Option("owner") };
+        BucketChange change = await run.CallAsync(all => all.Buckets.CreateAsync(request, run.Caller, default));
+        return $"bucket {change.Bucket} belongs to {change.Owner}";
+    }
+
+    private static async Task<string> RemoveAsync(ChangeRun run)
+    {
+        var request = new RemoveBucketRequest { Bucket = run.Subject, MustExist = true };
+        return $"bucket {(await run.CallAsync(all => all.Buckets.RemoveAsync(request, run.Caller, default))).Bucket} removed";
+    }
+
+    private static async Task<string> RecountAsync(ChangeRun run)
+    {
+        var request = new RecountBucketRequest { Bucket = run.Subject };
+        BucketCount count = await run.CallAsync(all => all.Buckets.RecountAsync(request, run.Caller, default));
+        string counters = count switch
+        {
+            { CountedObjects: null } => "it has counters from now on",
+            { Differs: false } => "its counters are right",
+            _ => $"its counters were corrected from {count.CountedObjects} objects and {count.CountedBytes} bytes",
+        };
+        return $"bucket {count.Bucket} holds {count.Objects} objects and {count.Bytes} bytes; {counters}";
+    }
+
+    private static async Task<string> RemoveObjectAsync(ChangeRun run)
+    {
+        var request = new RemoveBucketObjectRequest { Bucket = run.Subject, Key = run.Change.Values[1], MustExist = true };
+        await run.CallAsync(all => all.Buckets.RemoveObjectAsync(request, run.Caller, default));
+        return $"object {request.Key} removed";
+    }
+
+    private static async Task<string> CreateUserAsync(ChangeRun run)
+    {
+        var request = new CreateS3UserRequest { Id = run.Subject, Exclusive = true };
+        return TextOf(await run.CallAsync(all => all.S3Users.CreateAsync(request, run.Caller, default)));
+    }
+
+    private static async Task<string> ShowUserAsync(ChangeRun run) =>
+        TextOf(await run.CallAsync(all => all.S3Users.GetAsync(new GetS3UserRequest { User = run.Subject }, run.Caller, default)));
+
+    private static async Task<string> RemoveUserAsync(ChangeRun run)
+    {
+        var request = new RemoveS3UserRequest { User = run.Subject, MustExist = true };
+        await run.CallAsync(all => all.S3Users.RemoveAsync(request, run.Caller, default));
+        return $"user {request.User} removed";
+    }
+
+    private static string TextOf(S3UserInfo user) =>
+        $"user {user.FullId} ({user.DisplayName})"
+        + string.Concat(user.Keys.Select(key => $"\n  access key: {key.AccessKey}\n  secret key: {key.SecretKey}"));
+}

@@ -1,0 +1,36 @@
+using Storage.Coding;
+
+namespace Storage.Dashboard;
+
+/// <summary>All that the dashboard knows about one kind of change: who may ask for it, its form, and its work.</summary>
+/// <param name="Verb">The command of <c>storage</c> that does the same. Forms name the button by it.</param>
+/// <param name="Needs">Who may press it.</param>
+/// <param name="Pattern">The command's arguments, in which <c>{name}</c> is a field of the form. If it begins with
+/// <c>!</c>, the user has to confirm.</param>
+/// <param name="Work">Calls a service or the monitors, and returns the text to show.</param>
+internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func<ChangeRun, Task<string>> Work)
+{
+    private static readonly Dictionary<string, Button> s_all = ClusterButtons
+        .All.Concat(VolumeButtons.All)
+        .Concat(BucketButtons.All)
+        .Concat(FaultButtons.All)
+        .ToDictionary(button => button.Verb);
+
+    /// <summary>The limit that it counts against while it runs.</summary>
+    public WorkKind Kind { get; init; } = Needs is Privilege.Volumes or Privilege.Buckets ? WorkKind.Data : WorkKind.Admin;
+
+    /// <summary>What the confirmation says; null for the command's own description.</summary>
+    public string? Warning { get; init; }
+
+    /// <exception cref="OperatorException">There is no such button, or it needs fault injection.</exception>
+    public static Button Find(string verb, bool takesFaults) =>
+        s_all.TryGetValue(verb, out Button? button) && (takesFaults || !FaultButtons.All.Contains(button))
+            ? button
+            : throw new OperatorException("the dashboard has no such command.");
+
+    /// <summary>What a command needs; one that the dashboard does not know is for administrators.</summary>
+    public static Privilege NeedOf(string verb) =>
+        verb is "volume export" or "volume import" ? Privilege.Volumes
+        : s_all.TryGetValue(verb, out Button? button) ? button.Needs
+        : Privilege.Admin;
+}

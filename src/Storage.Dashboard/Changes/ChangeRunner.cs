@@ -1,0 +1,117 @@
+using System.Collections.Concurrent;
+using Microsoft.Extensions.Logging;
+using Storage.Coding;
+using Storage.Daemons.Monitors;
+using Storage.Rpc.Admin;
+using Storage.Services;
+
+namespace Storage.Dashboard;
+
+/// <summary>Carries out users' changes in the monitor's process, and none before the cluster's log says who has asked
+/// for it. Whatever the work throws ends only that change.</summary>
+internal sealed class ChangeRunner(ClusterObserver view)
+{
+    private const int MostKept = 100;
+    private const int LongestNote = 1000;
+
+    private readonly ConcurrentQueue<ChangeRun> _runs = new();
+
+    public WorkLimits Limits { get; } = new();
+
+    // What a run has printed may be a secret, so it is hidden from a user who has lost the right to it.
+    public ChangeRun? Find(string id, Visitor? user) =>
+        _runs.FirstOrDefault(run => run.Id == id && run.User.Name == user?.Name && user.Has(run.Change.Needs));
+
+    /// <summary>Starts a change; <see cref="ChangeRun.Ended"/> tells of its end.</summary>
+    /// <param name="run">The change.</param>
+    /// <param name="kind">The limit that it counts against.</param>
+    /// <param name="work">Does it, and returns the text to show.</param>
+    /// <param name="patience">Ends the wait for the cluster's log.</param>
+    /// <exception cref="UnauthorizedAccessException">The user may not ask for it.</exception>
+    /// <exception cref="OperatorException">Too much work of its kind is running.</exception>
+    public async Task StartAsync(
+        ChangeRun run,
+        WorkKind kind,
+        Func<ChangeRun, Task<string>> work,
+        CancellationToken patience
+    )
+    {
+        run.User.Require(run.Change, view.Map);
+        IDisposable slot = Limits.Enter(kind);
+        try
+        {
+            await NoteAsync(run.User, run.Change.ToString(), patience);
+        }
+        catch
+        {
+            slot.Dispose();
+            throw;
+        }
+
+        run.Ended = Task.Run(() => RunAsync(run, work, slot), CancellationToken.None);
+        _runs.Enqueue(run);
+        if (_runs.Count > MostKept)
+        {
+            _runs.TryDequeue(out _);
+        }
+    }
+
+    /// <summary>Writes a line into the cluster's log, and waits until a majority of the monitors has it.</summary>
+    public async Task NoteAsync(Visitor user, string what, CancellationToken patience)
+    {
+        string line = string.Concat(
+            $"{user.Name} in the dashboard: {what}"
+                .EnumerateRunes()
+                .Take(LongestNote / 2)
+                .Select(rune => System.Text.Rune.IsControl(rune) ? "?" : rune.ToString())
+        );
+        ulong before = (await ReadAsync(1)).Max(entry => (ulong?)entry.Sequence) ?? 0;
+        await view.Admin.LogNoteAsync(new LogNoteRequest { Text = line }, cancellationToken: patience);
+        while (!(await ReadAsync(1000)).Any(entry => entry.Sequence > before && entry.Message == line))
+        {
+            await Task.Delay(20, patience);
+        }
+
+        async Task<IEnumerable<LogEntry>> ReadAsync(uint count) =>
+            (await view.Admin.LogLastAsync(new LogLastRequest { Count = count }, cancellationToken: patience)).Entries;
+    }
+
+    private async Task<bool> RunAsync(ChangeRun run, Func<ChangeRun, Task<string>> work, IDisposable slot)
+    {
+        try
+        {
+            using (slot)
+            {
+                run.Print(await work(run));
+                return true;
+            }
+        }
+        catch (Exception failure)
+        {
+            run.Print($"storage: {Explain(run, failure)}");
+        }
+
+        try
+        {
+            using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(10));
+            await NoteAsync(run.User, $"exit code 1 of {run.Change}", patience.Token);
+        }
+        catch (Exception e)
+        {
+            run.Print($"(the cluster's log does not have this failure: {e.Message})");
+        }
+
+        return false;
+    }
+
+    private string Explain(ChangeRun run, Exception failure)
+    {
+        if ((failure is OperationCanceledException ? "it was interrupted." : Failures.Describe(failure)) is { } text)
+        {
+            return text;
+        }
+
+        view.Context.Log.LogError(failure, "the dashboard's '{Verb}' has failed", string.Join(' ', run.Change.Verb));
+        return $"a fault of the program: {failure.Message}. The log of {view.Context.Name} has the details.";
+    }
+}

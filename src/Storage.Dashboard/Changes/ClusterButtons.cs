@@ -1,0 +1,93 @@
+using Storage.Coding;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Results;
+using Storage.Rpc.Admin;
+
+namespace Storage.Dashboard;
+
+/// <summary>The buttons that are one request to the monitors. They use the monitor's identity, so
+/// <see cref="Button.Needs"/> alone guards them.</summary>
+internal static class ClusterButtons
+{
+    public static IReadOnlyList<Button> All { get; } =
+    [
+        Of("osd out", Privilege.Cluster, "!{osd}", async (admin, run) =>
+            ChangeText.OfMarking(await admin.OsdOutAsync(OsdOf(run)), "out")
+        ),
+        Of("osd in", Privilege.Cluster, "{osd}", async (admin, run) =>
+            ChangeText.OfMarking(await admin.OsdInAsync(OsdOf(run)), "in")
+        ),
+        Of("osd identify", Privilege.Cluster, "{osd}", async (admin, run) =>
+            (await admin.OsdIdentifyAsync(OsdOf(run))).Message
+        ),
+        Of("osd safe-to-destroy", Privilege.Cluster, "{osd}", AskSafetyAsync),
+        Of("gateway rm", Privilege.Cluster, "!{gateway}", async (admin, run) =>
+            ChangeText.Of(await admin.GatewayRemoveAsync(new() { Name = run.Subject }), $"gateway {run.Subject} is forgotten")
+        ),
+        Of("pg deep-scrub", Privilege.Cluster, "{pg}", (admin, run) => ScrubAsync(admin, run, ScrubKind.Deep)),
+        Of("pg repair", Privilege.Cluster, "!{pg}", (admin, run) => ScrubAsync(admin, run, ScrubKind.Repair)),
+        Of("health mute", Privilege.Cluster, "{code} --for={time}", MuteAsync),
+        Of("health unmute", Privilege.Cluster, "{code}", async (admin, run) =>
+            ChangeText.Of(await admin.HealthUnmuteAsync(new() { Code = run.Subject }), $"{run.Subject} unmuted")
+        ),
+        Of("dashboard user", Privilege.Admin, "!{name} --role={role}", SetPasswordAsync),
+        Of("auth caps", Privilege.Admin, "!{name} --allow={allow}", async (admin, run) =>
+            TextOf(await admin.AuthCapsAsync(new() { Name = run.Subject, Allow = { run.Change.Option("allow") } }))
+        ),
+        Of("auth rm", Privilege.Admin, "!{name}", async (admin, run) =>
+            TextOf(await admin.AuthRemoveAsync(new() { Name = run.Subject, Confirmed = run.Change.Insists }))
+        ),
+        Of("config set", Privilege.Admin, "{who} {key} {value}", ConfigureAsync),
+        Of("config reset", Privilege.Admin, "{who} {key}", ConfigureAsync),
+    ];
+
+    /// <summary>Makes a button whose work gets the monitors' admin API.</summary>
+    public static Button Of(string verb, Privilege needs, string pattern, Func<AdminClient, ChangeRun, Task<string>> work) =>
+        new(verb, needs, pattern, async run => await work((await run.ConnectAsync()).Admin, run));
+
+    private static OsdIdsRequest OsdOf(ChangeRun run) =>
+        new() { Osds = { OsdName.Parse(run.Subject) }, Confirmed = run.Change.Insists };
+
+    private static string TextOf(ChangeReply reply) => $"{reply.Message} (epoch {reply.Epoch})";
+
+    private static async Task<string> AskSafetyAsync(AdminClient admin, ChangeRun run)
+    {
+        OsdSafetyReply reply = await admin.OsdSafeToDestroyAsync(OsdOf(run));
+        string text = string.Join("\n    ", [reply.Summary, .. reply.Reasons]);
+        return reply.Safe ? text : throw new OperatorException(text);
+    }
+
+    private static async Task<string> ScrubAsync(AdminClient admin, ChangeRun run, ScrubKind kind)
+    {
+        PgScrubReply reply = await ScrubOrders.OrderAsync(admin, run.Change.Values, new() { Kind = kind }, default);
+        return $"{run.Change.Verb[1]} of {reply.Instructed.Count} pgs ordered"
+            + string.Concat(reply.Failures.Select(failure => $"; not {failure}"));
+    }
+
+    private static async Task<string> MuteAsync(AdminClient admin, ChangeRun run)
+    {
+        string time = run.Change.Option("for");
+        uint seconds = (uint)Durations.Parse(time, least: TimeSpan.FromSeconds(1)).TotalSeconds;
+        ChangeReply reply = await admin.HealthMuteAsync(new() { Code = run.Subject, DurationSeconds = seconds });
+        return ChangeText.Of(reply, $"{run.Subject} muted for {time}");
+    }
+
+    private static async Task<string> SetPasswordAsync(AdminClient admin, ChangeRun run)
+    {
+        string role = run.Change.Option("role");
+        DashboardPassword set = await DashboardAccess.SetAndKeepAsync(run.Cluster, admin, run.Subject, role, default);
+        return $"user {set.User}, password {set.Password}";
+    }
+
+    private static async Task<string> ConfigureAsync(AdminClient admin, ChangeRun run)
+    {
+        var request = new ConfigSetRequest { Section = run.Subject, Key = run.Change.Values[1] };
+        if (run.Change.Values is [_, _, string value])
+        {
+            request.Value = value;
+        }
+
+        string done = request.HasValue ? $"= {request.Value}" : "removed";
+        return ChangeText.Of(await admin.ConfigSetAsync(request), $"{request.Section}/{request.Key} {done}");
+    }
+}

@@ -1,0 +1,33 @@
+using Storage.Coding;
+using Storage.Contracts;
+
+namespace Storage.Services;
+
+/// <summary>Puts a proof into words, for commands and the dashboard.</summary>
+public static class ProofText
+{
+    private const int MostListed = 20;
+
+    /// <summary>Says what is known about a subject such as <c>volume vm1</c>, and what is not.</summary>
+    public static IEnumerable<string> LinesOf(string subject, ProofReport report)
+    {
+        var sum = new Rpc.Admin.ProofSummary
+        {
+            VerifiedPgs = report.VerifiedPgs,
+            UnknownPgs = { report.UnknownPgs },
+            SinceUnixMs = report.SinceUnixMs,
+            TimeUnixMs = report.TimeUnixMs,
+            Epoch = report.Epoch,
+        };
+        yield return $"{subject}: {sum.Describe(Amount.LocalTime)}";
+        yield return $"  {report.VerifiedPgs} of {(long)report.VerifiedPgs + report.Unknown.Count} pgs were equal on "
+            + $"{(report.Verified ? report.Copies : "all")} copies";
+        foreach (UnverifiedPg pg in report.Unknown.Take(MostListed))
+        {
+            yield return $"  pg {pg.Pgid} is {pg.State}: {pg.Why}"
+                + (pg.LastUnixMs == 0 ? "" : $"; last verified {Amount.LocalTime(pg.LastUnixMs)}");
+        }
+
+        yield return "  not known: what disks have done to data since then, and to what was written later";
+    }
+}

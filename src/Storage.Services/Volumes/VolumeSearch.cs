@@ -1,0 +1,57 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>The result of a search for volumes.</summary>
+/// <param name="Count">How many volumes match.</param>
+/// <param name="Volumes">The part of them that was asked for.</param>
+public sealed record VolumeMatches(int Count, IReadOnlyList<Contracts.Volume> Volumes);
+
+/// <summary>Searches all pools for volumes by a part of their names. It reads all names, and only the headers of the
+/// volumes that it returns.</summary>
+/// <param name="context">What it takes from the process.</param>
+public sealed class VolumeSearch(ServiceContext context)
+{
+    /// <summary>Finds volumes. Only operators may call it.</summary>
+    /// <param name="text">A part of the whole name, in any case; empty for all volumes.</param>
+    /// <param name="first">How many matches to leave out at the beginning.</param>
+    /// <param name="most">The most volumes to describe: 1 to 1000; 0 means 100.</param>
+    /// <param name="caller">Who asks.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public async Task<VolumeMatches> FindAsync(
+        string text,
+        int first,
+        int most,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        await context.Rights.RequireOperatorAsync(caller, cancellation);
+        int size = Pages.SizeOf(most);
+        List<VolumeName> names = [];
+        foreach (PoolInfo pool in context.Client.Map!.Pools.Where(VolumeName.MayHoldVolumes))
+        {
+            names.AddRange(await context.Store.ListAsync(pool.Name, cancellation));
+        }
+
+        names.RemoveAll(name => !name.ToString().Contains(text, StringComparison.OrdinalIgnoreCase));
+        List<Contracts.Volume?> volumes = await VolumeListing.EachAsync(names.Skip(first).Take(size), name =>
+            DescribeAsync(name, cancellation)
+        );
+        return new VolumeMatches(names.Count, [.. volumes.OfType<Contracts.Volume>()]);
+    }
+
+    private async Task<Contracts.Volume?> DescribeAsync(VolumeName name, CancellationToken cancellation)
+    {
+        try
+        {
+            return VolumeMessages.Describe(await context.Store.GetAsync(name, cancellation));
+        }
+        catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Removing)
+        {
+            return null; // removed since it was listed
+        }
+    }
+}

@@ -1,0 +1,108 @@
+using System.Net;
+using System.Text.Json;
+using System.Text.RegularExpressions;
+using Storage.EndToEnd.Tests.Kit;
+
+namespace Storage.EndToEnd.Tests;
+
+/// <summary>Presses the buttons that the tour of <see cref="DashboardTests"/> leaves out, without a browser.</summary>
+[Collection(ClusterCollection.Name)]
+public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisposable
+{
+    private readonly HttpClient _browser = new();
+
+    [Fact]
+    public async Task EachButtonDoesWhatItsCommandDoes()
+    {
+        await LogInAsync();
+        await PressAsync("volume create&name=knob&size=8MiB", "Done", "volume knob has 8 MiB");
+        await PressAsync("volume create&name=knob&size=8MiB", "Failed", "exists");
+        await PressAsync("volume resize&volume=knob&size=4MiB", "Failed", "--allow-shrink");
+        await PressAsync("volume snapshot create&volume=knob&name=s", "Done", "taken");
+        await PressAsync("volume snapshot rm&snapshot=knob@s", "Done", "removed");
+        (await cluster.StorageAsync("volume", "attach", "knob", "--to", "host1")).Expect();
+        await PressAsync("volume detach&volume=knob&node=host1", "Done", "is detached from host1");
+        await PressAsync("volume rm&volume=knob", "Done", "stays in the trash");
+        await PressAsync("volume trash purge&volume=knob", "Done", "volume knob is gone");
+        await PressAsync("job cancel&id=none", "Failed", "no id of a job");
+
+        await PressAsync("s3 user create&name=knob", "Done", "secret key");
+        await PressAsync("s3 user info&name=knob", "Done", "secret key");
+        await PressAsync("s3 bucket create&name=knobs&owner=knob", "Done", "belongs to knob");
+        await PressAsync("s3 bucket recount&bucket=knobs", "Done", "holds 0 objects");
+        await PressAsync("s3 bucket rm&bucket=knobs", "Done", "removed");
+        await PressAsync("s3 user rm&name=knob", "Done", "removed");
+
+        await PressAsync("osd in&osd=osd.0", "Done", "already in");
+        await PressAsync("osd safe-to-destroy&osd=0", "Failed", "osd.0");
+        await PressAsync("gateway rm&gateway=none", "Failed", "none");
+        await PressAsync("pg deep-scrub&pg=1.0", "Done", "deep-scrub of 1 pgs ordered");
+        await PressAsync("health mute&code=OSD_DOWN&time=1m", "Done", "muted");
+        await PressAsync("health unmute&code=OSD_DOWN", "Done", "unmuted");
+        await PressAsync("config set&who=osd.77&key=osd_max_backfills&value=2", "Done", "= 2");
+        await PressAsync("config reset&who=osd.77&key=osd_max_backfills", "Done", "removed");
+        await PressAsync("dashboard user&name=knob&role=viewer", "Done", "password");
+        await PressAsync("auth caps&name=user.knob&allow=cluster r, volumes r", "Done", "epoch");
+        await PressAsync("auth rm&name=user.knob", "Done", "epoch");
+        await PressAsync("fault run&scenario=kill-all", "Failed", "Run it in a terminal");
+        await PressAsync("simulate&seed=-1", "Failed", "the seed is a number");
+        Assert.Contains("exit code 1 of storage simulate --seed=-1", await _browser.GetStringAsync("/log"));
+    }
+
+    [Fact]
+    [Trait("Length", "long")]
+    public async Task LongWorkRunsInTheMonitor()
+    {
+        await LogInAsync();
+        await PressAsync("simulate&seed=42", "Done", "1 seeds, 0 failed");
+        await PressAsync("prove volume&volume=demo", "Done", "pgs were equal");
+        await PressAsync("fault pause&daemon=s3", "Done", "heals in 30s");
+        await PressAsync("fault heal", "Done", "goes on");
+    }
+
+    [Fact]
+    public async Task AnUploadThatIsRefusedSaysWhyAndLeavesNoVolume()
+    {
+        await LogInAsync();
+        using var damaged = new ByteArrayContent([0x1f, 0x8b, 8, .. Enumerable.Repeat((byte)0xa5, 5000)]);
+        using HttpResponseMessage answer = await _browser.PutAsync("/image?name=torn", damaged);
+        Assert.Equal(HttpStatusCode.BadRequest, answer.StatusCode);
+        Assert.Contains("the upload", await answer.Content.ReadAsStringAsync());
+        (await cluster.StorageAsync("volume", "info", "torn")).Expect(1);
+    }
+
+    public void Dispose() => _browser.Dispose();
+
+    [GeneratedRegex("<b>(?<outcome>Done|Failed|Running):</b>.*?<pre[^>]*>(?<text>.*?)</pre>", RegexOptions.Singleline)]
+    private static partial Regex Card();
+
+    private async Task LogInAsync()
+    {
+        await cluster.WholeAsync();
+        using JsonDocument endpoints = await cluster.JsonAsync("endpoints");
+        _browser.BaseAddress = new Uri(endpoints.RootElement.GetProperty("dashboard").GetString()!);
+        await PostAsync("/login", $"user=admin&password={endpoints.RootElement.GetProperty("dashboard_password")}");
+    }
+
+    private async Task PressAsync(string form, string outcome, string text)
+    {
+        (Uri page, string html) = await PostAsync("/change", $"confirmed=1&back=/api&verb={form}");
+        await cluster.WaitAsync($"the end of {form}", async () =>
+        {
+            html = IsRunning() ? await _browser.GetStringAsync(page) : html;
+            return !IsRunning();
+        });
+        GroupCollection card = Card().Match(html).Groups;
+        string printed = WebUtility.HtmlDecode(card["text"].Value);
+        Assert.True(card["outcome"].Value == outcome && printed.Contains(text), $"{form}: {card["outcome"]}: {printed}");
+
+        bool IsRunning() => Card().Match(html).Groups["outcome"].Value == "Running";
+    }
+
+    private async Task<(Uri Page, string Html)> PostAsync(string path, string form)
+    {
+        using var content = new StringContent(form, null, "application/x-www-form-urlencoded");
+        using HttpResponseMessage answer = await _browser.PostAsync(path, content);
+        return (answer.EnsureSuccessStatusCode().RequestMessage!.RequestUri!, await answer.Content.ReadAsStringAsync());
+    }
+}
