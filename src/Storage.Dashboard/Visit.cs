@@ -28,8 +28,8 @@ internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? Us
 
     public string this[string parameter] => Call.Request.Query[parameter].ToString();
 
-    /// <summary>Reads through the services, on their loop. Every user sees names and states, also with no capability for volumes, so
-    /// pages read as <see cref="Caller.Self"/>.</summary>
+    /// <summary>Reads through the services, on their loop. Every user sees names and states, also with no
+    /// capability for volumes, so pages read as <see cref="Caller.Self"/>.</summary>
     public async Task<T> ReadAsync<T>(Func<ClusterServices, Task<T>> read) =>
         await (await View.OpenClientAsync(Patience)).CallAsync(read);
 

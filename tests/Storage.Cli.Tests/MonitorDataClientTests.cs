@@ -29,7 +29,9 @@ public sealed class MonitorDataClientTests
             );
             Task waiting = client.Objects.WaitForMapAsync(Epoch.None).AsTask();
 
-            await Assert.ThrowsAnyAsync<Exception>(() => client.CallAsync<int>(_ => throw new InvariantException("test")));
+            await Assert.ThrowsAnyAsync<Exception>(() =>
+                client.CallAsync<int>(_ => throw new InvariantException("test"))
+            );
 
             await Assert.ThrowsAsync<IOException>(() => waiting.WaitAsync(TimeSpan.FromSeconds(30)));
             Assert.True(SpinWait.SpinUntil(() => client.HasFailed, TimeSpan.FromSeconds(30)));

@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Cli.Volumes;
 using Storage.Coding;
+using Storage.Services;
 using Xunit;
 
 namespace Storage.Cli.Tests;

@@ -35,7 +35,7 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
 
         await PressAsync("osd in&osd=osd.0", "Done", "already in");
         await PressAsync("osd safe-to-destroy&osd=0", "Failed", "osd.0");
-        await PressAsync("gateway rm&gateway=none", "Failed", "none");
+        await PressAsync("gateway rm&gateway=none", "Failed", "a gateway has a name such as");
         await PressAsync("pg deep-scrub&pg=1.0", "Done", "deep-scrub of 1 pgs ordered");
         await PressAsync("health mute&code=OSD_DOWN&time=1m", "Done", "muted");
         await PressAsync("health unmute&code=OSD_DOWN", "Done", "unmuted");
@@ -94,7 +94,10 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         });
         GroupCollection card = Card().Match(html).Groups;
         string printed = WebUtility.HtmlDecode(card["text"].Value);
-        Assert.True(card["outcome"].Value == outcome && printed.Contains(text), $"{form}: {card["outcome"]}: {printed}");
+        Assert.True(
+            card["outcome"].Value == outcome && printed.Contains(text),
+            $"{form}: {card["outcome"]}: {printed}"
+        );
 
         bool IsRunning() => Card().Match(html).Groups["outcome"].Value == "Running";
     }

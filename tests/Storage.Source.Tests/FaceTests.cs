@@ -20,7 +20,9 @@ public sealed class FaceTests
     {
         string[] files =
         [
-            .. Repository.Files(".cs", ".razor").Where(file => file.StartsWith($"src/{project}/", StringComparison.Ordinal)),
+            .. Repository
+                .Files(".cs", ".razor")
+                .Where(file => file.StartsWith($"src/{project}/", StringComparison.Ordinal)),
         ];
         Assert.NotEmpty(files);
         Repository.ExpectNone(

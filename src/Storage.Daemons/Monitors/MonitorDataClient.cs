@@ -43,7 +43,10 @@ internal sealed class MonitorDataClient : IAsyncDisposable
         ClientSession session = await ClientSession.OpenInsideAsync(context, cluster, failure =>
         {
             ended.TrySetResult();
-            context.Log.LogError(failure, "the client for the dashboard and the census has failed; it is started again");
+            context.Log.LogError(
+                failure,
+                "the client for the dashboard and the census has failed; it is started again"
+            );
         });
         return new MonitorDataClient(context, session, ended.Task);
     }

@@ -28,7 +28,8 @@ internal static class BucketButtons
     private static async Task<string> RemoveAsync(ChangeRun run)
     {
         var request = new RemoveBucketRequest { Bucket = run.Subject, MustExist = true };
-        return $"bucket {(await run.CallAsync(all => all.Buckets.RemoveAsync(request, run.Caller, default))).Bucket} removed";
+        await run.CallAsync(all => all.Buckets.RemoveAsync(request, run.Caller, default));
+        return $"bucket {request.Bucket} removed";
     }
 
     private static async Task<string> RecountAsync(ChangeRun run)
@@ -46,7 +47,12 @@ internal static class BucketButtons
 
     private static async Task<string> RemoveObjectAsync(ChangeRun run)
     {
-        var request = new RemoveBucketObjectRequest { Bucket = run.Subject, Key = run.Change.Values[1], MustExist = true };
+        var request = new RemoveBucketObjectRequest
+        {
+            Bucket = run.Subject,
+            Key = run.Change.Values[1],
+            MustExist = true,
+        };
         await run.CallAsync(all => all.Buckets.RemoveObjectAsync(request, run.Caller, default));
         return $"object {request.Key} removed";
     }
@@ -58,7 +64,11 @@ internal static class BucketButtons
     }
 
     private static async Task<string> ShowUserAsync(ChangeRun run) =>
-        TextOf(await run.CallAsync(all => all.S3Users.GetAsync(new GetS3UserRequest { User = run.Subject }, run.Caller, default)));
+        TextOf(
+            await run.CallAsync(all =>
+                all.S3Users.GetAsync(new GetS3UserRequest { User = run.Subject }, run.Caller, default)
+            )
+        );
 
     private static async Task<string> RemoveUserAsync(ChangeRun run)
     {

@@ -2,7 +2,7 @@ using Storage.Coding;
 
 namespace Storage.Dashboard;
 
-/// <summary>All that the dashboard knows about one kind of change: who may ask for it, its form, and its work.</summary>
+/// <summary>One kind of change: who may ask for it, its form, and its work.</summary>
 /// <param name="Verb">The command of <c>storage</c> that does the same. Forms name the button by it.</param>
 /// <param name="Needs">Who may press it.</param>
 /// <param name="Pattern">The command's arguments, in which <c>{name}</c> is a field of the form. If it begins with
@@ -17,7 +17,8 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
         .ToDictionary(button => button.Verb);
 
     /// <summary>The limit that it counts against while it runs.</summary>
-    public WorkKind Kind { get; init; } = Needs is Privilege.Volumes or Privilege.Buckets ? WorkKind.Data : WorkKind.Admin;
+    public WorkKind Kind { get; init; } =
+        Needs is Privilege.Volumes or Privilege.Buckets ? WorkKind.Data : WorkKind.Admin;
 
     /// <summary>What the confirmation says; null for the command's own description.</summary>
     public string? Warning { get; init; }

@@ -38,7 +38,8 @@ internal sealed record ChangeRun(ClusterObserver View, Visitor User, Change Chan
     public ClusterFile Cluster => ClusterFile.TryRead(View.Context.Home.Folder) ?? View.Cluster;
 
     /// <summary>Runs a function with the services, on their loop.</summary>
-    public async Task<T> CallAsync<T>(Func<ClusterServices, Task<T>> call) => await (await ConnectAsync()).CallAsync(call);
+    public async Task<T> CallAsync<T>(Func<ClusterServices, Task<T>> call) =>
+        await (await ConnectAsync()).CallAsync(call);
 
     /// <summary>Gives the monitor's client of its cluster. The wait is limited, so that no change begins long after
     /// its user has given up.</summary>

@@ -22,7 +22,10 @@ internal static class ClusterButtons
         ),
         Of("osd safe-to-destroy", Privilege.Cluster, "{osd}", AskSafetyAsync),
         Of("gateway rm", Privilege.Cluster, "!{gateway}", async (admin, run) =>
-            ChangeText.Of(await admin.GatewayRemoveAsync(new() { Name = run.Subject }), $"gateway {run.Subject} is forgotten")
+            ChangeText.Of(
+                await admin.GatewayRemoveAsync(new() { Name = run.Subject }),
+                $"gateway {run.Subject} is forgotten"
+            )
         ),
         Of("pg deep-scrub", Privilege.Cluster, "{pg}", (admin, run) => ScrubAsync(admin, run, ScrubKind.Deep)),
         Of("pg repair", Privilege.Cluster, "!{pg}", (admin, run) => ScrubAsync(admin, run, ScrubKind.Repair)),
@@ -42,8 +45,12 @@ internal static class ClusterButtons
     ];
 
     /// <summary>Makes a button whose work gets the monitors' admin API.</summary>
-    public static Button Of(string verb, Privilege needs, string pattern, Func<AdminClient, ChangeRun, Task<string>> work) =>
-        new(verb, needs, pattern, async run => await work((await run.ConnectAsync()).Admin, run));
+    public static Button Of(
+        string verb,
+        Privilege needs,
+        string pattern,
+        Func<AdminClient, ChangeRun, Task<string>> work
+    ) => new(verb, needs, pattern, async run => await work((await run.ConnectAsync()).Admin, run));
 
     private static OsdIdsRequest OsdOf(ChangeRun run) =>
         new() { Osds = { OsdName.Parse(run.Subject) }, Confirmed = run.Change.Insists };

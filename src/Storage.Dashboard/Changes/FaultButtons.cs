@@ -27,7 +27,10 @@ internal static class FaultButtons
             InjectAsync(admin, run, FaultKind.Cut)
         ),
         new("fault heal", Privilege.Admin, "", HealAsync),
-        ClusterButtons.Of("fault run", Privilege.Admin, "!{%scenario}", RunScenarioAsync) with { Kind = WorkKind.Experiment },
+        ClusterButtons.Of("fault run", Privilege.Admin, "!{%scenario}", RunScenarioAsync) with
+        {
+            Kind = WorkKind.Experiment,
+        },
         new("simulate", Privilege.Admin, "--seed={seed}", SimulateAsync) { Kind = WorkKind.Experiment },
     ];
 
@@ -46,13 +49,21 @@ internal static class FaultButtons
     private static async Task<string> InjectAsync(AdminClient admin, ChangeRun run, FaultKind kind)
     {
         string time = run.Change.Option("for");
-        var request = new FaultRequest { Kind = kind, Targets = run.Change.Values, Duration = Durations.Parse(time) };
+        var request = new FaultRequest
+        {
+            Kind = kind,
+            Targets = run.Change.Values,
+            Duration = Durations.Parse(time),
+        };
         InjectedFault fault = await new FaultControl(run.Cluster).InjectAsync(request, admin, new Random(), default);
         return $"{fault.What}: {fault.Id}, heals in {time}";
     }
 
     private static async Task<string> HealAsync(ChangeRun run) =>
-        string.Join('\n', (await new FaultControl(run.Cluster).HealAsync("", default)).DefaultIfEmpty("nothing to heal"));
+        string.Join(
+            '\n',
+            (await new FaultControl(run.Cluster).HealAsync("", default)).DefaultIfEmpty("nothing to heal")
+        );
 
     private static async Task<string> RunScenarioAsync(AdminClient admin, ChangeRun run)
     {
@@ -60,7 +71,8 @@ internal static class FaultButtons
         if (scenario.MayStopMonitor(run.View.Context.Name))
         {
             throw new OperatorException(
-                $"this scenario may stop {run.View.Context.Name}, which would run it. Run it in a terminal: {run.Change}"
+                $"this scenario may stop {run.View.Context.Name}, which would run it. "
+                    + $"Run it in a terminal: {run.Change}"
             );
         }
 

@@ -63,7 +63,12 @@ internal sealed class Transfers(Visit visit, ChangeRunner runner)
 
     /// <summary>The command for an upload of so many bytes.</summary>
     internal static Change Upload(string volume, long bytes, bool isRaw) =>
-        Change.Of("volume import", ["-", volume], $"--size={bytes}", isRaw ? "--format=raw" : $"--max-unpacked={MostUnpackedGibibytes}GiB");
+        Change.Of(
+            "volume import",
+            ["-", volume],
+            $"--size={bytes}",
+            isRaw ? "--format=raw" : $"--max-unpacked={MostUnpackedGibibytes}GiB"
+        );
 
     // The streams belong to the request, so the request lasts until the service has let go of them.
     private async Task RunAsync<T>(Change change, Func<TransferService, Caller, Task<T>> transfer)

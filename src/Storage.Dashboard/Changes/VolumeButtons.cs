@@ -41,16 +41,18 @@ internal static class VolumeButtons
             );
             string text = string.Join('\n', ProofText.LinesOf($"{noun} {run.Subject}", report));
             return report.Verified ? text : throw new OperatorException(text);
-        })
-        {
-            Kind = WorkKind.Data,
-        };
+        }) { Kind = WorkKind.Data };
 
     private static long SizeOf(ChangeRun run) => VolumeSizes.Parse(run.Change.Option("size"), run.Caller.Warn);
 
     private static async Task<string> CreateAsync(ChangeRun run)
     {
-        var request = new CreateVolumeRequest { Volume = run.Subject, Size = SizeOf(run), Exclusive = true };
+        var request = new CreateVolumeRequest
+        {
+            Volume = run.Subject,
+            Size = SizeOf(run),
+            Exclusive = true,
+        };
         Volume volume = await run.CallAsync(all => all.Volumes.CreateAsync(request, run.Caller, default));
         return $"volume {volume.FullName} has {Amount.Bytes(volume.Size)}";
     }
@@ -67,15 +69,26 @@ internal static class VolumeButtons
 
     private static async Task<string> RemoveAsync(ChangeRun run)
     {
-        var request = new RemoveVolumeRequest { Volume = run.Subject, WithSnapshots = true, MustExist = true };
-        return (await run.CallAsync(all => all.Volumes.RemoveAsync(request, run.Caller, default))).Trashed is { } trashed
+        var request = new RemoveVolumeRequest
+        {
+            Volume = run.Subject,
+            WithSnapshots = true,
+            MustExist = true,
+        };
+        return
+            (await run.CallAsync(all => all.Volumes.RemoveAsync(request, run.Caller, default))).Trashed is { } trashed
             ? $"volume {trashed.FullName} removed; it stays in the trash until {trashed.Expires}"
             : $"volume {run.Subject} removed";
     }
 
     private static async Task<string> CloneAsync(ChangeRun run)
     {
-        var request = new CloneVolumeRequest { Snapshot = run.Subject, Volume = run.Change.Values[1], Exclusive = true };
+        var request = new CloneVolumeRequest
+        {
+            Snapshot = run.Subject,
+            Volume = run.Change.Values[1],
+            Exclusive = true,
+        };
         Volume clone = await run.CallAsync(all => all.Clones.CreateAsync(request, run.Caller, default));
         return $"volume {clone.FullName} is a clone of {clone.Parent}";
     }
@@ -105,7 +118,8 @@ internal static class VolumeButtons
     private static async Task<string> RestoreAsync(ChangeRun run)
     {
         var request = new RestoreFromTrashRequest { Volume = run.Subject, MustExist = true };
-        return $"volume {(await run.CallAsync(all => all.Trash.RestoreAsync(request, run.Caller, default))).FullName} is back";
+        Volume volume = await run.CallAsync(all => all.Trash.RestoreAsync(request, run.Caller, default));
+        return $"volume {volume.FullName} is back";
     }
 
     private static async Task<string> PurgeAsync(ChangeRun run)
@@ -119,7 +133,12 @@ internal static class VolumeButtons
 
     private static async Task<string> DetachAsync(ChangeRun run, bool force)
     {
-        var request = new DetachVolumeRequest { Volume = run.Subject, Node = run.Change.Option("from"), Force = force };
+        var request = new DetachVolumeRequest
+        {
+            Volume = run.Subject,
+            Node = run.Change.Option("from"),
+            Force = force,
+        };
         DetachVolumeReply reply = await run.CallAsync(all => all.Attachments.DetachAsync(request, run.Caller, default));
         return $"volume {reply.Volume} {(reply.Detached.Count == 0 ? "was not attached to" : "is detached from")} "
             + request.Node
@@ -128,7 +147,9 @@ internal static class VolumeButtons
 
     private static async Task<string> CancelJobAsync(ChangeRun run)
     {
-        Job job = await run.CallAsync(all => all.Jobs.CancelAsync(new CancelJobRequest { Id = run.Subject }, run.Caller, default));
+        Job job = await run.CallAsync(all =>
+            all.Jobs.CancelAsync(new CancelJobRequest { Id = run.Subject }, run.Caller, default)
+        );
         return $"job {job.Id} ({job.Kind} {job.Description}): {job.State}";
     }
 }

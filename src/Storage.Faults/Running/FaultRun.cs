@@ -427,7 +427,7 @@ internal sealed class FaultRun(
 
     private async Task ChangeVolumeAsync(Func<VolumeStore, Task> change)
     {
-        // A failure of the loop reaches the caller as an IOException. It must not end the process, which may be a monitor.
+        // A failure of the loop must not end the process, which may be a monitor. The caller gets an IOException.
         await using ClientSession session = await ClientSession.OpenAsync(cluster, static _ => { });
         await session.Thread.InvokeAsync(() =>
             change(new VolumeStore(session.Inner, session.Thread.Loop.TimeProvider, ClientSession.NewRandom()))

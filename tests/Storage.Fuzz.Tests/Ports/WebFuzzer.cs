@@ -20,7 +20,8 @@ internal sealed class WebFuzzer(FuzzedCluster cluster, string invitation) : IFuz
         "id=0,1.0 name=bystander,object bucket=bystander after=a from=1 by=name prefix=o q=o span=1h,60 job=1";
     private const string Fields =
         "id=1-none node=host1 "
-        + "user=admin password=a back=/ osd=100 name=own volume=own snapshot=own@a size=4096 bucket=own key=a owner=own "
+        + "user=admin password=a back=/ osd=100 name=own volume=own "
+        + "snapshot=own@a size=4096 bucket=own key=a owner=own "
         + "code=OSD_DOWN time=1";
 
     // Each starts a process. None of them can harm the bystander, whatever its fields hold.
