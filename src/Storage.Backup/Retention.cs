@@ -11,15 +11,19 @@ internal sealed record Retention(int Last, int Hourly, int Daily, int Weekly, in
 
     /// <summary>Chooses those that go.</summary>
     /// <param name="backups">All of one volume.</param>
-    public IReadOnlyList<BackupName> FindExpired(IReadOnlyList<BackupName> backups)
+    public IReadOnlyList<BackupName> FindExpired(IReadOnlyList<BackupName> backups) =>
+        FindExpired(backups, backup => backup.Time);
+
+    /// <summary>The same for other things that were made at times, such as snapshots.</summary>
+    public IReadOnlyList<T> FindExpired<T>(IReadOnlyList<T> backups, Func<T, DateTimeOffset> timeOf)
     {
         if (KeepsAll)
         {
             return [];
         }
 
-        BackupName[] newestFirst = [.. backups.OrderByDescending(backup => backup.Time)];
-        var kept = new HashSet<BackupName>(newestFirst.Take(Math.Max(1, Last)));
+        T[] newestFirst = [.. backups.OrderByDescending(timeOf)];
+        var kept = new HashSet<T>(newestFirst.Take(Math.Max(1, Last)));
         Keep(Hourly, time => time.Ticks / TimeSpan.TicksPerHour);
         Keep(Daily, time => time.Ticks / TimeSpan.TicksPerDay);
         Keep(Weekly, time => (ISOWeek.GetYear(time) * 100) + ISOWeek.GetWeekOfYear(time));
@@ -27,6 +31,6 @@ internal sealed record Retention(int Last, int Hourly, int Daily, int Weekly, in
         return [.. backups.Where(backup => !kept.Contains(backup))];
 
         void Keep(int count, Func<DateTime, long> periodOf) =>
-            kept.UnionWith(newestFirst.DistinctBy(backup => periodOf(backup.Time.UtcDateTime)).Take(count));
+            kept.UnionWith(newestFirst.DistinctBy(backup => periodOf(timeOf(backup).UtcDateTime)).Take(count));
     }
 }

@@ -108,6 +108,13 @@ public sealed class MonitorDaemon : IDisposable
         set => _parts.Status.UncountedBuckets = value;
     }
 
+    /// <summary>What this process has found out about jobs and schedules, for health. Set on any thread.</summary>
+    public JobHealth Jobs
+    {
+        get => _parts.Status.Jobs;
+        set => _parts.Status.Jobs = value;
+    }
+
     /// <summary>Reads the Raft log, listens, and takes part. Called on the loop.</summary>
     /// <exception cref="InvalidOperationException">The storage was not formatted, or the cluster has removed this
     /// monitor.</exception>

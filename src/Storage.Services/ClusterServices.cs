@@ -49,7 +49,10 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Starts, finds, watches and cancels jobs.</summary>
     public JobService Jobs => field ??= new(this);
 
-    /// <summary>Runs the cluster's jobs, if this process is a gateway.</summary>
+    /// <summary>Creates, finds and removes schedules of snapshots and backups.</summary>
+    public ScheduleService Schedules => field ??= new(this);
+
+    /// <summary>Runs the cluster's jobs and schedules, if this process is a gateway.</summary>
     public JobRunner Runner => field ??= new(this);
 
     /// <summary>The kind of job that flattens a clone.</summary>

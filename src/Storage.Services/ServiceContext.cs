@@ -37,6 +37,9 @@ public sealed class ServiceContext
     /// <summary>The pace and the limits of jobs.</summary>
     public JobOptions Jobs { get; init; } = new();
 
+    /// <summary>The pace and the limits of schedules.</summary>
+    public ScheduleOptions Schedules { get; init; } = new();
+
     /// <summary>The client on the loop.</summary>
     public IObjectClient Client => Store.Client;
 

@@ -31,6 +31,8 @@ public sealed class HealthTests
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
             { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
             { "PG_SHARED_DEVICE", "pool 'p' has fewer devices than copies for 4 pgs" },
+            { "JOB_FAILED", "job 1-a: no room" },
+            { "SCHEDULE_MISSED", "schedule nightly was due" },
             { "MIRROR_LATE", "late one" },
             { "MIRROR_SPLIT", "split one" },
             { "MIRROR_FAILING", "failing one" },
@@ -242,6 +244,12 @@ public sealed class HealthTests
                     {
                         UncountedBuckets = _quorum.UncountedBuckets.With(names, TimeSpan.FromMinutes(minute)),
                     };
+            case "JOB_FAILED":
+                _quorum = _quorum with { Jobs = new JobHealth([], ["job 1-a: no room"]) };
+                break;
+            case "SCHEDULE_MISSED":
+                _quorum = _quorum with { Jobs = new JobHealth(["schedule nightly was due"], []) };
+                break;
             case "MIRROR_UNCHECKED":
                 _quorum = _quorum with { Mirrors = MirrorHealth.Unchecked };
                 Assert.Empty(Findings());

@@ -20,6 +20,15 @@ internal sealed class JobWorld
         Checkpoint = TimeSpan.Zero,
     };
 
+    public static readonly ScheduleOptions QuickSchedules = new()
+    {
+        ShortestInterval = TimeSpan.FromSeconds(1),
+        Grace = TimeSpan.FromSeconds(1),
+        Claim = TimeSpan.FromMilliseconds(300),
+        RetryDelay = TimeSpan.FromMilliseconds(40),
+        MostPerNamespace = 2,
+    };
+
     public JobWorld() => Observer = Process();
 
     public VolumeWorld Volumes { get; } = new();
@@ -44,6 +53,7 @@ internal sealed class JobWorld
                 Admin = () => throw new InvalidOperationException("this cluster has no admin API"),
                 Name = name ?? $"process {store.Client.ClientId}",
                 Jobs = options ?? Quick,
+                Schedules = QuickSchedules,
             }
         );
     }
@@ -107,6 +117,16 @@ internal sealed class JobWorld
             await PauseAsync(Quick.Poll / 2);
         }
     }
+
+    /// <summary>What a monitor would report of a pool.</summary>
+    public Task<OverdueWork> OverdueAsync(string pool) =>
+        OverdueWork.FindAsync(
+            Store.Client,
+            Store.Client.Map!.FindPool(pool)!,
+            Store.Time.GetUtcNow(),
+            QuickSchedules.Grace,
+            default
+        );
 
     public Task PauseAsync(TimeSpan time) => Task.Delay(time, Store.Time);
 

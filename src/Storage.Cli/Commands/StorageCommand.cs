@@ -56,6 +56,7 @@ internal static class StorageCommand
             StatusCommands.Log(),
             SpaceCommands.Build(),
             Jobs.JobCommands.Build(),
+            Jobs.ScheduleCommands.Build(),
             MirrorCommands.Build(),
             ProveCommands.Build(),
             OperationCommands.Build(),

@@ -6,6 +6,7 @@ using Storage.Cluster;
 using Storage.Hosting;
 using Storage.Monitoring;
 using Storage.S3.Users;
+using Storage.Services;
 
 namespace Storage.Daemons.Monitors;
 
@@ -14,6 +15,7 @@ internal sealed class ClusterData(IObjectClient client, ILogger log)
 {
     private const int RestPerWork = 100;
     private static readonly TimeSpan s_shortestRest = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan s_poolPatience = TimeSpan.FromSeconds(20);
 
     private TimeSpan _rest;
 
@@ -22,6 +24,25 @@ internal sealed class ClusterData(IObjectClient client, ILogger log)
     public UsageArchive Usage => new(client, Buckets, CountAsync);
 
     public Census? LastCensus { get; private set; }
+
+    /// <summary>Reads in all pools what health reports of jobs and schedules. A pool that does not answer is left
+    /// out: health reports its PGs.</summary>
+    public Task<OverdueWork[]> FindOverdueAsync(TimeSpan grace, CancellationToken cancellation) =>
+        Task.WhenAll(
+            client.Map!.Pools.Select(async pool =>
+            {
+                using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+                patience.CancelAfter(s_poolPatience);
+                try
+                {
+                    return await OverdueWork.FindAsync(client, pool, DateTimeOffset.UtcNow, grace, patience.Token);
+                }
+                catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+                {
+                    return new OverdueWork([], []);
+                }
+            })
+        );
 
     /// <summary>The last census, or a new one if so much time has passed that counting takes a hundredth of
     /// it.</summary>

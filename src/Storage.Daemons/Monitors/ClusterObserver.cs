@@ -25,6 +25,7 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
 {
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_young = TimeSpan.FromHours(1);
+    private static readonly TimeSpan s_scheduleGrace = new ScheduleOptions().Grace;
 
     private readonly CancellationTokenSource _ending = new();
     private readonly Lock _lock = new();
@@ -66,6 +67,7 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
             RepeatAsync("the history's file", TimeSpan.FromMinutes(10), _ => Task.Run(Save, CancellationToken.None)),
             RepeatAsync("the census", s_look, CountAsync),
             RepeatAsync("the list of uncounted buckets", TimeSpan.FromMinutes(1), PollUncountedAsync),
+            RepeatAsync("the health of jobs and schedules", TimeSpan.FromSeconds(20), PollJobsAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
         );
 
@@ -185,6 +187,19 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
                 ? await (await OpenDataAsync(cancellation)).Buckets.ListUncountedAsync(cancellation)
                 : [];
         daemon.UncountedBuckets = daemon.UncountedBuckets.With(names, Stopwatch.GetElapsedTime(0));
+    }
+
+    // In a younger cluster no schedule can have been missed.
+    private async Task PollJobsAsync(CancellationToken cancellation)
+    {
+        bool looks =
+            daemon.IsLeader
+            && Map.Level >= FormatLevel.OperatorObjects
+            && AgeAt(DateTimeOffset.UtcNow) > s_scheduleGrace;
+        OverdueWork[] found = looks
+            ? await (await OpenDataAsync(cancellation)).FindOverdueAsync(s_scheduleGrace, cancellation)
+            : [];
+        daemon.Jobs = new([.. found.SelectMany(pool => pool.Missed)], [.. found.SelectMany(pool => pool.Failed)]);
     }
 
     private TimeSpan AgeAt(DateTimeOffset time) =>

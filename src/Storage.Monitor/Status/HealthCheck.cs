@@ -69,4 +69,7 @@ public sealed record QuorumView(
 
     /// <summary>See <see cref="MonitorDaemon.UncountedBuckets"/>.</summary>
     public UncountedBuckets UncountedBuckets { get; init; } = UncountedBuckets.None;
+
+    /// <summary>See <see cref="MonitorDaemon.Jobs"/>.</summary>
+    public JobHealth Jobs { get; init; } = JobHealth.None;
 }

@@ -20,6 +20,7 @@ public static class HealthReport
         "CERTIFICATE_EXPIRING",
         "FAST_DEVICE_DOWN",
         "GATEWAY_DOWN",
+        "JOB_FAILED",
         "MIRROR_FAILING",
         "MIRROR_LATE",
         "MIRROR_SPLIT",
@@ -52,6 +53,7 @@ public static class HealthReport
         "POOL_NO_REDUNDANCY",
         "POOL_TOO_FEW_PGS",
         "POOL_UNPROTECTED",
+        "SCHEDULE_MISSED",
         "SITE_FILLING",
         "SITE_LAYOUT",
         "SITE_LOST",
@@ -97,6 +99,7 @@ public static class HealthReport
         SecurityHealth.Judge(findings, map, quorum);
         quorum.Mirrors?.Judge(findings, map);
         quorum.UncountedBuckets.Judge(findings);
+        quorum.Jobs.Judge(findings);
         Sites.SiteHealth.Judge(findings, map);
         JudgeFlags(findings, map);
         OsdId[] full =

@@ -21,6 +21,9 @@ internal sealed class QuorumStatus(
     /// <summary>See <see cref="MonitorDaemon.UncountedBuckets"/>.</summary>
     public UncountedBuckets UncountedBuckets { get; set; } = UncountedBuckets.None;
 
+    /// <summary>See <see cref="MonitorDaemon.Jobs"/>.</summary>
+    public JobHealth Jobs { get; set; } = JobHealth.None;
+
     /// <summary>Returns what health checks and the guards of changes need to know beside the map.</summary>
     public QuorumView View()
     {
@@ -43,6 +46,7 @@ internal sealed class QuorumStatus(
             Exposed = exposed.At(context.Loop.Now),
             Mirrors = Mirrors,
             UncountedBuckets = UncountedBuckets,
+            Jobs = Jobs,
             Skews = clocks
                 .ByMonitor.Where(entry => roster.Monitors.Any(monitor => monitor.Id == entry.Key))
                 .ToDictionary(entry => roster.NameOf(entry.Key), entry => entry.Value),

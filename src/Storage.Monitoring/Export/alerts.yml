@@ -126,6 +126,12 @@ groups:
         annotations:
           summary: "{{ $labels.code }}: the loss of a site would cost more than was promised"
           description: "'storage mirror status', at both sites, tells why."
+      - alert: StorageScheduleMissed
+        expr: max by (cluster) (storage_health_check{code="SCHEDULE_MISSED"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled snapshots or backups are overdue
+          description: "'storage schedule ls' tells which, and why."
       - alert: StorageSiteLost
         expr: max by (cluster) (storage_health_check{code="SITE_LOST"}) > 0
         labels: {severity: critical}
@@ -136,6 +142,7 @@ groups:
         expr: >
           max by (cluster, code)
           (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
+          code!="SCHEDULE_MISSED",
           code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_FAILING|OSD_DATABASE_(LOW|FULL)"}) > 0
         for: 5m
         labels: {severity: warning}

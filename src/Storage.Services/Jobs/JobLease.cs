@@ -85,6 +85,18 @@ internal sealed class JobLease
         return null;
     }
 
+    /// <summary>Puts an owner on the blocklist, and waits until this client knows; 0 stands for nobody.</summary>
+    public static async Task FenceAsync(ServiceContext context, ulong owner, CancellationToken cancellation)
+    {
+        if (owner != 0)
+        {
+            await context.Client.WaitForMapAsync(
+                await context.Store.Authority.FenceAsync(owner, cancellation),
+                cancellation
+            );
+        }
+    }
+
     /// <summary>Changes the record. The function is called again if somebody else has changed it meanwhile.</summary>
     /// <exception cref="OperationCanceledException">The lease is lost.</exception>
     public async Task ChangeAsync(Action<JobRecord> change, CancellationToken cancellation, bool alarms = false)
@@ -139,7 +151,7 @@ internal sealed class JobLease
             default,
             alarms
         );
-        await _table.TrimAsync(Stored.Tenant, _context.Jobs.MostEndedPerTenant, default);
+        await _table.TrimAsync(Stored.Tenant, now, _context.Jobs, default);
     }
 
     /// <summary>Removes the record of a request that was refused.</summary>
@@ -158,17 +170,6 @@ internal sealed class JobLease
         record.Job.Runner = context.Name;
         record.Process = context.Client.ClientId;
         record.Job.Attempts++;
-    }
-
-    private static async Task FenceAsync(ServiceContext context, ulong owner, CancellationToken cancellation)
-    {
-        if (owner != 0)
-        {
-            await context.Client.WaitForMapAsync(
-                await context.Store.Authority.FenceAsync(owner, cancellation),
-                cancellation
-            );
-        }
     }
 
     private static async Task<JobLease?> TryHoldAsync(

@@ -33,8 +33,13 @@ public sealed record JobOptions
     /// <summary>A namespace that has so many unfinished jobs gets no more for gateways to run.</summary>
     public int MostUnfinishedPerTenant { get; init; } = 128;
 
-    /// <summary>The ended jobs that are kept of one namespace.</summary>
+    /// <summary>The ended jobs that are kept of one namespace. Up to 16 times as many are kept while they are younger
+    /// than <see cref="ShortestRetention"/>.</summary>
     public int MostEndedPerTenant { get; init; } = 256;
+
+    /// <summary>Within this time, whoever polls a job or repeats its request finds it although many others have ended.
+    /// </summary>
+    public TimeSpan ShortestRetention { get; init; } = TimeSpan.FromMinutes(10);
 
     /// <summary>How long an ended job is kept.</summary>
     public TimeSpan Retention { get; init; } = TimeSpan.FromDays(7);

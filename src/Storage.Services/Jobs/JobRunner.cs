@@ -5,8 +5,8 @@ using Storage.Reactor.Metrics;
 namespace Storage.Services;
 
 /// <summary>A gateway's part in jobs: it runs those that it is asked for, those that wait, and those whose runner has
-/// died. While no job is unfinished, it reads one empty list from each pool per <see cref="JobOptions.Poll"/>.
-/// </summary>
+/// died. While no job is unfinished and no schedule is due, it makes two small reads in each pool per
+/// <see cref="JobOptions.Poll"/>.</summary>
 /// <param name="services">The gateway's services.</param>
 public sealed class JobRunner(ClusterServices services)
 {
@@ -15,10 +15,13 @@ public sealed class JobRunner(ClusterServices services)
     private readonly SortedDictionary<long, PoolJobs> _pools = [];
     private readonly Dictionary<string, Slot> _slots = new(StringComparer.Ordinal);
     private readonly SortedDictionary<string, long> _ended = new(StringComparer.Ordinal);
+    private readonly HashSet<string> _troubles = [];
     private Action<string> _log = static _ => { };
     private TaskCompletionSource _wake = new();
     private long _starts;
     private long _takeovers;
+    private long _scheduleRuns;
+    private long _scheduleFailures;
 
     /// <summary>Whether <see cref="RunAsync"/> is under way, and not being stopped.</summary>
     internal bool IsRunning { get; private set; }
@@ -28,7 +31,7 @@ public sealed class JobRunner(ClusterServices services)
 
     private ServiceContext Context => services.Context;
 
-    /// <summary>Runs jobs until it is cancelled, and then leaves its jobs to other gateways. Call it once, on the loop.
+    /// <summary>Runs jobs and schedules until it is cancelled, and then hands its jobs on. Call it once, on the loop.
     /// The process's <see cref="ServiceContext.Name"/> must stay the same after a restart, and be no other
     /// gateway's.</summary>
     /// <param name="log">Takes a line for the gateway's log.</param>
@@ -37,13 +40,16 @@ public sealed class JobRunner(ClusterServices services)
     public async Task RunAsync(Action<string> log, CancellationToken cancellation)
     {
         (_log, Stopping, IsRunning) = (log, cancellation, true);
+
+        // A cancelled delay would complete WhenAny on the thread pool, outside of the loop's order.
+        using CancellationTokenRegistration waking = cancellation.Register(() => _wake.TrySetResult());
         try
         {
             while (true)
             {
                 _wake = new TaskCompletionSource();
                 PollPools(await Context.Client.WaitForMapAsync(Epoch.None, cancellation));
-                await await Task.WhenAny(_wake.Task, Task.Delay(Context.Jobs.Poll, Context.Time, cancellation));
+                await Task.WhenAny(_wake.Task, Task.Delay(Context.Jobs.Poll, Context.Time, CancellationToken.None));
                 cancellation.ThrowIfCancellationRequested();
             }
         }
@@ -60,6 +66,9 @@ public sealed class JobRunner(ClusterServices services)
         page.Gauge("storage_gateway_jobs_running", "Jobs that this gateway runs.").Add(_slots.Count);
         page.Counter("storage_gateway_job_takeovers_total", "Jobs that this gateway took from a dead runner.")
             .Add(_takeovers);
+        page.Counter("storage_gateway_schedule_runs_total", "Runs of schedules that ended at this gateway.")
+            .Add(_scheduleRuns, ("state", JobStates.Succeeded))
+            .Add(_scheduleFailures, ("state", JobStates.Failed));
         MetricFamily ended = page.Counter("storage_gateway_jobs_ended_total", "Jobs that ended at this gateway.");
         foreach (string state in (string[])[JobStates.Succeeded, JobStates.Failed, JobStates.Cancelled])
         {
@@ -93,33 +102,54 @@ public sealed class JobRunner(ClusterServices services)
 
         foreach (PoolInfo pool in map.Pools.Where(_ => map.Level >= FormatLevel.OperatorObjects))
         {
-            PoolJobs jobs = _pools[pool.Id] = _pools.GetValueOrDefault(pool.Id) ?? new PoolJobs();
-            jobs.Polling = jobs.Polling.IsCompleted ? PollAsync(pool, jobs) : jobs.Polling;
+            PoolJobs jobs = _pools[pool.Id] = _pools.GetValueOrDefault(pool.Id)
+                ?? new PoolJobs(
+                    new ScheduleRunner(services, _log, succeeded =>
+                        _ = succeeded ? _scheduleRuns++ : _scheduleFailures++
+                    )
+                );
+            if (jobs.Polling.IsCompleted)
+            {
+                jobs.Polling = TryAsync($"the jobs of pool {pool.Name}", () => PollAsync(pool, jobs));
+            }
+
+            if (jobs.Scheduling.IsCompleted)
+            {
+                jobs.Scheduling = TryAsync($"the schedules of pool {pool.Name}", () =>
+                    jobs.Schedules.CatchUpAsync(pool, Stopping)
+                );
+            }
         }
     }
 
     private async Task PollAsync(PoolInfo pool, PoolJobs jobs)
     {
         var table = new JobTable(Context.Client, pool.Id);
+        jobs.Note(await table.ReadActiveAsync(Stopping), Context);
+        TakeJobs();
+        if (jobs.LastExpiry is not { } last || Context.Time.GetElapsedTime(last) >= s_betweenExpiries)
+        {
+            jobs.LastExpiry = Context.Time.GetTimestamp();
+            await table.ExpireAsync(Context.Time.GetUtcNow() - Context.Jobs.Retention, Stopping);
+        }
+    }
+
+    // A failure that goes on is logged once.
+    private async Task TryAsync(string what, Func<Task> poll)
+    {
         try
         {
-            jobs.Note(await table.ReadActiveAsync(Stopping), Context);
-            TakeJobs();
-            if (jobs.LastExpiry is not { } last || Context.Time.GetElapsedTime(last) >= s_betweenExpiries)
-            {
-                jobs.LastExpiry = Context.Time.GetTimestamp();
-                await table.ExpireAsync(Context.Time.GetUtcNow() - Context.Jobs.Retention, Stopping);
-            }
-
-            jobs.Trouble = null;
+            await poll();
+            _troubles.Remove(what);
         }
 #pragma warning disable CA1031 // the gateway serves guests, and the next poll tries again
         catch (Exception failure)
 #pragma warning restore CA1031
         {
-            if (!Stopping.IsCancellationRequested && jobs.Trouble != failure.Message)
+            if (!Stopping.IsCancellationRequested && _troubles.Add(what))
             {
-                _log($"cannot read the jobs of pool {pool.Name}: {jobs.Trouble = failure.Message}");
+                bool isBug = ServiceException.CodeOf(failure) == ErrorCode.Internal;
+                _log($"cannot read {what}: {(isBug ? failure.ToString() : failure.Message)}");
             }
         }
     }
@@ -218,7 +248,7 @@ public sealed class JobRunner(ClusterServices services)
     }
 
     /// <summary>What this gateway knows of one pool's unfinished jobs.</summary>
-    private sealed class PoolJobs
+    private sealed class PoolJobs(ScheduleRunner schedules)
     {
         private Dictionary<string, RunnerWatch> _watches = [];
 
@@ -232,8 +262,9 @@ public sealed class JobRunner(ClusterServices services)
 
         public long? LastExpiry { get; set; }
 
-        /// <summary>The last failure that was logged.</summary>
-        public string? Trouble { get; set; }
+        public ScheduleRunner Schedules => schedules;
+
+        public Task Scheduling { get; set; } = Task.CompletedTask;
 
         public void Note(List<StoredJob> active, ServiceContext context)
         {

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using Storage.Client;
 using Storage.Cluster;
@@ -10,7 +11,7 @@ namespace Storage.Services;
 /// <code>
 /// job/ID                      the JobRecord
 /// active/NAMESPACE/SUBJECT    the id of the unfinished job with this subject; all that an idle gateway reads
-/// tenant/NAMESPACE/ID         "active" or "ended"
+/// tenant/NAMESPACE/ID         "active", or when the job has ended, in milliseconds since 1970
 /// request/HASH                the id of the job that a request id has started or joined
 /// failed/NAMESPACE/SUBJECT    the id of the last job with this subject, if it has failed and nobody waited
 /// </code>
@@ -55,16 +56,11 @@ internal sealed class JobTable(IObjectClient client, long pool)
         List<(string Key, string Id)> index = await ListIndexAsync(ActiveKeys, "", int.MaxValue, cancellation);
         List<StoredJob> jobs = await ReadAsync(index.Select(entry => entry.Id), cancellation);
         jobs.RemoveAll(job => job.Job.Done);
-        HashSet<string> found = [.. jobs.Select(job => job.Id)];
-        foreach ((string key, string id) in index.Where(entry => !found.Contains(entry.Id)))
-        {
-            await UnlinkAsync(key, id, cancellation);
-        }
-
+        await UnlinkOthersAsync(index, jobs, cancellation);
         return jobs;
     }
 
-    /// <summary>Lists a part of <see cref="ActiveKeys"/> or <see cref="TenantKeys"/>.</summary>
+    /// <summary>Lists a part of the keys that lead to jobs.</summary>
     public async ValueTask<List<(string Key, string Id)>> ListIndexAsync(
         string prefix,
         string after,
@@ -72,23 +68,28 @@ internal sealed class JobTable(IObjectClient client, long pool)
         CancellationToken cancellation
     )
     {
-        bool isActive = prefix.StartsWith(ActiveKeys, StringComparison.Ordinal);
+        bool endsWithId = prefix.StartsWith(TenantKeys, StringComparison.Ordinal);
         return
         [
             .. (await _records.ListAsync(prefix, cancellation, most, after)).Select(entry =>
-                (entry.Key, isActive ? Encoding.UTF8.GetString(entry.Value) : LastPartOf(entry.Key))
+                (entry.Key, endsWithId ? LastPartOf(entry.Key) : Encoding.UTF8.GetString(entry.Value))
             ),
         ];
     }
 
-    /// <summary>Reads failures that nobody has waited for.</summary>
-    public async ValueTask<List<StoredJob>> ReadFailedAsync(int most, CancellationToken cancellation) =>
-        await ReadAsync(
-            (await _records.ListAsync(FailedKeys, cancellation, most)).Select(entry =>
-                Encoding.UTF8.GetString(entry.Value)
-            ),
-            cancellation
-        );
+    /// <summary>Reads the last day's failures that nobody has waited for, and dismisses older ones.</summary>
+    public async ValueTask<List<StoredJob>> ReadFailedAsync(
+        DateTimeOffset now,
+        int most,
+        CancellationToken cancellation
+    )
+    {
+        List<(string Key, string Id)> index = await ListIndexAsync(FailedKeys, "", most, cancellation);
+        List<StoredJob> jobs = await ReadAsync(index.Select(entry => entry.Id), cancellation);
+        jobs.RemoveAll(job => job.Record.EndedUnixMilliseconds < now.AddDays(-1).ToUnixTimeMilliseconds());
+        await UnlinkOthersAsync(index, jobs, cancellation);
+        return jobs;
+    }
 
     /// <summary>Adds a job. False if its subject or its request id has one.</summary>
     public ValueTask<bool> TryAddAsync(StoredJob job, CancellationToken cancellation)
@@ -119,7 +120,9 @@ internal sealed class JobTable(IObjectClient client, long pool)
             .Set(JobKeys + before.Id, after.Bytes);
         if (after.Job.Done)
         {
-            changes.Remove(KeyOf(ActiveKeys, after)).Set(TenantKeyOf(after), "ended");
+            changes
+                .Remove(KeyOf(ActiveKeys, after))
+                .Set(TenantKeyOf(after), after.Record.EndedUnixMilliseconds.ToString(CultureInfo.InvariantCulture));
             _ = alarms ? changes.Set(KeyOf(FailedKeys, after), after.Id) : changes.Remove(KeyOf(FailedKeys, after));
         }
 
@@ -155,15 +158,23 @@ internal sealed class JobTable(IObjectClient client, long pool)
         UnlinkAsync(KeyOf(FailedKeys, job), job.Id, cancellation);
 
     /// <summary>Removes the oldest ended jobs of a namespace that has more than it may keep.</summary>
-    public async ValueTask TrimAsync(string tenant, int kept, CancellationToken cancellation)
+    public async ValueTask TrimAsync(
+        string tenant,
+        DateTimeOffset now,
+        JobOptions limits,
+        CancellationToken cancellation
+    )
     {
-        string[] ended =
-        [
-            .. (await _records.ListAsync($"{TenantKeys}{tenant}/", cancellation))
-                .Where(entry => entry.Value.AsSpan().SequenceEqual("ended"u8))
-                .Select(entry => LastPartOf(entry.Key)),
-        ];
-        foreach (StoredJob job in await ReadAsync(ended.SkipLast(kept).Take(RemovedAtOnce), cancellation))
+        long young = (now - limits.ShortestRetention).ToUnixTimeMilliseconds();
+        IEnumerable<string> surplus = (await _records.ListAsync($"{TenantKeys}{tenant}/", cancellation))
+            .Select(entry =>
+                (entry.Key, Ended: long.TryParse(entry.Value, CultureInfo.InvariantCulture, out long time) ? time : 0)
+            )
+            .Where(entry => entry.Ended != 0)
+            .OrderByDescending(entry => entry.Ended)
+            .Where((entry, newer) => newer >= limits.MostEndedPerTenant * (entry.Ended > young ? 16 : 1))
+            .Select(entry => LastPartOf(entry.Key));
+        foreach (StoredJob job in await ReadAsync(surplus.TakeLast(RemovedAtOnce), cancellation))
         {
             await TryRemoveAsync(job, cancellation);
         }
@@ -229,6 +240,18 @@ internal sealed class JobTable(IObjectClient client, long pool)
 
         await UnlinkAsync(key, id, cancellation);
         return null;
+    }
+
+    private async ValueTask UnlinkOthersAsync(
+        List<(string Key, string Id)> index,
+        List<StoredJob> kept,
+        CancellationToken cancellation
+    )
+    {
+        foreach ((string key, string id) in index.ExceptBy(kept.Select(job => job.Id), entry => entry.Id))
+        {
+            await UnlinkAsync(key, id, cancellation);
+        }
     }
 
     // The key of a job that has just ended is gone already. That of a damaged record would stay for ever.

@@ -1,0 +1,177 @@
+using System.CommandLine;
+using Spectre.Console;
+using Storage.Cli.Backups;
+using Storage.Cli.Commands;
+using Storage.Cli.Volumes;
+using Storage.Contracts;
+using Storage.Services;
+
+namespace Storage.Cli.Jobs;
+
+/// <summary><c>schedule</c>: snapshots and backups at regular times.</summary>
+internal static class ScheduleCommands
+{
+    public static Command Build() =>
+        StorageCommand.Group(
+            "schedule",
+            "Snapshots and backups that gateways make at regular times.",
+            Create(),
+            List(),
+            Remove()
+        );
+
+    private static Verb Create()
+    {
+        var name = new Argument<string>("NAME")
+        {
+            Description = "The schedule's name; it lies beside its volume or group.",
+        };
+        var volume = new Option<string?>("--volume") { Description = "The volume.", HelpName = "VOLUME" };
+        var group = new Option<string?>("--group") { Description = "Or a group of volumes.", HelpName = "GROUP" };
+        var target = new Option<string?>("--target")
+        {
+            Description = "Make backups in this backup target. Without it the schedule takes snapshots.",
+            HelpName = "NAME",
+        };
+        var every = new Option<string>("--every")
+        {
+            Description = "The time between two runs, such as 15m, 6h or 1d; at least a minute.",
+            HelpName = "TIME",
+            Required = true,
+        };
+        var at = new Option<string?>("--at")
+        {
+            Description = "Count the runs from this time of day, in UTC. Without it the first run is due at once.",
+            HelpName = "HH:MM",
+        };
+        var replace = new Option<bool>("--replace") { Description = "Change the schedule if it exists." };
+        return new Verb(
+            "create",
+            "Creates a schedule. The options --keep-… say which of its snapshots, or which backups, stay.",
+            "storage schedule create vm1-hourly --volume vm1 --every 1h --keep-last 24 --keep-daily 7",
+            "storage schedule create db-nightly --group db --target offsite --every 1d --at 02:30 --keep-daily 14"
+        )
+        {
+            name,
+            volume,
+            group,
+            target,
+            every,
+            at,
+            replace,
+        }
+            .WithRetention()
+            .Does(
+                async (run, cancellation) =>
+                {
+                    var request = new CreateScheduleRequest
+                    {
+                        Schedule = run.Get(name),
+                        Volume = run.Get(volume) ?? "",
+                        Group = run.Get(group) ?? "",
+                        Target = run.Get(target) ?? "",
+                        EverySeconds = (long)Durations.Parse(run.Get(every)!).TotalSeconds,
+                        At = run.Get(at) ?? "",
+                        Keep = BackupOptions.Retention(run),
+                        Replace = run.Get(replace),
+                    };
+                    Schedule made = await run.CallAsync(
+                        (services, caller) => services.Schedules.CreateAsync(request, caller, cancellation),
+                        cancellation
+                    );
+                    run.Print(
+                        made,
+                        $"schedule {made.Name}: a {What(made)} every {Every(made)}, next at {made.NextRun}"
+                    );
+                }
+            );
+    }
+
+    private static Verb List()
+    {
+        Option<string?> place = JobCommands.Place();
+        return new Verb("ls", "The schedules, and how their last runs went.", "storage schedule ls") { place }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new ListSchedulesRequest { PageSize = Pages.Largest };
+                (request.Pool, request.Namespace) = JobCommands.SplitPlace(run.Get(place));
+                List<ListSchedulesReply> pages = await run.CallAsync(
+                    (services, caller) =>
+                        Pages.AllAsync(
+                            token =>
+                                services.Schedules.ListAsync(new(request) { PageToken = token }, caller, cancellation),
+                            page => page.NextPageToken
+                        ),
+                    cancellation
+                );
+                Schedule[] schedules = [.. pages.SelectMany(page => page.Schedules)];
+                run.Print(schedules, console => console.Write(TableOf(schedules)));
+            }
+        );
+    }
+
+    private static Verb Remove()
+    {
+        var name = new Argument<string>("SCHEDULE")
+        {
+            Description = "The schedule, as 'storage schedule ls' names it.",
+        };
+        return new Verb("rm", "Removes a schedule. Its snapshots and backups stay.", "storage schedule rm vm1-hourly")
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new RemoveScheduleRequest { Schedule = run.Get(name), MustExist = true };
+                await run.CallAsync(
+                    (services, caller) => services.Schedules.RemoveAsync(request, caller, cancellation),
+                    cancellation
+                );
+                VolumeOutput.Say(run, $"schedule {request.Schedule} removed");
+            }
+        );
+    }
+
+    private static Table TableOf(Schedule[] schedules)
+    {
+        Table table = Terminal.Table("NAME", "WHAT", ">EVERY", "KEEPS", "LAST", "NEXT", ">MISSED", "STATE");
+        foreach (Schedule one in schedules)
+        {
+            string state = one.State + (one.HasError ? $": {one.Error}" : "");
+            table.Row(
+                one.Name,
+                What(one),
+                Every(one),
+                Keeps(one.Keep ?? new()),
+                one.LastRun,
+                one.NextRun,
+                one.MissedRuns,
+                state
+            );
+        }
+
+        return table;
+    }
+
+    private static string What(Schedule schedule) =>
+        $"{schedule.Kind} of {(schedule.HasGroup ? "group " + schedule.Group : schedule.Volume)}"
+        + (schedule.HasTarget ? $" to {schedule.Target}" : "");
+
+    private static string Every(Schedule schedule) => Durations.Exact(TimeSpan.FromSeconds(schedule.EverySeconds));
+
+    private static string Keeps(BackupRetention keep)
+    {
+        (string Rule, int Count)[] rules =
+        [
+            ("last", keep.Last),
+            ("hourly", keep.Hourly),
+            ("daily", keep.Daily),
+            ("weekly", keep.Weekly),
+            ("monthly", keep.Monthly),
+        ];
+        return string.Join(
+            ", ",
+            rules.Where(one => one.Count > 0).Select(one => $"{one.Count} {one.Rule}").DefaultIfEmpty("all")
+        );
+    }
+}

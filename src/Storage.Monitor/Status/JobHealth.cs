@@ -1,0 +1,31 @@
+namespace Storage.Monitor.Status;
+
+/// <summary>What the leading monitor's process has read in the pools about jobs and schedules. Immutable.</summary>
+/// <param name="Missed">A sentence for each schedule that has missed a run.</param>
+/// <param name="Failed">A sentence for each job that has failed while nobody waited for it.</param>
+public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<string> Failed)
+{
+    /// <summary>Nothing is known to be wrong.</summary>
+    public static JobHealth None { get; } = new([], []);
+
+    internal void Judge(List<HealthFinding> findings)
+    {
+        HealthReport.Add(
+            findings,
+            "SCHEDULE_MISSED",
+            HealthLevel.Warn,
+            "scheduled snapshots or backups are overdue",
+            [.. Missed],
+            "gateways run schedules, so check that one is up ('storage gateway ls'); 'storage schedule ls' shows what "
+                + "has failed"
+        );
+        HealthReport.Add(
+            findings,
+            "JOB_FAILED",
+            HealthLevel.Warn,
+            "jobs have failed at gateways",
+            [.. Failed],
+            "repeat the request, or end this warning with 'storage job cancel JOB'; it ends by itself after a day"
+        );
+    }
+}

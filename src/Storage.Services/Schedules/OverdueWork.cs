@@ -1,0 +1,50 @@
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Contracts;
+
+namespace Storage.Services;
+
+/// <summary>What health reports of one pool's jobs and schedules. A monitor finds it out, so it needs no gateway.
+/// </summary>
+/// <param name="Missed">A sentence for each schedule that has missed a run, up to <see cref="Most"/>.</param>
+/// <param name="Failed">A sentence for each job that has failed at a gateway lately, up to <see cref="Most"/>.</param>
+public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<string> Failed)
+{
+    /// <summary>The most schedules, and the most jobs, that are read.</summary>
+    public const int Most = 100;
+
+    /// <summary>Reads the beginnings of three lists, and the records that they name. Usable on any thread if the client
+    /// is.</summary>
+    /// <param name="client">A client whose map has <see cref="FormatLevel.OperatorObjects"/>.</param>
+    /// <param name="pool">The pool.</param>
+    /// <param name="now">The time.</param>
+    /// <param name="grace">See <see cref="ScheduleOptions.Grace"/>.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public static async Task<OverdueWork> FindAsync(
+        IObjectClient client,
+        PoolInfo pool,
+        DateTimeOffset now,
+        TimeSpan grace,
+        CancellationToken cancellation
+    )
+    {
+        var schedules = new ScheduleTable(client, pool.Id);
+        List<StoredSchedule> missed = await schedules.ReadDueAsync(now - grace, Most, cancellation);
+        missed.AddRange(await schedules.ReadFailingAsync(now, Most, cancellation));
+        List<StoredJob> failed = await new JobTable(client, pool.Id).ReadFailedAsync(now, Most, cancellation);
+        return new OverdueWork(
+            [
+                .. missed
+                    .DistinctBy(one => one.Key)
+                    .Take(Most)
+                    .Select(one => Explain(one.Describe(pool.Name, now, grace))),
+            ],
+            [.. failed.Select(one => $"job {one.Id} ({one.Job.Kind} {one.Job.Description}): {one.Job.Error?.Message}")]
+        );
+    }
+
+    private static string Explain(Schedule schedule) =>
+        $"schedule {schedule.Name}"
+        + (schedule.NextRun.Length > 0 ? $" was due at {schedule.NextRun}: " : ": ")
+        + (schedule.HasError ? schedule.Error : "no gateway has completed the run");
+}

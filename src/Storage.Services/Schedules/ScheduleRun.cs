@@ -1,0 +1,198 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Contracts.Records;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>
+/// One gateway's try at a schedule that is due. The gateway claims the schedule by changing its record, which only one
+/// can do, and which moves the schedule a while ahead in the list of due ones. Then it acts, and records the outcome.
+/// If it dies, the schedule comes up again, and the next gateway fences it and repeats the try.
+/// </summary>
+internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, StoredSchedule seen)
+{
+    private readonly ScheduleRecord _record = seen.Record.Clone();
+
+    private enum Outcome
+    {
+        Done,
+        Pending,
+        Failed,
+        Paused,
+        Ended,
+    }
+
+    /// <summary>Why the try has failed; null if it has not.</summary>
+    public Exception? Failure { get; private set; }
+
+    private ServiceContext Context => services.Context;
+
+    private ScheduleOptions Options => Context.Schedules;
+
+    private long Every => _record.Schedule.EverySeconds * 1000;
+
+    private long Now => Context.Time.GetUtcNow().ToUnixTimeMilliseconds();
+
+    private VolumeName Name => seen.NameIn(pool.Name);
+
+    /// <summary>Makes the try.</summary>
+    /// <returns>Whether this gateway has completed a run.</returns>
+    public async Task<bool> RunAsync(CancellationToken cancellation)
+    {
+        var table = new ScheduleTable(Context.Client, pool.Id);
+        await JobLease.FenceAsync(Context, _record.Owner, cancellation);
+        Claim();
+        StoredSchedule claimed = StoredSchedule.Of(seen.Key, _record.Clone());
+        if (!await table.TryReplaceAsync(seen, claimed, cancellation))
+        {
+            return false;
+        }
+
+        Outcome outcome;
+        _record.Schedule.ClearError();
+        using var patience = new CancellationTokenSource(Options.Claim, Context.Time);
+        using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellation, patience.Token);
+        try
+        {
+            outcome = await ActAsync(giveUp.Token);
+        }
+        catch (Exception e) when (e is not ObjectDisposedException && !cancellation.IsCancellationRequested)
+        {
+            (outcome, Failure) = (Outcome.Failed, e);
+            _record.Schedule.Error = patience.IsCancellationRequested
+                ? $"the run took longer than {Options.Claim.TotalSeconds} s"
+                : JobStates.ErrorOf(e).Message;
+        }
+
+        Record(outcome);
+        StoredSchedule? after = outcome == Outcome.Ended ? null : StoredSchedule.Of(seen.Key, _record);
+        return await table.TryReplaceAsync(claimed, after, cancellation) && outcome == Outcome.Done;
+    }
+
+    private void Claim()
+    {
+        // Of several due times that have passed, only the last one gets a run.
+        if (_record.Job.Length == 0 && (Now - _record.Due) / Every is > 0 and long passed)
+        {
+            _record.Due += passed * Every;
+            _record.Schedule.MissedRuns += _record.IsPaused ? 0 : passed;
+        }
+
+        // Gateways that keep dying in this run would otherwise hide it from health.
+        if (_record.Owner != 0)
+        {
+            MissFrom(Now);
+        }
+
+        _record.Owner = Context.Store.NewNumber();
+        _record.ActAt = Now + (long)Options.Claim.TotalMilliseconds;
+    }
+
+    private void MissFrom(long time)
+    {
+        time += (long)Options.Grace.TotalMilliseconds;
+        _record.MissedFrom = _record.MissedFrom == 0 ? time : Math.Min(_record.MissedFrom, time);
+    }
+
+    private void Record(Outcome outcome)
+    {
+        // Only a failure that is no refusal can leave operations under way.
+        _record.Owner = Failure is null or VolumeException or ServiceException ? 0 : _record.Owner;
+        _record.IsPaused = outcome == Outcome.Paused;
+        if (outcome is Outcome.Done or Outcome.Paused)
+        {
+            if (outcome == Outcome.Done)
+            {
+                _record.Schedule.LastRun = Times.Text(_record.Due);
+            }
+
+            _record.ActAt = _record.Due += Every;
+            (_record.MissedFrom, _record.Tries, _record.Job) = (0, 0, "");
+            return;
+        }
+
+        // A backup may wait and work until the next one is due. Chance spreads the tries of many schedules.
+        MissFrom(outcome == Outcome.Pending ? _record.Due + Every : Now);
+        double delay = Options.RetryDelay.TotalMilliseconds * (1 << Math.Clamp(_record.Tries++, 0, 5));
+        _record.ActAt = Now + (long)(Math.Min(delay, Every) * (0.75 + (Context.Store.Random.NextDouble() / 2)));
+    }
+
+    private async Task<Outcome> ActAsync(CancellationToken cancellation)
+    {
+        var fenced = new ServiceContext
+        {
+            Store = Context.Store.ForJob(_record.Owner, $"schedule {Name}", static _ => { }),
+            SharedClient = Context.SharedClient,
+            Admin = Context.Admin,
+            Name = Context.Name,
+        };
+        VolumeInfo? volume = null;
+        VolumeName subject = new(pool.Name, _record.Group);
+        if (_record.Volume is null)
+        {
+            if (await Context.Store.Groups.GetGroupAsync(subject, cancellation).OrNullAsync() is null)
+            {
+                return Outcome.Ended;
+            }
+
+            _record.Schedule.Group = subject.ToString();
+        }
+        else if (await FindVolumeAsync(cancellation) is { IsInTrash: false } found)
+        {
+            (volume, subject) = (found.Info, found.Info.Name);
+        }
+        else
+        {
+            return _record.IsPaused ? Outcome.Paused : Outcome.Ended;
+        }
+
+        Caller caller = await Submitters.FindAsync(Context, _record.Schedule.Submitter, cancellation);
+
+        // The refusal names no place: the schedule's readers may not know where the volume has gone.
+        await Context.Rights.RequireAsync(
+            caller,
+            (rights, map) =>
+                map.FindPool(subject.Pool) is { } there && rights.OnVolumes(there, subject.Namespace) == Access.All,
+            "the right to write where the volume or group is now",
+            cancellation
+        );
+        if (_record.Schedule.HasTarget)
+        {
+            bool isDone = await ScheduledBackups.TryRunAsync(services, _record, subject, caller, cancellation);
+            return isDone ? Outcome.Done : Outcome.Pending;
+        }
+
+        var snapshots = new ScheduledSnapshots(fenced, Name.ShortName, _record);
+        await (
+            volume is null
+                ? snapshots.RunAsync(subject, caller, cancellation)
+                : snapshots.RunAsync(volume, cancellation)
+        );
+        return Outcome.Done;
+    }
+
+    // Null if it is gone for good.
+    private async Task<FoundVolume?> FindVolumeAsync(CancellationToken cancellation)
+    {
+        var place = new VolumePlace(_record.Volume.PoolId, _record.Volume.Id);
+        FoundVolume? found = await Context.Store.Lookup.FindAsync(Guid.Parse(_record.VolumeUuid), cancellation);
+        if (
+            found is null
+            && await Context.Store.Moved.ReadAsync(place, cancellation) is { IsRemoving: false, MovedTo: null }
+        )
+        {
+            // A search by name can miss a volume that is being renamed. That must not end its schedule.
+            throw new ServiceException(ErrorCode.Conflict, "the volume has no name at the moment");
+        }
+
+        _record.IsPaused = found is { IsInTrash: true };
+        if (found is { Info: var info })
+        {
+            _record.Volume = VolumeReferences.Of(info);
+            _record.Schedule.Volume = info.Name.Tenant == Name.Tenant ? info.Name.ToString() : $"id:{info.Uuid}";
+        }
+
+        return found;
+    }
+}

@@ -1,0 +1,311 @@
+using System.Globalization;
+using Storage.Backup;
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.Contracts.Records;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Creates, finds and removes schedules. <see cref="ScheduleRunner"/> acts on them.</summary>
+/// <param name="services">The process's services.</param>
+public sealed class ScheduleService(ClusterServices services)
+{
+    // A snapshot's name has the schedule's name, a time and a tag.
+    private const int LongestName = 64;
+    private const int MostKept = 1000;
+    private static readonly TimeSpan s_longestInterval = TimeSpan.FromDays(366);
+
+    private ServiceContext Context => services.Context;
+
+    /// <summary>Creates a schedule. The caller needs to write the volume or the group's volumes.</summary>
+    /// <exception cref="ServiceException">A value is out of range, the name has a schedule with other settings, or the
+    /// namespace has too many.</exception>
+    public async Task<Schedule> CreateAsync(
+        CreateScheduleRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        (VolumeName subject, ScheduleRecord record) = await FindSubjectAsync(request, caller, cancellation);
+        VolumeName name = subject.ParseBeside(request.Schedule);
+        if (name.Tenant != subject.Tenant || name.Snapshot is not null || name.ShortName.Length > LongestName)
+        {
+            throw Invalid($"a schedule has a name of up to {LongestName} characters, and lies in {subject.Tenant}");
+        }
+
+        await JobService.RequireLevelAsync(Context, "schedules", cancellation);
+        SetRules(record, request);
+        record.Schedule.Submitter = Submitters.NameOf(Context, caller);
+        if (request.Target.Length > 0)
+        {
+            CreateBackupRequest backup = ScheduledBackups.RequestOf(record, subject);
+            await ((JobKind)services.BackupJob).AuthorizeAsync(backup, caller, cancellation);
+        }
+
+        PoolInfo pool = await Context.Store.FindPoolAsync(name, cancellation);
+        var table = new ScheduleTable(Context.Client, pool.Id);
+        string key = StoredSchedule.KeyOf(name);
+        while (true)
+        {
+            StoredSchedule? there = await table.ReadAsync(key, cancellation);
+            if (there is not null && HaveSameSettings(there.Record, record) && !request.Replace)
+            {
+                return Describe(there, pool);
+            }
+
+            StoredSchedule wanted = StoredSchedule.Of(key, record);
+            if (there is null)
+            {
+                await RefuseTooManyAsync(table, name, cancellation);
+            }
+            else
+            {
+                wanted = request.Replace
+                    ? wanted.With(next => Inherit(next, there.Record))
+                    : throw new ServiceException(
+                        ErrorCode.Exists,
+                        $"schedule {name} exists with other settings: --replace changes it"
+                    );
+            }
+
+            if (await table.TryReplaceAsync(there, wanted, cancellation))
+            {
+                return Describe(wanted, pool);
+            }
+
+            await Context.Store.FindPoolAsync(name, cancellation); // It may have been removed.
+        }
+    }
+
+    /// <summary>Describes a schedule. The caller needs to read its namespace.</summary>
+    /// <exception cref="ServiceException">There is no such schedule.</exception>
+    public async Task<Schedule> GetAsync(GetScheduleRequest request, Caller caller, CancellationToken cancellation)
+    {
+        (PoolInfo pool, StoredSchedule? schedule) = await FindAsync(
+            request.Schedule,
+            caller,
+            Access.Read,
+            cancellation
+        );
+        return Describe(schedule ?? throw Missing(request.Schedule), pool);
+    }
+
+    /// <summary>Lists a page of the schedules that the caller may read.</summary>
+    public async Task<ListSchedulesReply> ListAsync(
+        ListSchedulesRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        TenantListing listing = await TenantListing.BeginAsync(
+            Context,
+            caller,
+            (request.Pool, request.Namespace),
+            (request.PageSize, request.PageToken),
+            cancellation
+        );
+        var reply = new ListSchedulesReply();
+        reply.NextPageToken = await listing.ReadPageAsync(
+            ScheduleTable.ScheduleKeys,
+            async (pool, prefix, after, most) =>
+            {
+                var table = new ScheduleTable(Context.Client, pool);
+                List<StoredSchedule> found = await table.ListAsync(prefix, after, most, cancellation);
+                reply.Schedules.AddRange(found.Select(schedule => Describe(schedule, listing.Map.FindPool(pool)!)));
+                return [.. found.Select(schedule => ScheduleTable.ScheduleKeys + schedule.Key)];
+            }
+        );
+        return reply;
+    }
+
+    /// <summary>Removes a schedule; a run that has begun may still end. The caller needs to write its namespace.
+    /// </summary>
+    /// <exception cref="ServiceException">It has to exist, and does not.</exception>
+    public async Task<RemoveScheduleReply> RemoveAsync(
+        RemoveScheduleRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        for (bool mustExist = request.MustExist; ; mustExist = false)
+        {
+            (PoolInfo pool, StoredSchedule? there) = await FindAsync(
+                request.Schedule,
+                caller,
+                Access.All,
+                cancellation
+            );
+            if (
+                there is null
+                || await new ScheduleTable(Context.Client, pool.Id).TryReplaceAsync(there, null, cancellation)
+            )
+            {
+                return there is null && mustExist ? throw Missing(request.Schedule) : new RemoveScheduleReply();
+            }
+        }
+    }
+
+    private static ServiceException Invalid(string why) => new(ErrorCode.Invalid, why);
+
+    private static ServiceException Missing(string name) =>
+        new(ErrorCode.NotFound, $"no schedule {name}; 'storage schedule ls' lists them");
+
+    private static bool HaveSameSettings(ScheduleRecord one, ScheduleRecord other) =>
+        HaveSameWork(one, other) && HaveSameTimes(one, other) && Equals(one.Schedule.Keep, other.Schedule.Keep);
+
+    private static bool HaveSameWork(ScheduleRecord one, ScheduleRecord other) =>
+        (one.VolumeUuid, one.Group, one.Schedule.Target) == (other.VolumeUuid, other.Group, other.Schedule.Target);
+
+    private static bool HaveSameTimes(ScheduleRecord one, ScheduleRecord other) =>
+        (one.Schedule.EverySeconds, one.Schedule.At) == (other.Schedule.EverySeconds, other.Schedule.At);
+
+    // The owner stays, so that the next run fences a gateway that still acts by the old rules.
+    private static void Inherit(ScheduleRecord next, ScheduleRecord before)
+    {
+        next.Owner = before.Owner;
+        if (!HaveSameWork(next, before))
+        {
+            return;
+        }
+
+        Schedule history = before.Schedule.Clone();
+        history.ClearAt();
+        history.ClearError();
+        (history.Keep, history.Submitter) = (null, "");
+        history.MergeFrom(next.Schedule);
+        (next.Schedule, next.Tag) = (history, before.Tag);
+        if (HaveSameTimes(next, before))
+        {
+            (next.Due, next.ActAt, next.Job) = (before.Due, before.Due, before.Job);
+        }
+    }
+
+    private Schedule Describe(StoredSchedule schedule, PoolInfo pool) =>
+        schedule.Describe(pool.Name, Context.Time.GetUtcNow(), Context.Schedules.Grace);
+
+    private async Task<(VolumeName Subject, ScheduleRecord Record)> FindSubjectAsync(
+        CreateScheduleRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        if ((request.Volume.Length > 0) == (request.Group.Length > 0))
+        {
+            throw Invalid("a schedule is for a volume or for a group: name one of the two");
+        }
+
+        var record = new ScheduleRecord
+        {
+            Schedule = new Schedule(),
+            Tag = Context.Store.Random.Next().ToString("x8", CultureInfo.InvariantCulture),
+        };
+        if (request.Group.Length > 0)
+        {
+            var name = VolumeName.Parse(request.Group);
+            await Context.Rights.RequireAsync(caller, request.Group, Access.All, cancellation);
+            VolumeStore.RefuseSnapshot(name);
+            VolumeGroup group = await Context.Store.Groups.GetGroupAsync(name, cancellation);
+            foreach (VolumeInfo member in await Context.Store.Groups.ReadGroupAsync(group, cancellation))
+            {
+                await Context.Rights.RequireAsync(
+                    caller,
+                    (rights, map) =>
+                        map.FindPool(member.PoolId) is { } pool
+                        && rights.OnVolumes(pool, member.Name.Namespace) == Access.All,
+                    "the right to write all volumes of the group",
+                    cancellation
+                );
+            }
+
+            (record.Group, record.Schedule.Group) = (name.Name, name.ToString());
+            return (name, record);
+        }
+
+        (VolumeInfo volume, string? snapshot) = await Context.ResolveAsync(
+            caller,
+            request.Volume,
+            Access.All,
+            cancellation
+        );
+        VolumeStore.RefuseSnapshot(volume.Name with { Snapshot = snapshot });
+        VolumeStore.RefuseMoved(volume);
+        (record.Volume, record.VolumeUuid) = (VolumeReferences.Of(volume), volume.Uuid.ToString());
+        record.Schedule.Volume = volume.Name.ToString();
+        return (volume.Name, record);
+    }
+
+    private void SetRules(ScheduleRecord record, CreateScheduleRequest request)
+    {
+        TimeSpan shortest = Context.Schedules.ShortestInterval;
+        if (request.EverySeconds < shortest.TotalSeconds || request.EverySeconds > s_longestInterval.TotalSeconds)
+        {
+            throw Invalid(
+                $"the time between two runs (--every) is {shortest.TotalSeconds} seconds to "
+                    + $"{s_longestInterval.TotalDays} days"
+            );
+        }
+
+        Retention keep = BackupMessages.RulesOf(request.Keep);
+        long kept = (long)keep.Last + keep.Hourly + keep.Daily + keep.Weekly + keep.Monthly;
+        if (request.Target.Length == 0 && kept is 0 or > MostKept)
+        {
+            throw Invalid($"say which snapshots stay, 1 to {MostKept} in all, for example with --keep-last 24");
+        }
+
+        Schedule schedule = record.Schedule;
+        (schedule.Kind, schedule.EverySeconds) = ("snapshot", request.EverySeconds);
+        schedule.Keep = request.Keep?.Clone() ?? new BackupRetention();
+        if (request.Target.Length > 0)
+        {
+            (schedule.Kind, schedule.Target) = ("backup", request.Target);
+        }
+
+        long now = Context.Time.GetUtcNow().ToUnixTimeSeconds();
+        long wait = 0;
+        if (request.At.Length > 0)
+        {
+            if (!TimeOnly.TryParseExact(request.At, "H:mm", CultureInfo.InvariantCulture, default, out TimeOnly at))
+            {
+                throw Invalid("the time of day (--at) is written as in 02:30, in UTC");
+            }
+
+            schedule.At = at.ToString("HH:mm", CultureInfo.InvariantCulture);
+            long day = TimeSpan.SecondsPerDay;
+            wait = ((long)at.ToTimeSpan().TotalSeconds - (now % day) + day) % day % request.EverySeconds;
+        }
+
+        record.Due = record.ActAt = (now + wait) * 1000;
+    }
+
+    private async Task RefuseTooManyAsync(ScheduleTable table, VolumeName name, CancellationToken cancellation)
+    {
+        int most = name.Namespace is null ? Context.Schedules.MostPerPool : Context.Schedules.MostPerNamespace;
+        if (await table.CountAsync(name.Namespace ?? "", cancellation) >= most)
+        {
+            throw new ServiceException(
+                ErrorCode.Full,
+                $"{name.Tenant} has {most} schedules, which is the limit: remove one, or put volumes into a group"
+            );
+        }
+    }
+
+    private async Task<(PoolInfo Pool, StoredSchedule? Schedule)> FindAsync(
+        string text,
+        Caller caller,
+        Access access,
+        CancellationToken cancellation
+    )
+    {
+        var name = VolumeName.Parse(text);
+        await Context.Rights.RequireAsync(caller, text, access, cancellation);
+        VolumeStore.RefuseSnapshot(name);
+        PoolInfo pool = await Context.Store.FindPoolAsync(name, cancellation);
+        await JobService.RequireLevelAsync(Context, "schedules", cancellation);
+        return (
+            pool,
+            await new ScheduleTable(Context.Client, pool.Id).ReadAsync(StoredSchedule.KeyOf(name), cancellation)
+        );
+    }
+}

@@ -1,0 +1,61 @@
+using Storage.Block;
+using Storage.Contracts;
+using Storage.Contracts.Records;
+
+namespace Storage.Services;
+
+/// <summary>Starts the backup job of one due time, and finds out how it has ended.</summary>
+internal static class ScheduledBackups
+{
+    /// <summary>What a schedule asks for, under the present name of its volume or group.</summary>
+    public static CreateBackupRequest RequestOf(ScheduleRecord record, VolumeName subject)
+    {
+        var request = new CreateBackupRequest { Target = record.Schedule.Target, Keep = record.Schedule.Keep };
+        if (record.Volume is null)
+        {
+            request.Group = subject.ToString();
+        }
+        else
+        {
+            request.Volumes.Add($"id:{record.VolumeUuid}");
+        }
+
+        return request;
+    }
+
+    /// <summary>Does the next step of a run.</summary>
+    /// <returns>False while the job waits for room, or has not ended.</returns>
+    /// <exception cref="ServiceException">The job has failed or was refused.</exception>
+    public static async Task<bool> TryRunAsync(
+        ClusterServices services,
+        ScheduleRecord record,
+        VolumeName subject,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        Job? job = null;
+        if (record.Job.Length > 0 && StoredJob.PoolOf(record.Job) is { } pool)
+        {
+            job = (await new JobTable(services.Context.Client, pool).ReadAsync(record.Job, cancellation))?.Job;
+        }
+
+        try
+        {
+            // A gateway that repeats this step gets the same job. After a failure the last job is another one.
+            CreateBackupRequest request = RequestOf(record, subject);
+            request.RequestId = $"schedule {record.Tag} {record.Due} {record.Schedule.LastJob}";
+            job ??= await services.Jobs.StartAsync(services.BackupJob, request, caller, cancellation);
+        }
+        catch (ServiceException e) when (e.Code is ErrorCode.Busy or ErrorCode.Exists or ErrorCode.InUse)
+        {
+            record.Schedule.Error = e.Message;
+            return false;
+        }
+
+        (record.Schedule.LastJob, record.Job) = (job.Id, job.Done ? "" : job.Id);
+
+        // Who cancels the job wants this run skipped.
+        return job.Done && (job.State == JobStates.Cancelled || job.ThrowUnlessSucceeded().Done);
+    }
+}

@@ -1,0 +1,86 @@
+using System.Globalization;
+using Storage.Block;
+using Storage.Contracts.Records;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Takes the snapshot of one due time, and removes those of the same schedule that no rule keeps. A snapshot
+/// is named <c>SCHEDULE-DUETIME-TAG</c>. So a repeat finds its own work, and the tag tells the schedule's snapshots
+/// from all others.</summary>
+/// <param name="context">The process, with a store that can be fenced.</param>
+/// <param name="name">The schedule's name within its namespace.</param>
+/// <param name="record">The schedule, which gets the result.</param>
+internal sealed class ScheduledSnapshots(ServiceContext context, string name, ScheduleRecord record)
+{
+    private const string TimeFormat = "yyyyMMdd'T'HHmmss'Z'";
+
+    private DateTimeOffset Due => DateTimeOffset.FromUnixTimeMilliseconds(record.Due);
+
+    private string Wanted => $"{name}-{Due.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{record.Tag}";
+
+    /// <summary>Acts for a volume whose rights were checked.</summary>
+    public async Task RunAsync(VolumeInfo volume, CancellationToken cancellation)
+    {
+        VolumeStore store = context.Store;
+        if (volume.Snapshots.Find(Wanted) is not { State: SnapshotState.Ready })
+        {
+            await store.CreateSnapshotAsync(volume.Name with { Snapshot = Wanted }, volume.Id, cancellation);
+        }
+
+        VolumeInfo after = await store.RereadAsync(volume, cancellation);
+        await PruneAsync(
+            after.Snapshots.Visible.Select(snapshot => (snapshot.Name, snapshot.State == SnapshotState.Ready)),
+            async old =>
+                await store.RemoveSnapshotAsync(await store.RereadAsync(volume, cancellation), old, cancellation)
+        );
+    }
+
+    /// <summary>Acts for a group, with a caller's rights.</summary>
+    public async Task RunAsync(VolumeName group, Caller caller, CancellationToken cancellation)
+    {
+        var groups = new GroupService(context);
+        await groups.CreateSnapshotAsync(new() { Snapshot = $"{group}@{Wanted}" }, caller, cancellation);
+        VolumeGroup after = await context.Store.Groups.GetGroupAsync(group, cancellation);
+        await PruneAsync(after.Snapshots.Select(snapshot => (snapshot.Name, snapshot.IsWhole)), old =>
+            groups.RemoveSnapshotAsync(new() { Snapshot = $"{group}@{old}" }, caller, cancellation)
+        );
+    }
+
+    // An unfinished snapshot of an earlier run takes the place of no whole one.
+    private async Task PruneAsync(IEnumerable<(string Name, bool IsWhole)> snapshots, Func<string, Task> remove)
+    {
+        record.Schedule.LastSnapshot = Wanted;
+        (string Name, bool IsWhole)[] own = [.. snapshots.Where(snapshot => TimeOf(snapshot.Name) <= Due)];
+        IReadOnlyList<string> expired = BackupMessages
+            .RulesOf(record.Schedule.Keep)
+            .FindExpired([.. own.Where(one => one.IsWhole).Select(one => one.Name)], one => TimeOf(one)!.Value);
+        foreach (string old in own.Where(one => !one.IsWhole).Select(one => one.Name).Concat(expired))
+        {
+            try
+            {
+                await remove(old);
+            }
+            catch (IOException e) when (e is VolumeException or ServiceException)
+            {
+                // Somebody may have it open. The run has its snapshot, and the next one tries again.
+                record.Schedule.Error = $"snapshot {old} was not removed: {ServiceException.CodeOf(e)}";
+            }
+        }
+    }
+
+    // Null for a snapshot that this schedule has not made.
+    private DateTimeOffset? TimeOf(string snapshot) =>
+        snapshot.StartsWith(name + "-", StringComparison.Ordinal)
+        && snapshot[(name.Length + 1)..].Split('-') is [string text, string tag]
+        && tag == record.Tag
+        && DateTimeOffset.TryParseExact(
+            text,
+            TimeFormat,
+            CultureInfo.InvariantCulture,
+            DateTimeStyles.AssumeUniversal,
+            out DateTimeOffset time
+        )
+            ? time
+            : null;
+}

@@ -1,0 +1,73 @@
+using Google.Protobuf;
+using Storage.Block;
+using Storage.Contracts;
+using Storage.Contracts.Records;
+
+namespace Storage.Services;
+
+/// <summary>A schedule's record as it was read. A change compares these bytes.</summary>
+/// <param name="Key"><c>NAMESPACE/NAME</c>, where the namespace may be empty.</param>
+/// <param name="Record">The record, which nobody changes.</param>
+/// <param name="Bytes">What is stored.</param>
+internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] Bytes)
+{
+    /// <summary>The record cannot be read, and <see cref="Record"/> is empty.</summary>
+    public bool IsDamaged => Record.Tag.Length == 0;
+
+    public string Tenant => Key[..Key.IndexOf('/', StringComparison.Ordinal)];
+
+    public static string KeyOf(VolumeName name) => $"{name.Namespace}/{name.ShortName}";
+
+    public static StoredSchedule Of(string key, ScheduleRecord record) => new(key, record, record.ToByteArray());
+
+    public static StoredSchedule Decode(string key, byte[] bytes)
+    {
+        try
+        {
+            if (
+                ScheduleRecord.Parser.ParseFrom(bytes) is { Schedule.EverySeconds: > 0 and < int.MaxValue } record
+                && ((long[])[record.Due, record.ActAt, record.MissedFrom]).All(time => time is >= 0 and < 1L << 47)
+            )
+            {
+                return new StoredSchedule(key, record, bytes);
+            }
+        }
+        catch (InvalidProtocolBufferException)
+        {
+            // Listings and health show it as damaged.
+        }
+
+        return new StoredSchedule(key, new ScheduleRecord { Schedule = new Schedule() }, bytes);
+    }
+
+    public VolumeName NameIn(string pool) => new(pool, Key.TrimStart('/'));
+
+    public StoredSchedule With(Action<ScheduleRecord> change)
+    {
+        ScheduleRecord next = Record.Clone();
+        change(next);
+        return Of(Key, next);
+    }
+
+    /// <summary>What callers see at a time.</summary>
+    public Schedule Describe(string pool, DateTimeOffset now, TimeSpan grace)
+    {
+        Schedule shown = Record.Schedule.Clone();
+        shown.Name = NameIn(pool).ToString();
+        if (IsDamaged)
+        {
+            (shown.State, shown.Error) = ("damaged", "its record is damaged: remove the schedule, and create it again");
+            return shown;
+        }
+
+        bool isMissed =
+            Record.ActAt < (now - grace).ToUnixTimeMilliseconds()
+            || (Record.MissedFrom != 0 && Record.MissedFrom < now.ToUnixTimeMilliseconds());
+        shown.NextRun = Times.Text(Record.Due);
+        shown.State =
+            isMissed ? "missed"
+            : Record.IsPaused ? "paused"
+            : "active";
+        return shown;
+    }
+}
