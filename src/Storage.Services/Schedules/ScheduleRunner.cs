@@ -81,9 +81,7 @@ internal sealed class ScheduleRunner(ClusterServices services, Action<string> lo
         if (failure is not null)
         {
             string why = ServiceException.CodeOf(failure) == ErrorCode.Internal ? $"{failure}" : failure.Message;
-            log(
-                $"a run of schedule {schedule.NameIn(pool.Name)} has failed: {why}"
-            );
+            log($"a run of schedule {schedule.NameIn(pool.Name)} has failed: {why}");
         }
     }
 }

@@ -49,6 +49,7 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
         // (VolumeStore.CreateAsync).
         bool clientDied =
             cluster.Coverage.Counts.GetValueOrDefault("fault.CrashClient") > 0
+            || cluster.Coverage.Counts.GetValueOrDefault("job.gateway_died") > 0
             || cluster.Coverage.Counts.GetValueOrDefault("volume.command_died") > 0;
         if (gaveUp || clientDied)
         {
@@ -67,6 +68,18 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
                 remover.Do(() => remover.Workload!.RemoveListedAsync("volume_opened.")),
             ];
             clock.AwaitAll(gateways, TimeSpan.FromSeconds(30), "gateways' signs of life are not removed");
+        }
+
+        if (cluster.Scenario.JobGateways > 0)
+        {
+            Task[] records =
+            [
+                remover.Do(() => remover.Workload!.RemoveListedAsync(Cluster.OperatorObjects.Jobs)),
+                remover.Do(() => remover.Workload!.RemoveListedAsync(Cluster.OperatorObjects.Schedules)),
+            ];
+            clock.AwaitAll(records, TimeSpan.FromSeconds(30), "the records of jobs are not removed");
+            var other = new PoolRemoveRequest { Name = Jobs.JobWorkload.OtherPool, Confirmed = true };
+            cluster.Command("PoolRemove", other, ChangeReply.Parser);
         }
 
         clock.Await(

@@ -239,6 +239,20 @@ internal sealed class SimulatedCluster
             PoolCreateReply.Parser
         );
         Pool = pool.PoolId;
+        if (Scenario.JobGateways > 0)
+        {
+            var other = new PoolCreateRequest
+            {
+                Name = Jobs.JobWorkload.OtherPool,
+                Size = (uint)Scenario.Size,
+                MinSize = (uint)Scenario.MinSize,
+                PgNum = 1,
+                FailureDomain = "host",
+                Application = "simulation",
+            };
+            Command("PoolCreate", other, PoolCreateReply.Parser);
+        }
+
         if (Scenario.Sites == 2)
         {
             SiteLayout.Stretch(this);

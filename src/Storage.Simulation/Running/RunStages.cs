@@ -5,6 +5,7 @@ using Storage.Simulation.Clusters;
 using Storage.Simulation.Faults;
 using Storage.Simulation.Gateways;
 using Storage.Simulation.Histories;
+using Storage.Simulation.Jobs;
 using Storage.Simulation.Mirrors;
 using Storage.Simulation.Workloads;
 
@@ -82,6 +83,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         }
 
         MirrorWorkload? mirrors = StartMirrors();
+        JobWorkload? jobs = StartJobs();
         BeaconNode[] beacons =
         [
             .. Enumerable.Range(0, cluster.Scenario.ReportingGateways).Select(i => new BeaconNode(cluster, i)),
@@ -175,6 +177,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
                 && guests.All(g => g.Workload is null or { IsRunning: false })
                 && gateways.All(g => g.Workload is null or { IsRunning: false })
                 && mirrors is not { IsRunning: true }
+                && jobs is not { IsRunning: true }
                 && cloners.All(c => !c.Workload!.IsRunning)
                 && groupers.All(g => g.Workload is null or { IsRunning: false }),
             deadline,
@@ -312,6 +315,20 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         var node = new ClientNode(cluster, cluster.Scenario.Clients + 3, history, clock.OnBroken, isIdle: true);
         node.Start();
         var workload = new MirrorWorkload(node, clock.OnBroken);
+        node.Loop!.Run(_ => workload.Start(clock.OnBroken), null);
+        return workload;
+    }
+
+    private JobWorkload? StartJobs()
+    {
+        if (cluster.Scenario.JobGateways == 0)
+        {
+            return null;
+        }
+
+        var node = new ClientNode(cluster, cluster.Scenario.Clients + 7, history, clock.OnBroken, isIdle: true);
+        node.Start();
+        var workload = new JobWorkload(cluster, node.Loop!, node.Client!, cluster.NextRandom());
         node.Loop!.Run(_ => workload.Start(clock.OnBroken), null);
         return workload;
     }

@@ -137,6 +137,10 @@ public sealed record Scenario
     /// <summary>Gateways whose guests write to volumes of one group, while operators take snapshots of it.</summary>
     public int Groupers { get; init; }
 
+    /// <summary>Gateways that run jobs and schedules for one user. They and the user's commands are killed and paused
+    /// after any step. Only without upgrades: jobs need the newest formats.</summary>
+    public int JobGateways { get; init; }
+
     /// <summary>Whether two sites mirror a group of volumes to each other: 0 or 1.</summary>
     public int Mirrors { get; init; }
 
@@ -217,7 +221,7 @@ public sealed record Scenario
             || MinSize > Size
             || PgCount is < 1 or > 256
             || Objects < 1
-            || Clients < (Cloners + BlockGateways > 0 ? 0 : 1)
+            || Clients < (Cloners + BlockGateways + JobGateways > 0 ? 0 : 1)
             || Concurrency < 1
             || LogEntries < 1
             || Operators < 0
@@ -225,6 +229,7 @@ public sealed record Scenario
             || Guests < 0
             || Cloners < 0
             || Groupers < 0
+            || JobGateways < 0
             || Sites is not (1 or 2)
             || Mirrors is not (0 or 1)
             || S3Gateways < 0
@@ -317,6 +322,7 @@ public sealed record Scenario
             ("guests", Guests),
             ("cloners", Cloners),
             ("groupers", Groupers),
+            ("job_gateways", JobGateways),
             ("sites", Sites),
             ("mirrors", Mirrors),
             ("s3_gateways", S3Gateways),
@@ -378,6 +384,7 @@ public sealed record Scenario
             "reporting_gateways" => this with { ReportingGateways = (int)number },
             "mirrors" => this with { Mirrors = (int)number },
             "sites" => this with { Sites = (int)number },
+            "job_gateways" => this with { JobGateways = (int)number },
             "groupers" => this with { Groupers = (int)number },
             "fault_length" => this with { FaultLength = number },
             "duration_s" => this with { Duration = TimeSpan.FromSeconds(number) },
