@@ -203,9 +203,8 @@ internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string?
     {
         _session!.WriteMetrics(page);
         _api?.WriteMetrics(page);
-        _core!.Meters.Write(page);
+        _core!.WriteMetrics(page);
         _server!.WriteMetrics(page);
-        page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(_core.Memory.Lent);
     }
 }
 

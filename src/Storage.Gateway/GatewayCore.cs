@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Reactor.Metrics;
 using Storage.Volumes;
 
 namespace Storage.Gateway;
@@ -17,6 +18,7 @@ public sealed class GatewayCore : IVolumeProvider
     private readonly VolumeRights _rights;
     private readonly OpenVolumeTable _table;
     private readonly OperatorRequests _requests;
+    private long _refusals;
 
     /// <summary>Creates the core. It asks nothing of the cluster before a volume is opened.</summary>
     /// <param name="store">The cluster's volumes, with monitors that can fence.</param>
@@ -80,6 +82,7 @@ public sealed class GatewayCore : IVolumeProvider
             Volume found = await FindAsync(name, initiator, Registry.Name, cancellation);
 
             // This spares the header a client that will be refused. The check that counts comes after it is listed.
+            _refusals += OpenVolume.AccessOf(found.Info, client) == Access.None ? 1 : 0;
             OpenVolume.RefuseUnlessAttached(found.Info, client);
             if (
                 !await _requests.WaitIfMovingAsync(found.Info, cancellation)
@@ -151,6 +154,15 @@ public sealed class GatewayCore : IVolumeProvider
             report(volume.Info.Name.ToString(), failure);
             _table.Fail(volume);
         };
+
+    /// <summary>Adds the figures of the core and of its volumes to a page of metrics.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        Meters.Write(page);
+        page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(Memory.Lent);
+        page.Counter("storage_gateway_attachment_refusals_total", "Clients that attachments have kept out")
+            .Add(_refusals);
+    }
 
     /// <summary>Opens the volumes again that the gateway had open before it restarted, and keeps them for their
     /// clients. A guest that does not use its disk connects again only when it does.</summary>

@@ -75,7 +75,11 @@ internal sealed class OpenVolume
     /// <summary>Completes when it is closed; null until closing begins.</summary>
     public Task? Closing { get; set; }
 
-    /// <summary>Refuses a client that the volume's attachments do not let in. Snapshots are open to all.</summary>
+    /// <summary>What a volume's attachments allow a client. Snapshots are open to all.</summary>
+    public static Access AccessOf(VolumeInfo info, VolumeClient client) =>
+        info.Snapshot is null ? info.Attachments.AccessOf(client.Names) : Access.All;
+
+    /// <summary>Refuses a client that the volume's attachments do not let in.</summary>
     /// <exception cref="VolumeException">The client is refused.</exception>
     public static void RefuseUnlessAttached(VolumeInfo info, VolumeClient client)
     {
@@ -133,9 +137,6 @@ internal sealed class OpenVolume
             await Registration.LeaveAsync();
         }
     }
-
-    private static Access AccessOf(VolumeInfo info, VolumeClient client) =>
-        info.Snapshot is null ? info.Attachments.AccessOf(client.Names) : Access.All;
 
     private async Task EnterAsync(VolumeClient first)
     {

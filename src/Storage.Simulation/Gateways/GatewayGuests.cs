@@ -215,7 +215,11 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
         if (result != ResultCode.Ok)
         {
             Coverage.Count("core.request_failed");
-            if (!model.FencedOwners.Contains(guest.LockOwner) && !model.WereForced.Contains(guest.Node))
+            if (
+                guest.CutOffAt == DiskModel.Never
+                && !model.FencedOwners.Contains(guest.LockOwner)
+                && !model.WereForced.Contains(guest.Node)
+            )
             {
                 throw new SimulationFailedException($"{guest} is told {result}, and was neither fenced nor detached");
             }
