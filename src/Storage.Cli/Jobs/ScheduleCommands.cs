@@ -157,7 +157,14 @@ internal static class ScheduleCommands
         $"{schedule.Kind} of {(schedule.HasGroup ? "group " + schedule.Group : schedule.Volume)}"
         + (schedule.HasTarget ? $" to {schedule.Target}" : "");
 
-    private static string Every(Schedule schedule) => Durations.Exact(TimeSpan.FromSeconds(schedule.EverySeconds));
+    private static string Every(Schedule schedule) => 
+        schedule.EverySeconds switch
+        {
+            long seconds when seconds % TimeSpan.SecondsPerDay == 0 => $"{seconds / TimeSpan.SecondsPerDay}d",
+            long seconds when seconds % TimeSpan.SecondsPerHour == 0 => $"{seconds / TimeSpan.SecondsPerHour}h",
+            long seconds when seconds % 60 == 0 => $"{seconds / 60}m",
+            long seconds => $"{seconds}s",
+        };
 
     private static string Keeps(BackupRetention keep)
     {
