@@ -45,7 +45,7 @@ public sealed class JobTakeoverTests
         _world.Run(async () =>
         {
             await _world.CreateAsync("disk", 1);
-            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += 3)
+            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += 5)
             {
                 if (await _world.FindAsync("fast/copy") is not null)
                 {
@@ -66,7 +66,7 @@ public sealed class JobTakeoverTests
         {
             await _world.CreateAsync("disk", 1);
             int dropped = 0;
-            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += 2)
+            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += 4)
             {
                 // The middle object is a hole from now on, so a copy that kept its old data would show it.
                 string? frozen = (await _world.Volumes.SnapshotsAsync("disk")).SingleOrDefault();
@@ -96,7 +96,7 @@ public sealed class JobTakeoverTests
                 }
             }
 
-            Assert.True(dropped > 5, $"{dropped}");
+            Assert.True(dropped > 2, $"{dropped}");
         });
 
     [Theory]

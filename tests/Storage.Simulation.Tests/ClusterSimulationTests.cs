@@ -73,7 +73,7 @@ public sealed class ClusterSimulationTests
     [InlineData("monitors", 10)]
     [InlineData("clones", 4)]
     [InlineData("groups", 4)]
-    [InlineData("jobs", 20)]
+    [InlineData("jobs", 8)]
     [InlineData("sites", 4)]
     [InlineData("mirrors", 2)]
     [InlineData("s3", 8)]

@@ -29,8 +29,12 @@ internal sealed class JobProcesses(SimulatedCluster cluster, IObjectClient clien
     /// <summary>One of the gateways; it may be dead.</summary>
     public ClusterServices AnyGateway() => _gateways[draws.Next(_gateways.Length)].Services;
 
+    /// <summary>Lets all gateways stand still for a while, so that the user is faster than the takeover.</summary>
+    public void HoldGateways() =>
+        Array.ForEach(_gateways, gateway => gateway.PauseAfter(0, TimeSpan.FromSeconds(1.5)));
+
     /// <summary>Starts a command.</summary>
-    public ClusterServices NewCommand() => StartDisturbed("command", 70).Services;
+    public ClusterServices NewCommand() => StartDisturbed("command", draws.Next(2) == 0 ? 35 : 80).Services;
 
     /// <summary>Starts the gateways.</summary>
     /// <returns>A task that ends with <see cref="EndAsync"/>, or when one of them has met a bug.</returns>

@@ -229,6 +229,11 @@ internal sealed class JobWorkload : Workload
         {
             await Task.WhenAll(_submitters);
             int way = Draws.Next(4);
+            if (way > 0 && Draws.Next(3) == 0)
+            {
+                _processes.HoldGateways();
+            }
+
             ClusterServices at = way == 0 ? _processes.AnyGateway() : _processes.NewCommand();
             Task asking = AskAsync(
                 way < 2
