@@ -157,7 +157,7 @@ internal static class ScheduleCommands
         $"{schedule.Kind} of {(schedule.HasGroup ? "group " + schedule.Group : schedule.Volume)}"
         + (schedule.HasTarget ? $" to {schedule.Target}" : "");
 
-    private static string Every(Schedule schedule) => 
+    private static string Every(Schedule schedule) =>
         schedule.EverySeconds switch
         {
             long seconds when seconds % TimeSpan.SecondsPerDay == 0 => $"{seconds / TimeSpan.SecondsPerDay}d",

@@ -30,8 +30,7 @@ internal sealed class JobProcesses(SimulatedCluster cluster, IObjectClient clien
     public ClusterServices AnyGateway() => _gateways[draws.Next(_gateways.Length)].Services;
 
     /// <summary>Lets all gateways stand still for a while, so that the user is faster than the takeover.</summary>
-    public void HoldGateways() =>
-        Array.ForEach(_gateways, gateway => gateway.PauseAfter(0, TimeSpan.FromSeconds(1.5)));
+    public void HoldGateways() => Array.ForEach(_gateways, gateway => gateway.PauseAfter(0, TimeSpan.FromSeconds(1.5)));
 
     /// <summary>Starts a command.</summary>
     public ClusterServices NewCommand() => StartDisturbed("command", draws.Next(2) == 0 ? 35 : 80).Services;
