@@ -10,6 +10,8 @@ namespace Storage.Services;
 /// <param name="services">The gateway's services.</param>
 public sealed class JobRunner(ClusterServices services)
 {
+    // A gateway can only end a job that needs its submitter, so it gives a paused one more time.
+    private const int PinnedPatienceFactor = 6;
     private static readonly TimeSpan s_betweenExpiries = TimeSpan.FromHours(1);
 
     private readonly SortedDictionary<long, PoolJobs> _pools = [];
@@ -279,7 +281,7 @@ public sealed class JobRunner(ClusterServices services)
                 RunnerWatch watch = _watches[job.Id];
                 watch.Note(job);
                 TimeSpan wait =
-                    job.HasRunner ? options.Patience
+                    job.HasRunner ? options.Patience * (job.Record.IsPinned ? PinnedPatienceFactor : 1)
                     : job.Job.Error is null || job.Record.IsCancelled ? TimeSpan.Zero
                     : options.RetryDelay * (1 << Math.Clamp(job.Record.Failures - 1, 0, 5));
                 bool isOfEarlierLife = job.Job.Runner == context.Name && job.Record.Process != context.Client.ClientId;
