@@ -109,13 +109,20 @@ public sealed partial class RaftNode
     /// <summary>Whether <see cref="Configuration"/> is committed: no earlier one counts any more.</summary>
     public bool IsConfigurationCommitted => _configurations[^1].Index <= _commit;
 
+    /// <summary>The index before the first entry that the log holds; a snapshot stands for all up to it.</summary>
+    public ulong BaseIndex => _log.BaseIndex;
+
     internal RaftLog Log => _log;
 
     /// <summary>Configurations with the index of their entry: the first is in force at the last snapshot, the last one
     /// now.</summary>
-    internal List<(ulong Index, RaftConfiguration Configuration)> Configurations => _configurations;
+    public IReadOnlyList<(ulong Index, RaftConfiguration Configuration)> Configurations => _configurations;
 
     private HardState CurrentHardState => new(_term, _vote, _commit);
+
+    /// <summary>The term of the entry at an index, committed or not.</summary>
+    /// <returns>Null outside <see cref="BaseIndex"/> to <see cref="LastIndex"/>, both included.</returns>
+    public ulong? TermAt(ulong index) => _log.TryGetTerm(index, out ulong term) ? term : null;
 
     /// <summary>Lets one tick pass.</summary>
     public void Tick()

@@ -111,12 +111,12 @@ internal sealed class MonitorWatch(SimulatedCluster cluster)
             );
         }
 
-        for (ulong index = raft.Log.BaseIndex + 1; index <= (ulong)_committed.Count; index++)
+        for (ulong index = raft.BaseIndex + 1; index <= (ulong)_committed.Count; index++)
         {
             // Leaders of later terms have it. One that took office late may be deposed already, by somebody who
             // committed what an earlier term had left.
             (ulong term, ulong by) = _committed[(int)index - 1];
-            if (term != 0 && by < raft.Term && !raft.Log.Matches(index, term))
+            if (term != 0 && by < raft.Term && raft.TermAt(index) != term)
             {
                 throw new SimulationFailedException(
                     $"{monitor.Name} leads term {raft.Term} without the committed entry {index} of term {term}"
@@ -135,9 +135,9 @@ internal sealed class MonitorWatch(SimulatedCluster cluster)
             record.HeardAt = cluster.Loop.Now;
         }
 
-        for (ulong index = Math.Max(record.Commit, raft.Log.BaseIndex) + 1; index <= raft.CommitIndex; index++)
+        for (ulong index = Math.Max(record.Commit, raft.BaseIndex) + 1; index <= raft.CommitIndex; index++)
         {
-            ulong term = raft.Log[index].Term;
+            ulong term = raft.TermAt(index)!.Value;
             while ((ulong)_committed.Count < index)
             {
                 _committed.Add((0, 0));

@@ -88,8 +88,8 @@ internal sealed class RaftMessageWatch(MonitorNode monitor, RaftMessageWatch.Lis
             && monitor.Cluster.Monitors.Find(other => other.Info.Id == message.To.Value)?.Daemon?.Raft
                 is { Role: RaftRole.Leader } leader
             && leader.Term == message.Term
-            && leader.Log.TryGetTerm(message.Index, out ulong term)
-            && message.Index > leader.Log.BaseIndex
+            && leader.TermAt(message.Index) is { } term
+            && message.Index > leader.BaseIndex
             && !disk.Holds(message.Index, term)
         )
         {
