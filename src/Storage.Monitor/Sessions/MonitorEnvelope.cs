@@ -7,7 +7,11 @@ namespace Storage.Monitor.Sessions;
 
 /// <summary>A message of an OSD or client that a follower passes on to the leader. Body: version u8, kind u8, id u64,
 /// instance u64, type u16, the message's body, the sender's <see cref="Principal"/>.</summary>
-internal readonly record struct MonitorForward(
+/// <param name="Origin">Who sent it to the follower.</param>
+/// <param name="Principal">As whom the sender is known.</param>
+/// <param name="Type">The type of the sender's message.</param>
+/// <param name="Body">The body of the sender's message.</param>
+public readonly record struct MonitorForward(
     PeerIdentity Origin,
     Principal Principal,
     MessageType Type,
@@ -16,7 +20,7 @@ internal readonly record struct MonitorForward(
 {
     private const byte FormatVersion = 1;
 
-    public void Encode(WireWriter writer)
+    internal void Encode(WireWriter writer)
     {
         writer.WriteByte(FormatVersion);
         writer.WriteByte((byte)Origin.Kind);
@@ -27,6 +31,8 @@ internal readonly record struct MonitorForward(
         Principal.EncodeUnlessAnybody(writer);
     }
 
+    /// <summary>Reads the body of a <see cref="MessageType.MonitorForward"/>; the result has its own copy.</summary>
+    /// <exception cref="MalformedDataException">The bytes are no such body.</exception>
     public static MonitorForward Decode(ReadOnlySpan<byte> body)
     {
         var reader = new WireReader(body);

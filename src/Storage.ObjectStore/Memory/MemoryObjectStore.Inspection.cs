@@ -10,7 +10,7 @@ public sealed partial class MemoryObjectStore
     /// disk; for simulators.</summary>
     /// <param name="collection">The collection.</param>
     /// <returns>0 if there is no such collection.</returns>
-    internal long ChangesOf(CollectionId collection) =>
+    public long ChangesOf(CollectionId collection) =>
         _disk.Collections.TryGet(collection, out MemoryCollection found) ? found.Changes : 0;
 
     /// <summary>A hash over an object's size, data, attributes and omap, past all latencies and faults; for
@@ -19,7 +19,7 @@ public sealed partial class MemoryObjectStore
     /// <param name="id">The object.</param>
     /// <param name="hash">The hash; absent and empty blocks of zeroes hash alike.</param>
     /// <returns>False if there is no such object, or a block of it is damaged.</returns>
-    internal bool TryHash(CollectionId collection, ObjectId id, out ulong hash)
+    public bool TryHash(CollectionId collection, ObjectId id, out ulong hash)
     {
         hash = 0;
         if (Find(collection, id) is not { } found)
