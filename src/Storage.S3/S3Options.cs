@@ -42,8 +42,8 @@ public sealed record S3Options
     public int MostShardEntries { get; init; } = 50_000;
 
     /// <summary>Over how many shards a range of keys is spread before it is split. A page of a listing reads so many
-    /// shards.</summary>
-    internal int MostRangeShards { get; init; } = 64;
+    /// shards. Default 64.</summary>
+    public int MostRangeShards { get; init; } = 64;
 
     /// <summary>Bytes per data object of the cluster, 64 KiB to 8 MiB. Default 4 MiB.</summary>
     public int ChunkBytes { get; init; } = 4 << 20;
@@ -102,7 +102,7 @@ public sealed record S3Options
     public string? IdentityProviders { get; init; }
 
     /// <summary>Operations on the cluster are not given up after a minute of real time: for the simulator.</summary>
-    internal bool WaitsForEver { get; init; }
+    public bool WaitsForEver { get; init; }
 
     /// <summary>The bucket that a host names as a website, or null.</summary>
     internal string? WebsiteOfHost(string host) =>

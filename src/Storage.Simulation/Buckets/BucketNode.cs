@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.S3;
-using Storage.S3.Backend;
+using Storage.S3.Buckets;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Processes;
 
@@ -44,7 +44,7 @@ internal sealed class BucketNode(SimulatedCluster cluster, int number, BucketMod
         var gateway = new S3Gateway(client, Options, loop.TimeProvider, logger);
         Workload = new BucketWorkload(
             gateway,
-            Pool.OfIndex(client, Options),
+            new IndexAudit(client, Options, loop.TimeProvider),
             model,
             Cluster.Coverage,
             loop,

@@ -2,7 +2,6 @@ using System.Xml.Linq;
 using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Client;
 using Storage.S3;
-using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Users;
 using Storage.Simulation.Clusters;
@@ -22,6 +21,8 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
     private readonly TimeProvider _time = node.Loop!.TimeProvider;
     private TimeSpan _ahead;
 
+    private IndexAudit Audit => new(_client, BucketNode.Options, _time);
+
     private UserStore Users => new(_client, BucketNode.Options, _time);
 
     public async Task BeginAsync()
@@ -37,8 +38,7 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
 
     public async Task EndAsync()
     {
-        var names = new BucketNames(Pool.OfIndex(_client, BucketNode.Options));
-        await CheckCountersAsync(names); // with the uploads that are unfinished
+        await CheckCountersAsync(); // with the uploads that are unfinished
         await CollectAsync(); // first: it must not take what is needed
         GatewayLink link = NewLink();
         var client = new BucketClient(link, model, node.Cluster.Coverage);
@@ -52,16 +52,13 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
             );
         }
 
-        await CheckCountersAsync(names);
+        await CheckCountersAsync();
         foreach (string bucket in BucketModel.Buckets)
         {
             await client.ListAsync(bucket);
-            if ((await names.ReadAsync(bucket, default)).Bucket is { } record)
+            if (await Audit.ReadGenerationAsync(bucket, default) is { } generation)
             {
-                node.Cluster.Coverage.Count(
-                    "s3.resharded",
-                    record.Ranges?.Max(range => range.Generation) ?? record.Generation
-                );
+                node.Cluster.Coverage.Count("s3.resharded", generation);
                 await RemoveAsync(link, bucket);
             }
         }
@@ -70,19 +67,16 @@ internal sealed class BucketOwner(ClientNode node, BucketModel model)
         await Users.RemoveAsync(User, default);
 
         // The lists of background work stay for as long as the pool does.
-        await Pool.OfIndex(_client, BucketNode.Options).RemoveAsync(WorkLists.ObjectName, default);
+        await Audit.RemoveWorkListsAsync(default);
     }
 
-    private async Task CheckCountersAsync(BucketNames names)
+    private async Task CheckCountersAsync()
     {
-        var counter = new UsageCounter(Pool.OfIndex(_client, BucketNode.Options));
         foreach (string name in BucketModel.Buckets)
         {
-            if ((await names.ReadAsync(name, default)).Bucket is { } bucket)
+            if (await Audit.CompareCountersAsync(name, default) is var (ranges, counted, listed))
             {
-                node.Cluster.Coverage.Count("s3.split", bucket.Layout.Ranges.Length - 1);
-                QuotaAmount counted = (await counter.ReadAsync(bucket, default)).Stored;
-                QuotaAmount listed = (await counter.ReadEntriesAsync(bucket, null, default)).Stored;
+                node.Cluster.Coverage.Count("s3.split", ranges - 1);
                 if (counted != listed)
                 {
                     throw new SimulationFailedException($"bucket {name} has counted {counted}, and holds {listed}");

@@ -1,8 +1,6 @@
 using Storage.S3;
-using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Protocol;
-using Storage.S3.Users;
 using Storage.Simulation.Processes;
 using Storage.Simulation.Running;
 using Storage.Simulation.Tracing;
@@ -17,14 +15,14 @@ internal sealed class BucketWorkload : Workload
     private static readonly TimeSpan s_thinking = TimeSpan.FromMilliseconds(200);
 
     private readonly S3Gateway _gateway;
-    private readonly Pool _index;
+    private readonly IndexAudit _audit;
     private readonly BucketModel _model;
     private readonly BucketClient _client;
     private readonly Coverage _coverage;
 
     public BucketWorkload(
         S3Gateway gateway,
-        Pool index,
+        IndexAudit audit,
         BucketModel model,
         Coverage coverage,
         NodeLoop loop,
@@ -32,7 +30,7 @@ internal sealed class BucketWorkload : Workload
     )
         : base(loop, random)
     {
-        (_gateway, _index, _model, _coverage) = (gateway, index, model, coverage);
+        (_gateway, _audit, _model, _coverage) = (gateway, audit, model, coverage);
         _client = new BucketClient(
             new GatewayLink(gateway, model.Credentials!, loop.TimeProvider, Patience),
             model,
@@ -89,19 +87,18 @@ internal sealed class BucketWorkload : Workload
     {
         try
         {
-            if (
-                (await new BucketNames(_index).ReadAsync(name, default)).Bucket is { } bucket
-                && await new BucketRecount(_index, Loop.TimeProvider).RunAsync(bucket, null, default) is { } added
-            )
+            if (await _audit.RecountAsync(name, default) is { } correction)
             {
                 _coverage.Count("s3.recounted", 1);
-                if (bucket.Settings.IsCounted && added != default(QuotaAmount))
+                if (correction.WasCounted && correction.Added is not { Objects: 0, Bytes: 0 })
                 {
-                    throw new SimulationFailedException($"the counters of bucket {name} were off by {added}");
+                    throw new SimulationFailedException(
+                        $"the counters of bucket {name} were off by {correction.Added}"
+                    );
                 }
             }
         }
-        catch (Exception error) when (error is S3Exception or StaleBucketException)
+        catch (S3Exception)
         {
             // The bucket is gone or being resharded, the upgrade is not finished, or the cluster is full.
             _coverage.Count("s3.recount-refused", 1);

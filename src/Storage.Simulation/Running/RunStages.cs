@@ -1,4 +1,4 @@
-using Storage.S3.Backend;
+using Storage.S3;
 using Storage.Simulation.Buckets;
 using Storage.Simulation.Checking;
 using Storage.Simulation.Clusters;
@@ -340,7 +340,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             return [];
         }
 
-        RandomText.Simulated = cluster.NextRandom();
+        SeededNames.Source = cluster.NextRandom();
         var owner = new ClientNode(cluster, cluster.Scenario.Clients + 2, history, clock.OnBroken, isIdle: true);
         owner.Start();
         clock.AwaitAll([owner.Do(new BucketOwner(owner, model).BeginAsync)], TimeSpan.FromSeconds(30), "no buckets");

@@ -1,5 +1,5 @@
 using Storage.Messaging;
-using Storage.S3.Backend;
+using Storage.S3;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Faults;
 using Storage.Simulation.Histories;
@@ -85,7 +85,7 @@ public sealed class SimulationRun
         }
 #pragma warning restore CA1031
 
-        RandomText.Simulated = null;
+        SeededNames.Source = null;
         foreach (OsdNode osd in cluster.Osds)
         {
             osd.Collect();
