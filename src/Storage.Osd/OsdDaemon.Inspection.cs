@@ -21,19 +21,19 @@ public sealed partial class OsdDaemon
     public int SplitsUnderWay => _splits.Count;
 
     /// <summary>Background work that had not ended after seconds; counted since the start.</summary>
-    internal long OverdueWork => _work.Overdue;
+    public long OverdueWork => _work.Overdue;
 
     /// <summary>Clients' operations that have arrived and not ended.</summary>
     internal int OperationCount => _operations.Count;
 
     /// <summary>The oldest map on its disk.</summary>
-    internal Epoch OldestMap => _maps.OldestStored;
+    public Epoch OldestMap => _maps.OldestStored;
 
     /// <summary>Since when this OSD has been up with the disk that it has.</summary>
-    internal Epoch DiskSince => _maps.DiskSince;
+    public Epoch DiskSince => _maps.DiskSince;
 
     /// <summary>Lives of other OSDs that are proven to be over, by the epoch in which they began.</summary>
-    internal IReadOnlyDictionary<OsdId, Epoch> KnownDead => _deaths.Latest;
+    public IReadOnlyDictionary<OsdId, Epoch> KnownDead => _deaths.Latest;
 
     /// <summary>What its PGs see of it.</summary>
     internal IPlacementGroupHost Host => _host;
@@ -110,17 +110,20 @@ public sealed partial class OsdDaemon
     }
 
     /// <summary>The map of an epoch, or null where it is not kept.</summary>
-    internal ClusterMap? MapAt(Epoch epoch) => _maps.MapAt(epoch);
+    public ClusterMap? MapAt(Epoch epoch) => _maps.MapAt(epoch);
 
     /// <summary>The collection that an object of a PG lies in: after a split, that may be another PG's.</summary>
-    internal CollectionId Locate(CollectionId group, ObjectId id) => _splits.Locate(group, id);
+    public CollectionId Locate(CollectionId group, ObjectId id) => _splits.Locate(group, id);
+
+    /// <summary>A view of this OSD's copy of a PG, or null if it holds none; on its loop.</summary>
+    public GroupView? ViewOf(PgId group) => FindGroup(group)?.View;
 
     /// <summary>A PG that this OSD holds, or null.</summary>
     internal PlacementGroup? FindGroup(PgId group) => _groups.Find(group);
 
     /// <summary>Lists what has not ended; called when all PGs are clean and no client waits.</summary>
     /// <param name="left">Gets what it is.</param>
-    internal void ListLeftovers(List<string> left)
+    public void ListLeftovers(List<string> left)
     {
         foreach (PlacementGroup group in _groups.All)
         {

@@ -158,7 +158,7 @@ public sealed record OsdOptions
     public TimeSpan SlowOperationAge { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>Makes what a PG keeps its objects with; null for whole copies.</summary>
-    internal Func<GroupState, StoreReads, IObjectBackend>? Backend { get; init; }
+    public Func<BackendContext, IObjectBackend>? Backend { get; init; }
 
     /// <summary>Map epochs kept on disk beyond what the PGs need.</summary>
     public int MapEpochsKept { get; init; } = 500;

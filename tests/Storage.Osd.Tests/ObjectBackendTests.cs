@@ -27,9 +27,7 @@ public sealed class ObjectBackendTests
             {
                 ScrubInterval = TimeSpan.Zero,
                 DeepScrubInterval = TimeSpan.Zero,
-                Backend = keeps
-                    ? (group, reads) => new KeepingBackend(group, reads, () => cluster!.Store(group.Self.Value))
-                    : null,
+                Backend = keeps ? copy => new KeepingBackend(copy, () => cluster!.Store(copy.Self.Value)) : null,
             }
         );
         cluster.WaitClean();
@@ -68,9 +66,9 @@ public sealed class ObjectBackendTests
     }
 
     // Whole copies; each write leaves the version before it beside the object.
-    private sealed class KeepingBackend(GroupState group, StoreReads reads, Func<IObjectStore> store) : IObjectBackend
+    private sealed class KeepingBackend(BackendContext copy, Func<IObjectStore> store) : IObjectBackend
     {
-        private readonly ReplicatedBackend _copies = new(reads);
+        private readonly ReplicatedBackend _copies = new((StoreReads)copy.Reads);
 
         public bool IsSameForAll => false;
 
@@ -80,9 +78,9 @@ public sealed class ObjectBackendTests
         public void Write(Transaction write, OsdId member, Transaction to)
         {
             ObjectId id = write.Steps[0].Object!;
-            if (member == group.Self && store().TryStat(group.Collection, id, out _))
+            if (member == copy.Self && store().TryStat(new CollectionId(copy.Group), id, out _))
             {
-                to.Clone(group.Collection, id, StoredIds.ReceivingOf(id));
+                to.Clone(new CollectionId(copy.Group), id, StoredIds.ReceivingOf(id));
             }
 
             _copies.Write(write, member, to);
@@ -98,7 +96,7 @@ public sealed class ObjectBackendTests
             if (
                 !store()
                     .TryGetAttribute(
-                        group.Collection,
+                        new CollectionId(copy.Group),
                         kept,
                         GroupStore.VersionAttribute,
                         out ReadOnlyMemory<byte> version
@@ -110,7 +108,7 @@ public sealed class ObjectBackendTests
 
             var reader = new WireReader(version.Span[1..]);
             Assert.Equal(to, reader.ReadPgVersion());
-            steps.Move(group.Collection, kept, group.Collection, id);
+            steps.Move(new CollectionId(copy.Group), kept, new CollectionId(copy.Group), id);
             return true;
         }
     }

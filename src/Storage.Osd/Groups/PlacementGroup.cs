@@ -5,7 +5,7 @@ using Storage.Reactor;
 namespace Storage.Osd;
 
 /// <summary>Where a PG stands on this OSD.</summary>
-internal enum GroupPhase
+public enum GroupPhase
 {
     /// <summary>Not the primary: answers the primary.</summary>
     Replica,
@@ -88,7 +88,8 @@ internal sealed partial class PlacementGroup
         _host = host;
         _state = new GroupState(host, id, map, info, history);
         _reads = new StoreReads(host, _state);
-        IObjectBackend backend = host.Options.Backend?.Invoke(_state, _reads) ?? new ReplicatedBackend(_reads);
+        IObjectBackend backend = host.Options.Backend?.Invoke(new BackendContext(id, _state.Self, _reads))
+            ?? new ReplicatedBackend(_reads);
         _store = new GroupStore(host, _state, backend, this);
         _log = new LogRecords(host, _state, _store);
         _faults = new ObjectFaults(host, _state, _store);

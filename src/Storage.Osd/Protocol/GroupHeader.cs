@@ -9,12 +9,12 @@ namespace Storage.Osd.Protocol;
 /// <param name="Epoch">The sender's map.</param>
 /// <param name="Interval">First epoch of the interval in which it was sent; a message from another interval is
 /// void.</param>
-internal readonly record struct GroupHeader(PgId Group, Epoch Epoch, Epoch Interval)
+public readonly record struct GroupHeader(PgId Group, Epoch Epoch, Epoch Interval)
 {
     // 3: pieces of copied objects are numbered; 4: copies may build on an older version.
     private const byte FormatVersion = 4;
 
-    public void Encode(WireWriter writer)
+    internal void Encode(WireWriter writer)
     {
         writer.WriteByte(FormatVersion);
         writer.WriteInt64(Group.Pool);
@@ -23,7 +23,15 @@ internal readonly record struct GroupHeader(PgId Group, Epoch Epoch, Epoch Inter
         writer.WriteUInt32(Interval.Value);
     }
 
-    public static GroupHeader Decode(ref WireReader reader)
+    /// <summary>Reads the header that a message's body begins with.</summary>
+    /// <exception cref="MalformedDataException">The body has none.</exception>
+    public static GroupHeader Of(ReadOnlySpan<byte> body)
+    {
+        var reader = new WireReader(body);
+        return Decode(ref reader);
+    }
+
+    internal static GroupHeader Decode(ref WireReader reader)
     {
         reader.ReadExactVersion(FormatVersion, "PG message");
         return new GroupHeader(

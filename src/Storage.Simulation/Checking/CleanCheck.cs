@@ -21,7 +21,7 @@ internal static class CleanCheck
 
     /// <summary>Looks at the members' copies themselves, whatever their primary says.</summary>
     /// <returns>What is wrong, or null.</returns>
-    public static string? WhyNotComplete(SimulatedCluster cluster, PlacementGroup primary)
+    public static string? WhyNotComplete(SimulatedCluster cluster, GroupView primary)
     {
         // A pool's size begins a new interval, so that the newest map of the primary has the one that counts.
         if (

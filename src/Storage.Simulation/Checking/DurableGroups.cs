@@ -1,7 +1,6 @@
 using Storage.Cluster;
 using Storage.ObjectStore;
 using Storage.Osd;
-using Storage.Wire;
 
 namespace Storage.Simulation.Checking;
 
@@ -18,9 +17,9 @@ internal sealed class DurableGroups
     {
         foreach (CollectionId collection in store.ListCollections())
         {
-            if (store.TryGetAttribute(collection, GroupStore.MetaObject, "info", out ReadOnlyMemory<byte> info))
+            if (StoredGroups.ReadInfo(store, collection) is { } info)
             {
-                Add(collection, Decode(info));
+                Add(collection, OfInfo(info));
                 var records = new List<ReadOnlyMemory<byte>>();
                 store.ReadLog(collection, records);
                 foreach (ReadOnlyMemory<byte> record in records)
@@ -37,13 +36,9 @@ internal sealed class DurableGroups
         List<(CollectionId, DurableGroup)>? found = null;
         foreach (ref readonly TransactionStep step in transaction.Steps)
         {
-            if (
-                step.Code == TransactionCode.SetAttribute
-                && step.Name == "info"
-                && step.Object == GroupStore.MetaObject
-            )
+            if (StoredGroups.InfoSetBy(step) is { } info)
             {
-                (found ??= []).Add((step.Collection, Decode(step.Value)));
+                (found ??= []).Add((step.Collection, OfInfo(info)));
             }
             else if (step.Code == TransactionCode.AppendLog)
             {
@@ -67,17 +62,10 @@ internal sealed class DurableGroups
     }
 
     private static DurableGroup OfRecord(ReadOnlyMemory<byte> record) =>
-        new(PgLogRecord.NewestOf(record.Span), Epoch.None, false, null);
+        new(StoredGroups.NewestIn(record.Span), Epoch.None, false, null);
 
-    private static DurableGroup Decode(ReadOnlyMemory<byte> bytes)
-    {
-        var reader = new WireReader(bytes.Span);
-        PgInfo info = PgInfo.Decode(ref reader);
-        return new DurableGroup(info.LastUpdate, info.LastEpochStarted, info.IsComplete, info.BackfillCursor)
-        {
-            IsInfo = true,
-        };
-    }
+    private static DurableGroup OfInfo(CopyInfo info) =>
+        new(info.LastUpdate, info.LastEpochStarted, info.IsComplete, info.BackfillCursor) { IsInfo = true };
 }
 
 /// <summary>What is durable of one PG on one disk.</summary>

@@ -93,7 +93,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 CheckPromises(id, osd, group);
             }
 
-            if (group.LastEpochClean == group.Interval && record.Forgotten != group.Interval)
+            if (group.History.LastEpochClean == group.Interval && record.Forgotten != group.Interval)
             {
                 // Once clean it stays so for this interval, but for damage.
                 record.Forgotten = group.Interval;
@@ -139,7 +139,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
     // Who serves has at this moment the word of each member that it helps no other: for what a split has made of the PG
     // too, of which it may not know yet. A process that started anew does not know what it promised before, and has to
     // keep to the longest that it may have.
-    private void CheckPromises(PgId id, OsdNode first, PlacementGroup primary)
+    private void CheckPromises(PgId id, OsdNode first, GroupView primary)
     {
         for (uint seed = id.Seed; seed < (uint)_pgCount; seed++)
         {
@@ -179,7 +179,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
         }
     }
 
-    private void NoteCommitted(PgId id, GroupRecord record, OsdNode osd, PlacementGroup group)
+    private void NoteCommitted(PgId id, GroupRecord record, OsdNode osd, GroupView group)
     {
         (int, Epoch) life = (osd.Starts, group.Interval);
         PgVersion from =
@@ -208,7 +208,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
         record.NotedTo = group.CommittedTo > record.NotedTo ? group.CommittedTo : record.NotedTo;
         record.Noted = group.Interval > record.Noted ? group.Interval : record.Noted;
         record.Seen[osd.Id] = (osd.Starts, group.Interval, group.CommittedTo);
-        PlacementGroup? newest =
+        GroupView? newest =
             record.Newest > group.Interval
             && record.Primary?.FindGroup(id) is { IsActive: true } other
             && other.Interval == record.Newest
@@ -216,17 +216,17 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 : null;
         for (
             int i = group.Log.IndexAfter(from);
-            i < group.Log.Count && group.Log.Entries.VersionAt(i) <= group.CommittedTo;
+            i < group.Log.Count && group.Log.VersionAt(i) <= group.CommittedTo;
             i++
         )
         {
-            PgLogEntry entry = group.Log.Entries[i];
+            LoggedWrite entry = group.Log[i];
             if (!record.Committed.TryAdd(entry.Version, entry))
             {
                 continue;
             }
 
-            if (entry.Object.Snapshot == ObjectId.NoSnapshot)
+            if (entry.Target.Snapshot == ObjectId.NoSnapshot)
             {
                 if (
                     entry.Operation.Client != 0
@@ -242,13 +242,13 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 }
 
                 if (
-                    !record.Latest.TryGetValue(entry.Object, out (PgLogEntry Entry, int Copies) latest)
+                    !record.Latest.TryGetValue(entry.Target, out (LoggedWrite Entry, int Copies) latest)
                     || latest.Entry.Version < entry.Version
                 )
                 {
                     // What it was committed with: an entry that peering brought along may have had a single copy of its
                     // object, and min_size changes.
-                    record.Latest[entry.Object] = (entry, entry.Version.Epoch == group.Interval ? group.MinSize : 1);
+                    record.Latest[entry.Target] = (entry, entry.Version.Epoch == group.Interval ? group.MinSize : 1);
                 }
             }
 
@@ -260,18 +260,18 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
     }
 
     // Who is active has all that was ever committed.
-    private void CheckLog(PgId id, GroupRecord record, OsdNode osd, PlacementGroup group)
+    private void CheckLog(PgId id, GroupRecord record, OsdNode osd, GroupView group)
     {
         ulong recognised =
             group.Info.LastUpdate.Number
             - Math.Min(group.Info.LastUpdate.Number, (ulong)(cluster.Scenario.LogEntries * 3));
-        foreach (PgLogEntry entry in record.Committed.Values)
+        foreach (LoggedWrite entry in record.Committed.Values)
         {
             CheckEntry(id, osd, group, entry);
             if (
                 entry.Version.Number > recognised
                 && entry.Operation.Client != 0
-                && !group.Log.TryFindOperation(entry.Operation, out _)
+                && !group.Log.Recognises(entry.Operation)
             )
             {
                 throw Broken(
@@ -285,19 +285,19 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
         // Nor does it bring back what an interval before it has dropped.
         for (int i = 0; i < group.Log.Count; i++)
         {
-            PgVersion version = group.Log.Entries.VersionAt(i);
+            PgVersion version = group.Log.VersionAt(i);
             if (version.Epoch < record.Noted && version > record.KnownFrom && !record.Committed.ContainsKey(version))
             {
                 throw Broken(
                     id,
                     $"{osd.Name} is active in interval {group.Interval} with {version} of "
-                        + $"{group.Log.Entries[i].Object}, which interval {record.Noted} had dropped"
+                        + $"{group.Log[i].Target}, which interval {record.Noted} had dropped"
                 );
             }
         }
     }
 
-    private static void CheckEntry(PgId id, OsdNode osd, PlacementGroup group, PgLogEntry entry)
+    private static void CheckEntry(PgId id, OsdNode osd, GroupView group, LoggedWrite entry)
     {
         if (
             entry.Version > group.Info.LogTail
@@ -308,7 +308,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 id,
                 $"{osd.Name} is active in interval {group.Interval} with log "
                     + $"{group.Info.LogTail}..{group.Info.LastUpdate} without the committed entry {entry.Version} of "
-                    + $"{entry.Object}"
+                    + $"{entry.Target}"
             );
         }
     }
@@ -336,7 +336,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 if (!record.Compared.TryGetValue(osd.Id, out var compared) || compared != state)
                 {
                     record.Compared[osd.Id] = state;
-                    if ((group.FindContradiction() ?? group.Usage.FindWrongCount()) is { } contradiction)
+                    if (group.FindContradiction() is { } contradiction)
                     {
                         throw Broken(id, $"{osd.Name} contradicts itself: {contradiction}");
                     }
@@ -345,13 +345,13 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
         }
     }
 
-    private void CompareMembers(PgId id, GroupRecord record, OsdNode first, PlacementGroup primary)
+    private void CompareMembers(PgId id, GroupRecord record, OsdNode first, GroupView primary)
     {
         foreach (OsdNode osd in cluster.Osds)
         {
             if (
                 osd != first
-                && primary.ActivatedPeer(osd.Id) is { } peer
+                && primary.PeerOf(osd.Id) is { IsActivated: true } peer
                 && osd.FindGroup(id) is { IsReplicaActive: true } group
                 && group.Interval == primary.Interval
             )
@@ -388,14 +388,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
     }
 
     // A member against its primary, while no write is under way.
-    private void CompareMember(
-        PgId id,
-        OsdNode first,
-        PlacementGroup primary,
-        OsdNode osd,
-        PlacementGroup group,
-        PeerState peer
-    )
+    private void CompareMember(PgId id, OsdNode first, GroupView primary, OsdNode osd, GroupView group, PeerView peer)
     {
         // With fewer members than min_size nothing is written, and the interval does not count as started.
         if (primary.HasEnough && osd.Durable.Of(id).LastEpochStarted < primary.Interval)
@@ -486,7 +479,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
     // way: a delete that is not committed yet takes the object off disks.
     private void CheckRedundancy(PgId id, GroupRecord record, PoolInfo pool)
     {
-        foreach ((ObjectId head, (PgLogEntry entry, int least)) in record.Latest)
+        foreach ((ObjectId head, (LoggedWrite entry, int least)) in record.Latest)
         {
             if (entry.Kind == LogEntryKind.Delete)
             {
@@ -528,7 +521,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
     // whether or not somebody serves: the entry is gone before the next primary does.
     private void NoteLost(PgId id, GroupRecord record)
     {
-        foreach ((ObjectId head, (PgLogEntry entry, _)) in record.Latest)
+        foreach ((ObjectId head, (LoggedWrite entry, _)) in record.Latest)
         {
             if (entry.Kind == LogEntryKind.Delete)
             {
@@ -559,7 +552,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
 
         for (int i = group.Log.IndexAfter(after); i < group.Log.Count; i++)
         {
-            if (group.Log.Entries[i] is { Kind: LogEntryKind.Delete } entry && entry.Object == head)
+            if (group.Log[i] is { Kind: LogEntryKind.Delete } entry && entry.Target == head)
             {
                 return true;
             }
@@ -591,14 +584,14 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
         /// <summary>Newest interval that was called clean.</summary>
         public Epoch Clean;
 
-        public readonly SortedDictionary<PgVersion, PgLogEntry> Committed = [];
+        public readonly SortedDictionary<PgVersion, LoggedWrite> Committed = [];
 
         /// <summary>Disks from which a delete that was never committed took the version of an object that
         /// was.</summary>
         public readonly Dictionary<(OsdId Osd, ObjectId Object), PgVersion> Lost = [];
 
         /// <summary>Newest committed entry of each object, and how many copies it had at least.</summary>
-        public readonly Dictionary<ObjectId, (PgLogEntry Entry, int Copies)> Latest = [];
+        public readonly Dictionary<ObjectId, (LoggedWrite Entry, int Copies)> Latest = [];
 
         public readonly Dictionary<OsdId, (int Life, Epoch Interval, PgVersion To)> Seen = [];
 

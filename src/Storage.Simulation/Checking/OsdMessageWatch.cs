@@ -6,7 +6,6 @@ using Storage.Osd;
 using Storage.Osd.Protocol;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
-using Storage.Wire;
 
 namespace Storage.Simulation.Checking;
 
@@ -53,8 +52,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
         _outdated = null;
         if (message.Type > OsdMessageType.InfoRequest && message.Type < OsdMessageType.Remove)
         {
-            var reader = new WireReader(message.Body);
-            GroupHeader header = GroupHeader.Decode(ref reader);
+            GroupHeader header = GroupHeader.Of(message.Body);
             if (node.FindGroup(header.Group) is { } copy && (header.Interval < copy.Interval || IsOver(peer)))
             {
                 _outdated = (header.Group, header.Interval, StateOf(copy));
@@ -126,7 +124,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
         && node.Map?.FindOsd(new OsdId((int)sender.Id)) is var record
         && (record is not { IsUp: true } || record.Instance != sender.Instance);
 
-    private CopyState StateOf(PlacementGroup copy) =>
+    private CopyState StateOf(GroupView copy) =>
         new(
             copy.Interval,
             copy.Info.LastUpdate,
@@ -145,8 +143,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
     {
         if (type == OsdMessageType.Remove)
         {
-            var reader = new WireReader(body);
-            PgId removed = GroupHeader.Decode(ref reader).Group;
+            PgId removed = GroupHeader.Of(body).Group;
             if (CleanCheck.WhyNotClean(cluster, node, removed) is { } why)
             {
                 throw new SimulationFailedException(
@@ -258,14 +255,12 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
     // What others choose a log by must not vanish with this process.
     private void CheckTold(PeerIdentity peer, MessageType type, ReadOnlySpan<byte> body)
     {
-        var reader = new WireReader(body);
-        GroupHeader header = GroupHeader.Decode(ref reader);
-        if (type == OsdMessageType.InfoReply && !reader.ReadBoolean())
+        GroupHeader header = GroupHeader.Of(body);
+        if (PeerClaims.CopyOf(type, body) is not { LastUpdate: var told })
         {
             return;
         }
 
-        PgVersion told = PgInfo.Decode(ref reader).LastUpdate;
         if (told.Epoch < header.Interval && told > node.Durable.Of(header.Group).LastUpdate)
         {
             throw new SimulationFailedException(
@@ -280,7 +275,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
     private PgId? GroupOf(long pool, uint hash) =>
         node.Map?.FindPool(pool) is { } info ? ClusterMap.GroupOf(info, hash) : null;
 
-    private void CheckNearRead(PlacementGroup group, PgVersion shown)
+    private void CheckNearRead(GroupView group, PgVersion shown)
     {
         foreach (OsdId member in group.Acting)
         {

@@ -47,7 +47,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
                     continue;
                 }
 
-                PgHistory history = group.History;
+                HistoryView history = group.History;
                 var state = (osd.Starts, group.Interval, history.LastEpochClean, history.KnownFrom, history.Past.Count);
                 if (!_compared.TryGetValue((osd.Id, seed), out var compared) || compared != state)
                 {
@@ -171,9 +171,9 @@ internal sealed class PastWatch(SimulatedCluster cluster)
             .Any(child => PgSplit.AncestorOf((uint)child, old.PgCount) == seed);
 
     // A copy may know more than it needs, and cut off what it skipped.
-    private void Compare(PgId id, OsdNode osd, PlacementGroup group)
+    private void Compare(PgId id, OsdNode osd, GroupView group)
     {
-        PgHistory history = group.History;
+        HistoryView history = group.History;
         if (
             group.PgCount != _map!.FindPool(id.Pool)!.PgCount
             || !_timelines.TryGetValue(id.Seed, out Timeline? timeline)
@@ -188,7 +188,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
                 past.First >= history.KnownFrom
                 && past.Last >= history.LastEpochClean
                 && past.Last < group.Interval
-                && !history.Past.Exists(known =>
+                && !history.Past.Any(known =>
                     known.First == past.First
                     && known.Last == past.Last
                     && known.PrimaryUpFrom == past.PrimaryUpFrom
@@ -211,7 +211,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
         $"{past.First}-{past.Last}:{string.Join(',', past.Acting)}({past.PrimaryUpFrom})";
 
     // Whom a PG waits for, and tells operators that it does, is not there, or not with the disk that was.
-    private static void CheckBlocked(PgId id, OsdNode first, PlacementGroup primary)
+    private static void CheckBlocked(PgId id, OsdNode first, GroupView primary)
     {
         if (primary.BlockedBy.Count == 0)
         {
@@ -222,7 +222,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
 
         foreach (OsdId member in primary.History.HasGap ? [] : primary.BlockedBy)
         {
-            if (!primary.History.Past.Exists(past => Array.IndexOf(past.Acting, member) >= 0 && !WasThere(past)))
+            if (!primary.History.Past.Any(past => Array.IndexOf(past.Acting, member) >= 0 && !WasThere(past)))
             {
                 throw new SimulationFailedException(
                     $"pg {id}: {first.Name} is down in interval {primary.Interval} and waits for {member}, who is there"
@@ -242,7 +242,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
 
     // Of each interval that may have accepted writes everybody who is there has told what he has, and one at least was
     // there with the disk that he has now.
-    private static void CheckAsked(PgId id, OsdNode first, PlacementGroup primary)
+    private static void CheckAsked(PgId id, OsdNode first, GroupView primary)
     {
         ClusterMap map = first.Map!;
         if (primary.History.HasGap || first.MapAt(primary.Interval) is not { } began)
@@ -257,7 +257,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
             foreach (OsdId member in past.Acting)
             {
                 OsdInfo? record = map.FindOsd(member);
-                PeerState? peer = primary.PeerOf(member);
+                PeerView? peer = primary.PeerOf(member);
                 bool stays = record is { IsUp: true } && record.UpFrom <= primary.Interval;
                 if (stays && member != first.Id && peer is not { HasInfo: true })
                 {
@@ -270,7 +270,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
                 // Who was heard may have gone since.
                 Epoch since =
                     member == first.Id ? first.DiskSince
-                    : peer is { HasInfo: true } ? peer.DiskSince
+                    : peer is { HasInfo: true } heard ? heard.DiskSince
                     : Epoch.None;
                 survived |=
                     (since != Epoch.None && since <= past.First)

@@ -6,7 +6,6 @@ using Storage.Osd;
 using Storage.Osd.Protocol;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
-using Storage.Wire;
 
 namespace Storage.Simulation.Checking;
 
@@ -33,8 +32,7 @@ internal sealed class PeerPromiseWatch(SimulatedCluster cluster, OsdNode node)
         }
         else if (type == OsdMessageType.Activate)
         {
-            var reader = new WireReader(body);
-            GroupHeader header = GroupHeader.Decode(ref reader);
+            GroupHeader header = GroupHeader.Of(body);
             if (
                 _activated.GetValueOrDefault(header.Group) != header.Interval
                 && node.FindGroup(header.Group) is { } group
@@ -48,10 +46,8 @@ internal sealed class PeerPromiseWatch(SimulatedCluster cluster, OsdNode node)
 
     private void CheckCursor(PeerIdentity peer, ReadOnlySpan<byte> body)
     {
-        var reader = new WireReader(body);
-        PgId group = GroupHeader.Decode(ref reader).Group;
-        bool complete = reader.ReadBoolean();
-        ObjectId? cursor = reader.ReadBoolean() ? ObjectId.Decode(ref reader) : null;
+        PgId group = GroupHeader.Of(body).Group;
+        (bool complete, ObjectId? cursor) = PeerClaims.FilledTo(body);
         DurableGroup durable = node.Durable.Of(group);
         if (
             !durable.IsComplete
@@ -67,15 +63,9 @@ internal sealed class PeerPromiseWatch(SimulatedCluster cluster, OsdNode node)
 
     private void CheckCopy(PeerIdentity peer, ReadOnlySpan<byte> body)
     {
-        var reader = new WireReader(body);
-        PgId group = GroupHeader.Decode(ref reader).Group;
-        ObjectId id = ObjectId.Decode(ref reader);
-        PgVersion version = reader.ReadPgVersion();
-        bool isLast = reader.ReadBoolean(),
-            isTaken = (PieceOutcome)reader.ReadByte() == PieceOutcome.Taken;
+        PgId group = GroupHeader.Of(body).Group;
         if (
-            isLast
-            && isTaken
+            PeerClaims.ObjectTaken(body) is var (id, version)
             && node.Store!.IsUndurable(node.Locate(new CollectionId(group), id), id)
             && node.VersionOf(new CollectionId(group), id) == version
         )
@@ -90,7 +80,7 @@ internal sealed class PeerPromiseWatch(SimulatedCluster cluster, OsdNode node)
     // Who was primary, and does not know yet that he is none, serves as long as the members of his interval have
     // promised. All of them are waited for, but for what clocks may differ; but not where every such primary is known
     // to be dead or to have seen the end of his interval.
-    private void CheckLeases(PgId id, PlacementGroup primary)
+    private void CheckLeases(PgId id, GroupView primary)
     {
         if (
             Array.Find(cluster.Osds, osd =>

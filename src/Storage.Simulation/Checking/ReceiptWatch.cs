@@ -5,7 +5,6 @@ using Storage.Osd;
 using Storage.Osd.Protocol;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
-using Storage.Wire;
 
 namespace Storage.Simulation.Checking;
 
@@ -24,13 +23,9 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
 
     public void OnPushReply(OsdId osd, ReadOnlySpan<byte> body)
     {
-        var reader = new WireReader(body);
-        PgId group = GroupHeader.Decode(ref reader).Group;
-        ObjectId.Skim(ref reader);
-        reader.ReadPgVersion();
-        if (reader.ReadBoolean() && (PieceOutcome)reader.ReadByte() == PieceOutcome.Taken)
+        if (PeerClaims.ObjectTaken(body) is not null)
         {
-            _copied[(osd, group)] = cluster.Loop.Now;
+            _copied[(osd, GroupHeader.Of(body).Group)] = cluster.Loop.Now;
         }
     }
 
@@ -40,10 +35,7 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
         {
             for (uint seed = 0; seed < (osd.Map?.FindPool(cluster.Pool)?.PgCount ?? 0); seed++)
             {
-                if (
-                    osd.FindGroup(new PgId(cluster.Pool, seed)) is
-                    { IsActive: true, Receipts.All: [.., var last] } group
-                )
+                if (osd.FindGroup(new PgId(cluster.Pool, seed)) is { IsActive: true, Receipts: [.., var last] } group)
                 {
                     Check(osd, group, last);
                 }
@@ -51,7 +43,7 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
         }
     }
 
-    private void Check(OsdNode osd, PlacementGroup group, Receipt last)
+    private void Check(OsdNode osd, GroupView group, Receipt last)
     {
         if (_firstSeen.TryAdd((last.Group, last.Epoch, last.Number), cluster.Loop.Now))
         {
@@ -59,7 +51,7 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
             CheckNew(osd, group, last);
         }
 
-        if (group.Scrubber.Current is null)
+        if (!group.IsScrubbing)
         {
             _idle[(osd.Id, group.Id)] = (last.Epoch, last.Number, cluster.Loop.Now);
         }
@@ -69,7 +61,7 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
             if (
                 _copied.GetValueOrDefault((member, group.Id)) > _firstSeen[(last.Group, last.Epoch, last.Number)]
                 && cluster.Osds[member.Value].FindGroup(group.Id)?.Interval == group.Interval
-                && group.Receipts.Proof.State == ProofState.Verified
+                && group.Proof.State == ProofState.Verified
             )
             {
                 throw Untrue(osd, last, $"{member} has taken a copy since");
@@ -77,9 +69,9 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
         }
     }
 
-    private void CheckNew(OsdNode osd, PlacementGroup group, Receipt last)
+    private void CheckNew(OsdNode osd, GroupView group, Receipt last)
     {
-        if (group.Receipts.All is not [.., var before, _])
+        if (group.Receipts is not [.., var before, _])
         {
             return;
         }

@@ -110,12 +110,7 @@ internal static class RestCheck
         var objects = new List<ObjectId>();
         store.ListObjects(collection, null, int.MaxValue, objects);
         objects.RemoveAll(id =>
-            id.Name.Length == 0
-            || id.Snapshot != ObjectId.NoSnapshot
-            || (
-                store.TryGetAttribute(collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> packed)
-                && SnapSet.Peek(packed).IsTombstone
-            )
+            id.Name.Length == 0 || id.Snapshot != ObjectId.NoSnapshot || StoredGroups.IsTombstone(store, collection, id)
         );
         return objects;
     }

@@ -8,7 +8,6 @@ using Storage.Osd;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Checking;
 using Storage.Simulation.Processes;
-using Storage.Wire;
 
 namespace Storage.Simulation.Clusters;
 
@@ -61,7 +60,7 @@ internal sealed class OsdNode : SimulatedNode
     public GroupState? StateOf(PgId group) => _daemon?.StateOf(group);
 
     /// <summary>A PG on this OSD; null if it does not run or does not hold it.</summary>
-    public PlacementGroup? FindGroup(PgId group) => _daemon?.FindGroup(group);
+    public GroupView? FindGroup(PgId group) => _daemon?.FindGroup(group);
 
     /// <summary>How often its process took each rare path; empty while it does not run.</summary>
     public IReadOnlyList<long> RarePaths => _daemon?.RarePaths ?? [];
@@ -104,24 +103,8 @@ internal sealed class OsdNode : SimulatedNode
 
     /// <summary>Version of the copy of an object on its disk, whether the process runs or not; Zero if there is
     /// none.</summary>
-    public PgVersion VersionOf(CollectionId collection, ObjectId id)
-    {
-        if (
-            Store is null
-            || !Store.TryGetAttribute(
-                Locate(collection, id),
-                id,
-                GroupStore.VersionAttribute,
-                out ReadOnlyMemory<byte> value
-            )
-        )
-        {
-            return PgVersion.Zero;
-        }
-
-        var reader = new WireReader(value.Span[1..]);
-        return new PgVersion(new Epoch(reader.ReadUInt32()), reader.ReadUInt64());
-    }
+    public PgVersion VersionOf(CollectionId collection, ObjectId id) =>
+        Store is null ? PgVersion.Zero : StoredGroups.VersionOf(Store, Locate(collection, id), id);
 
     protected override IMessageWatch CreateWatch() => new OsdMessageWatch(Cluster, this);
 

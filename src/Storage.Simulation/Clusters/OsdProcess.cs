@@ -60,7 +60,7 @@ internal sealed class OsdProcess
             DeepScrubInterval = TimeSpan.FromSeconds(12),
             ScrubChunkObjects = 3,
             ScrubTimeout = TimeSpan.FromSeconds(20),
-            Backend = node.Cluster.MembersDiffer ? static (group, reads) => new ScaledBackend(group.Self, reads) : null,
+            Backend = node.Cluster.MembersDiffer ? static copy => new ScaledBackend(copy.Self, copy.Reads) : null,
         };
         var daemon = new OsdDaemon(loop, transport, node.Store!, options, node.Cluster.NextRandom(), logger);
         var process = new OsdProcess(node, daemon);
@@ -92,7 +92,7 @@ internal sealed class OsdProcess
     public IReadOnlyList<long> RarePaths => _daemon.RarePaths;
 
     /// <summary>A PG that it holds, or null.</summary>
-    public PlacementGroup? FindGroup(PgId group) => _daemon.FindGroup(group);
+    public GroupView? FindGroup(PgId group) => _daemon.ViewOf(group);
 
     /// <summary>The collection that an object of a PG lies in.</summary>
     public CollectionId Locate(CollectionId group, ObjectId id) => _daemon.Locate(group, id);

@@ -14,12 +14,12 @@ internal sealed class ScaledBackend : IObjectBackend
 {
     private const int Polynomial = 0x11D;
 
-    private readonly StoreReads _reads;
+    private readonly IStoreReads _reads;
     private readonly byte[] _restore;
 
     /// <param name="self">This member.</param>
     /// <param name="reads">Reads what it stores.</param>
-    public ScaledBackend(OsdId self, StoreReads reads)
+    public ScaledBackend(OsdId self, IStoreReads reads)
     {
         _reads = reads;
         _restore = RestoreTable(self);

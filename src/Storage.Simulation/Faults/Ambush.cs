@@ -189,7 +189,7 @@ internal sealed class Ambush
         return false;
     }
 
-    private bool Holds(OsdNode osd, PgId id, PlacementGroup group, out SimulatedNode? other)
+    private bool Holds(OsdNode osd, PgId id, GroupView group, out SimulatedNode? other)
     {
         other = null;
         switch (Condition)
@@ -270,7 +270,7 @@ internal sealed class Ambush
         }
     }
 
-    private bool HasMoreThanOthers(OsdNode osd, PlacementGroup group, Func<OsdNode, PgVersion> has)
+    private bool HasMoreThanOthers(OsdNode osd, GroupView group, Func<OsdNode, PgVersion> has)
     {
         PgVersion own = osd.Durable.Of(group.Id).LastUpdate;
         foreach (OsdId member in group.Acting)

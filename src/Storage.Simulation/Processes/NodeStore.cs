@@ -158,7 +158,7 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
         ulong number = _durableTo + (ulong)_undurable.Count; // of those that the disk took
         foreach (ref readonly TransactionStep step in transaction.Steps)
         {
-            if (step.Code == TransactionCode.SetAttribute && step.Name == GroupStore.VersionAttribute)
+            if (StoredGroups.SetsVersion(step))
             {
                 Note((step.Collection, step.Object!), step.Value);
             }

@@ -60,7 +60,7 @@ internal sealed class GroupFollower(SimulatedCluster cluster, string what, Actio
             return $"{(osd.IsRunning ? "no copy" : "does not run")} {objects}";
         }
 
-        PgInfo info = group.Info;
+        CopyInfo info = group.Info;
         string missing = string.Join(
             ' ',
             group
@@ -68,7 +68,7 @@ internal sealed class GroupFollower(SimulatedCluster cluster, string what, Actio
                 .Order(StringComparer.Ordinal)
                 .Take(12)
         );
-        return $"{group.Report.StateWords} interval {group.Interval} "
+        return $"{group.StateWords} interval {group.Interval} "
             + $"acting [{string.Join<OsdId>(',', group.Acting.ToArray())}] "
             + $"log {info.LogTail}..{info.LastUpdate} started {info.LastEpochStarted}"
             + (info.IsComplete ? "" : $" filled to {info.BackfillCursor?.ToString() ?? "nothing"}")

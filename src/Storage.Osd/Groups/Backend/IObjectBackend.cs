@@ -4,11 +4,17 @@ using Storage.Reactor;
 
 namespace Storage.Osd;
 
+/// <summary>What an <see cref="IObjectBackend"/> is made for: one copy of one PG.</summary>
+/// <param name="Group">The PG.</param>
+/// <param name="Self">The OSD that holds the copy.</param>
+/// <param name="Reads">Reads what the copy stores.</param>
+public readonly record struct BackendContext(PgId Group, OsdId Self, IStoreReads Reads);
+
 /// <summary>
 /// How a group keeps its objects: what each member stores of their content. All duties deal with content as clients
 /// know it, and ask here what that is on a disk. Versions, attributes and omap are the same on every member.
 /// </summary>
-internal interface IObjectBackend
+public interface IObjectBackend
 {
     /// <summary>Whether all members store the same, so that a write is packed once for all of them.</summary>
     bool IsSameForAll { get; }

@@ -7,6 +7,10 @@ internal sealed partial class PlacementGroup
 {
     // Made when the simulator asks: it keeps a second log.
     private DiskComparison? _disk;
+    private GroupView? _view;
+
+    /// <summary>What other layers may see of it.</summary>
+    public GroupView View => _view ??= new GroupView(this);
 
     private DiskComparison Disk => _disk ??= new DiskComparison(_host, _state, _store, _faults, _receiver);
 
@@ -86,10 +90,6 @@ internal sealed partial class PlacementGroup
 
     /// <summary>This copy of an object was found damaged and is not repaired yet; others need not know.</summary>
     public bool IsDamaged(ObjectId id) => _state.Damaged.Contains(id);
-
-    /// <summary>What the primary believes of an activated member; null of others.</summary>
-    public PeerState? ActivatedPeer(OsdId osd) =>
-        _state.Peers.TryGetValue(osd, out PeerState? peer) && peer.IsActivated ? peer : null;
 
     /// <summary>What the primary knows of another OSD's copy in this interval; null of those that it has not
     /// asked.</summary>

@@ -3,7 +3,7 @@ using Storage.Cluster;
 namespace Storage.Osd;
 
 /// <summary>What a PG may be in the middle of on one OSD; the simulator lies in wait for it.</summary>
-internal enum GroupActivity
+public enum GroupActivity
 {
     /// <summary>Primary: writes are not durable everywhere.</summary>
     Writing,

@@ -7,7 +7,7 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>What an entry did to its object.</summary>
-internal enum LogEntryKind : byte
+public enum LogEntryKind : byte
 {
     /// <summary>The object exists afterwards.</summary>
     Modify = 1,

@@ -9,11 +9,12 @@ namespace Storage.Osd;
 /// <param name="Last">Its last epoch.</param>
 /// <param name="Acting">Who served, the primary first.</param>
 /// <param name="PrimaryUpFrom">The primary's life: its up_from then.</param>
-internal sealed record PastInterval(Epoch First, Epoch Last, OsdId[] Acting, Epoch PrimaryUpFrom)
+public sealed record PastInterval(Epoch First, Epoch Last, OsdId[] Acting, Epoch PrimaryUpFrom)
 {
+    /// <summary>Who led it.</summary>
     public OsdId Primary => Acting[0];
 
-    public void Encode(WireWriter writer)
+    internal void Encode(WireWriter writer)
     {
         writer.WriteUInt32(First.Value);
         writer.WriteUInt32(Last.Value);
@@ -21,7 +22,7 @@ internal sealed record PastInterval(Epoch First, Epoch Last, OsdId[] Acting, Epo
         writer.WriteOsds(Acting);
     }
 
-    public static PastInterval Decode(ref WireReader reader)
+    internal static PastInterval Decode(ref WireReader reader)
     {
         Epoch first = reader.ReadEpoch();
         Epoch last = reader.ReadEpoch();

@@ -9,12 +9,21 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>Why copies were compared; of several causes the last in this order is named.</summary>
-internal enum ReceiptCause : byte
+public enum ReceiptCause : byte
 {
+    /// <summary>A deep scrub was due, or asked for.</summary>
     Scrub,
+
+    /// <summary>The PG is new.</summary>
     Creation,
+
+    /// <summary>Objects were brought to a copy that lacked them.</summary>
     Recovery,
+
+    /// <summary>A copy was filled.</summary>
     Backfill,
+
+    /// <summary>Damaged objects were replaced.</summary>
     Repair,
 }
 
@@ -29,7 +38,7 @@ internal enum ReceiptCause : byte
 /// <param name="Since">When the last comparison of all objects began, Unix milliseconds.</param>
 /// <param name="Time">When this one ended.</param>
 /// <param name="Previous">The hash of the receipt before; empty for the first.</param>
-internal sealed record Receipt(
+public sealed record Receipt(
     PgId Group,
     long Number,
     ReceiptCause Cause,
@@ -57,7 +66,7 @@ internal sealed record Receipt(
 
     private string CauseName => Cause.ToString().ToLowerInvariant();
 
-    public static Receipt Decode(ref WireReader reader)
+    internal static Receipt Decode(ref WireReader reader)
     {
         WireReader record = GrowingRecord.Read(ref reader, FormatVersion, "receipt", out _);
         return new Receipt(
@@ -74,9 +83,10 @@ internal sealed record Receipt(
         );
     }
 
+    /// <summary>Whether it is the next link of the chain after another receipt.</summary>
     public bool Follows(Receipt before) => Number == before.Number + 1 && Previous == before.Hash;
 
-    public void Encode(WireWriter writer)
+    internal void Encode(WireWriter writer)
     {
         int start = GrowingRecord.Begin(writer, FormatVersion, FormatVersion);
         writer.WriteInt64(Group.Pool);
@@ -93,7 +103,7 @@ internal sealed record Receipt(
         GrowingRecord.End(writer, start);
     }
 
-    public void WriteJson(Utf8JsonWriter json, Receipt? before)
+    internal void WriteJson(Utf8JsonWriter json, Receipt? before)
     {
         json.WriteStartObject();
         json.WriteNumber("number", Number);

@@ -1,0 +1,61 @@
+using Storage.Cluster;
+using Storage.ObjectStore;
+using Storage.Osd.Protocol;
+using Storage.Wire;
+
+namespace Storage.Osd;
+
+/// <summary>Reads what PGs keep in an object store, with or without a running OSD. Bytes that no OSD wrote cause a
+/// <see cref="MalformedDataException"/>.</summary>
+public static class StoredGroups
+{
+    /// <summary>What a collection's PG last wrote down of itself; its log records may be newer.</summary>
+    /// <returns>Null if the collection holds no PG.</returns>
+    public static CopyInfo? ReadInfo(IObjectStore store, CollectionId collection) =>
+        store.TryGetAttribute(
+            collection,
+            GroupStore.MetaObject,
+            GroupStore.InfoAttribute,
+            out ReadOnlyMemory<byte> info
+        )
+            ? DecodeInfo(info.Span)
+            : null;
+
+    /// <summary>What a step of a transaction writes down of its PG; null for any other step.</summary>
+    public static CopyInfo? InfoSetBy(in TransactionStep step) =>
+        step is { Code: TransactionCode.SetAttribute, Name: GroupStore.InfoAttribute }
+        && step.Object == GroupStore.MetaObject
+            ? DecodeInfo(step.Value.Span)
+            : null;
+
+    /// <summary>Whether a step of a transaction gives its object a version.</summary>
+    public static bool SetsVersion(in TransactionStep step) =>
+        step is { Code: TransactionCode.SetAttribute, Name: GroupStore.VersionAttribute };
+
+    /// <summary>The newest entry in a record of a collection's log.</summary>
+    public static PgVersion NewestIn(ReadOnlySpan<byte> logRecord) => PgLogRecord.NewestOf(logRecord);
+
+    /// <summary>The version of an object; Zero if the collection has no such object.</summary>
+    public static PgVersion VersionOf(IObjectStore store, CollectionId collection, ObjectId id)
+    {
+        if (!store.TryGetAttribute(collection, id, GroupStore.VersionAttribute, out ReadOnlyMemory<byte> value))
+        {
+            return PgVersion.Zero;
+        }
+
+        var reader = new WireReader(value.Span);
+        reader.ReadByte(); // the format
+        return reader.ReadPgVersion();
+    }
+
+    /// <summary>Whether an object is deleted, and stays only for its snapshots.</summary>
+    public static bool IsTombstone(IObjectStore store, CollectionId collection, ObjectId id) =>
+        store.TryGetAttribute(collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> packed)
+        && SnapSet.Peek(packed).IsTombstone;
+
+    private static CopyInfo DecodeInfo(ReadOnlySpan<byte> bytes)
+    {
+        var reader = new WireReader(bytes);
+        return CopyInfo.Of(PgInfo.Decode(ref reader));
+    }
+}
