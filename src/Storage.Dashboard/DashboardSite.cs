@@ -29,6 +29,7 @@ internal sealed class DashboardSite(ClusterObserver view, Func<string[], string>
         ["/volumes"] = typeof(VolumeList),
         ["/volume"] = typeof(VolumePage),
         ["/jobs"] = typeof(JobList),
+        ["/schedules"] = typeof(ScheduleList),
         ["/api"] = typeof(ApiPage),
         ["/buckets"] = typeof(Buckets),
         ["/bucket"] = typeof(BucketPage),

@@ -16,14 +16,7 @@ internal static class Show
     /// <summary>Rewrites a time that a service has given, such as <c>2026-01-31T23:59:00Z</c>.</summary>
     public static string Time(string text) => text.Replace('T', ' ').Replace("Z", " UTC");
 
-    /// <summary>A span of time, rounded down to one unit.</summary>
-    public static string Roughly(long seconds) =>
-        seconds switch
-        {
-            < 120 => $"{seconds} s",
-            < 7200 => $"{seconds / 60} min",
-            _ => $"{seconds / 3600} h",
-        };
+    public static string Span(long seconds) => Durations.Rough(TimeSpan.FromSeconds(seconds));
 
     public static string Latency(double seconds) => $"{seconds * 1000:0.##} ms";
 

@@ -26,6 +26,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/volumes", "demo"),
         ("/volume?name=demo", "reconnect-delay"),
         ("/jobs?show=all", "Jobs"),
+        ("/schedules", "schedule create"),
         ("/api", "/v1/volumes/list"),
         ("/buckets", "found"),
         ("/users", "user.admin"),
@@ -64,6 +65,23 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         await browser.FollowAsync("all");
         await browser.SeeAsync("rollback tour to snapshot one");
         await ExpectAccessibleAsync(browser.Page);
+        (
+            await cluster.StorageAsync(
+                "schedule",
+                "create",
+                "daily",
+                "--volume",
+                "tour2",
+                "--every",
+                "1d",
+                "--keep-last",
+                "1"
+            )
+        ).Expect();
+        await browser.FollowAsync("Schedules");
+        await browser.SeeAsync("a snapshot of tour2");
+        await ExpectAccessibleAsync(browser.Page);
+        (await cluster.StorageAsync("schedule", "rm", "daily")).Expect();
         await browser.Page.GotoAsync("/volume?name=tour");
         await browser.PressAsync("Move to trash", "it goes to the trash");
         await browser.PressAsync("Do it", "stays in the trash");
