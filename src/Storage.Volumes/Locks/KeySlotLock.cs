@@ -43,7 +43,9 @@ internal sealed class KeySlotLock
             VolumeLockRecord? held = (
                 await store.Openers.WaitForCommandAsync(steps, volume.Name, cancellation)
             ).KeyLock;
-            if (held == mine || (held is null && await steps.TryReplaceKeyLockAsync(null, mine, cancellation)))
+
+            // This step is not given up, because nobody would release a lock that it has taken unseen.
+            if (held == mine || (held is null && await steps.TryReplaceKeyLockAsync(null, mine, default)))
             {
                 return new KeySlotLock(steps, mine);
             }

@@ -159,16 +159,10 @@ internal sealed class MaintenanceLock
                 time.GetUtcNow().ToUnixTimeMilliseconds(),
                 steps.Job?.Holder ?? $"storage command {owner:x}"
             );
-            if (
-                await steps.TryTakeForMaintenanceAsync(
-                    head,
-                    mine,
-                    head.Openers.Without(opener => opener.Snapshot == 0),
-                    cancellation
-                )
-            )
+            var taken = new MaintenanceLock(steps, authority, time, times, mine);
+            if (await taken.TryTakeAsync(head, cancellation))
             {
-                return new MaintenanceLock(steps, authority, time, times, mine);
+                return taken;
             }
         }
     }
@@ -202,6 +196,24 @@ internal sealed class MaintenanceLock
         }
 
         await (_renewal ?? Task.CompletedTask);
+    }
+
+    private async ValueTask<bool> TryTakeAsync(VolumeHead head, CancellationToken cancellation)
+    {
+        try
+        {
+            VolumeOpeners stay = head.Openers.Without(opener => opener.Snapshot == 0);
+            bool isTaken = await _steps.TryTakeForMaintenanceAsync(head, _record, stay, cancellation);
+            _renewed = _time.GetTimestamp();
+            return isTaken;
+        }
+        catch (OperationCanceledException)
+        {
+            // The OSD may have carried the step out. Guests and commands would then wait for a holder that has left.
+            HasStrays = true;
+            await EndAsync();
+            throw;
+        }
     }
 
     private async Task RenewAsync(CancellationToken cancellation)
