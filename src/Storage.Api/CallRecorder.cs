@@ -13,7 +13,20 @@ namespace Storage.Api;
 public sealed class CallRecorder(ILogger log)
 {
     // Requests hold passphrases and secret keys too, so only these fields reach the log.
-    private static readonly string[] s_subjects = ["volume", "snapshot", "source", "group", "bucket", "name", "id"];
+    private static readonly string[] s_subjects =
+    [
+        "volume",
+        "snapshot",
+        "source",
+        "group",
+        "bucket",
+        "user",
+        "name",
+        "id",
+        "namespace",
+        "peer",
+        "pool",
+    ];
 
     private readonly SortedDictionary<(string Method, ErrorCode? Code), (long Calls, TimeSpan Time)> _counts = [];
 

@@ -156,6 +156,8 @@ public sealed class ApiServerTests(ApiFixture api) : IClassFixture<ApiFixture>
         var page = new MetricPage();
         api.Recorder.WriteMetrics(page);
         Assert.Contains((LogLevel.Information, "API: admin CreateVolume \"logged\": OK"), api.Logged);
+        await api.CallAsync("/v1/namespaces/remove", new StringContent("""{"namespace": "gone"}"""));
+        Assert.Contains((LogLevel.Information, "API: admin RemoveNamespace \"gone\": OK"), api.Logged);
         Assert.Matches("""storage_api_calls_total\{method="CreateVolume",code="OK"\} [1-9]""", page.ToString());
     }
 
