@@ -57,6 +57,10 @@ public sealed class CallerRights(VolumeStore store)
     /// <summary>Whether a request names a volume by its identifier.</summary>
     public static bool IsIdentifier(string volume) => volume.StartsWith(IdPrefix, StringComparison.Ordinal);
 
+    /// <summary>Reads <c>id:UUID</c>; null for any other text.</summary>
+    internal static Guid? UuidOf(string volume) =>
+        IsIdentifier(volume) && Guid.TryParseExact(volume.AsSpan(IdPrefix.Length), "D", out Guid uuid) ? uuid : null;
+
     /// <summary>Finds the volume of <c>id:UUID</c> or <c>id:UUID@SNAPSHOT</c>, also in the trash.</summary>
     /// <returns>No volume if there is none or if the caller may not read it, which the caller cannot tell apart.
     /// </returns>

@@ -10,6 +10,9 @@ public static class Pages
     /// <summary>The most results of a page.</summary>
     public const int Largest = 1000;
 
+    /// <summary>A page of large results ends when it has so many bytes. gRPC's clients take 4 MiB by default.</summary>
+    internal const int MostBytes = 2 << 20;
+
     private const int Usual = 100;
     private const int LongestToken = 2048;
 

@@ -1,5 +1,7 @@
 using Storage.Contracts;
+using Storage.Messaging;
 using Storage.Tests.Kit.Block;
+using Storage.Volumes;
 using Xunit;
 using static Storage.Services.Tests.TenantCallers;
 
@@ -42,6 +44,61 @@ public sealed class GroupServiceTests
             );
             again.Volumes.RemoveAt(0);
             await FailsAsync(ErrorCode.Exists, Groups.CreateAsync(again, Caller.Self, default));
+        });
+
+    [Fact]
+    public void AnIdentifierNamesAMemberAndNeverAGroup() =>
+        _world.Run(async () =>
+        {
+            await CreateAsync("pool/data", "pool/data", "fast/log");
+            string id = $"id:{(await _world.Store.GetAsync(VolumeWorld.Name("data"))).Uuid}";
+            await FailsAsync(ErrorCode.Invalid, Groups.RemoveAsync(new() { Group = id }, Caller.Self, default));
+
+            await _world.RemoveAsync("data");
+            var leave = new RemoveGroupVolumesRequest { Group = "pool/data", Volumes = { id } };
+            Assert.Equal(["fast/log"], (await Groups.RemoveVolumesAsync(leave, Caller.Self, default)).Volumes);
+        });
+
+    [Fact]
+    public void ATenantCanMakeAThousandGroups() =>
+        _world.Run(async () =>
+        {
+            Caller tenant = await _world.AddTenantAsync("shop");
+            await EnterGroupsAsync(999, []);
+            await Groups.CreateAsync(new() { Group = "fast/shop/last" }, tenant, default);
+            await Groups.CreateAsync(new() { Group = "fast/shop/last" }, tenant, default);
+            await FailsAsync(ErrorCode.Full, Groups.CreateAsync(new() { Group = "fast/shop/more" }, tenant, default));
+            await Groups.CreateAsync(new() { Group = "fast/shop/more" }, Caller.Self, default);
+        });
+
+    [Fact]
+    public void PagesOfLargeGroupsStayWithinWhatGrpcClientsTake() =>
+        _world.Run(async () =>
+        {
+            await EnterGroupsAsync(
+                30,
+                [
+                    .. Enumerable
+                        .Range(0, 1000)
+                        .Select(i => new VolumeGroupSnapshot($"{i}".PadLeft(128, 's'), 1, true, [])),
+                ]
+            );
+            List<ListGroupsReply> pages = await Pages.AllAsync(
+                token =>
+                    Groups.ListAsync(
+                        new()
+                        {
+                            Pool = "fast",
+                            Namespace = "shop",
+                            PageToken = token,
+                        },
+                        Caller.Self,
+                        default
+                    ),
+                page => page.NextPageToken
+            );
+            Assert.Equal(30, pages.Sum(page => page.Groups.Count));
+            Assert.All(pages, page => Assert.InRange(page.CalculateSize(), 0, 4 << 20));
         });
 
     [Fact]
@@ -205,4 +262,25 @@ public sealed class GroupServiceTests
 
     private Task<GroupSnapshot> SnapshotAsync(string name, Caller caller) =>
         Groups.CreateSnapshotAsync(new() { Snapshot = name }, caller, default);
+
+    // Writes groups without volumes into the namespace fast/shop, much faster than calls would.
+    private async Task EnterGroupsAsync(int count, VolumeGroupSnapshot[] snapshots)
+    {
+        foreach (int[] some in Enumerable.Range(0, count).Chunk(snapshots.Length == 0 ? 200 : 1))
+        {
+            var enter = new ObjectOperation();
+            foreach (
+                VolumeGroup group in some.Select(i => new VolumeGroup(
+                    VolumeWorld.Name($"fast/shop/g{i}"),
+                    [],
+                    snapshots
+                ))
+            )
+            {
+                enter.Add(OperationCode.SetOmap, key: VolumeGroup.KeyOf(group.Name), value: group.Encode());
+            }
+
+            Assert.Equal(ResultCode.Ok, await _world.Store.TryRunAsync(2, Block.VolumeStore.Directory, enter, default));
+        }
+    }
 }

@@ -7,10 +7,49 @@ namespace Storage.Services.Tests;
 internal static class ServiceWorld
 {
     /// <summary>The services of a process of its own, which is killed after some steps.</summary>
-    public static ClusterServices NewServices(this VolumeWorld world, int steps = int.MaxValue)
+    public static ClusterServices NewServices(this VolumeWorld world, int steps = int.MaxValue) =>
+        On(world.NewStore(steps));
+
+    /// <summary>Runs a call whose caller hangs up when one of its operations is on its way to the OSD.</summary>
+    /// <returns>Whether the call has ended before that operation.</returns>
+    public static async Task<bool> EndsBeforeHangUpAsync(
+        this VolumeWorld world,
+        int step,
+        Func<ClusterServices, CancellationToken, Task> call
+    )
     {
-        VolumeStore store = world.NewStore(steps);
-        return new ClusterServices(
+        using var left = new CancellationTokenSource();
+        Task hangUp = Task.CompletedTask;
+        VolumeStore store = world.NewStore(
+            before: (_, _) =>
+            {
+                hangUp = step-- == 0 ? HangUpAsync() : hangUp;
+                return Task.CompletedTask;
+            }
+        );
+        try
+        {
+            await call(On(store), left.Token);
+        }
+        catch (OperationCanceledException) when (left.IsCancellationRequested)
+        {
+            // What was sent arrives all the same.
+            await Task.Delay(TimeSpan.FromSeconds(0.1), store.Time, CancellationToken.None);
+        }
+
+        await hangUp;
+        return step >= 0;
+
+        async Task HangUpAsync()
+        {
+            await Task.Yield();
+            left.Cancel();
+        }
+    }
+
+    /// <summary>The services of the process that has a store.</summary>
+    public static ClusterServices On(VolumeStore store) =>
+        new(
             new ServiceContext
             {
                 Store = store,
@@ -20,5 +59,4 @@ internal static class ServiceWorld
                 Name = $"process {store.Client.ClientId}",
             }
         );
-    }
 }

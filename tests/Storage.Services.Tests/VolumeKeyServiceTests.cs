@@ -47,6 +47,41 @@ public sealed class VolumeKeyServiceTests
         });
 
     [Fact]
+    public void ASlotCanBeRemovedByTheVolumesIdentifierAndAHangUpLeavesNoLock() =>
+        _world.Run(async () =>
+        {
+            Caller tenant = await CreateAsync(s_cheap, s_cheap);
+            VolumeInfo disk = await _world.Store.GetAsync(VolumeWorld.Name(Disk));
+            var remove = new RemoveKeyRequest { Volume = $"id:{disk.Uuid}", Slot = 1 };
+            for (
+                int step = 0;
+                !await _world.EndsBeforeHangUpAsync(step, (services, left) =>
+                    services.Keys.RemoveAsync(remove, tenant, left)
+                );
+                step++
+            )
+            {
+                Assert.Null((await new VolumeLockSteps(_world.Store.Client, disk).ReadAsync(default)).KeyLock);
+            }
+
+            Assert.Equal(Disk, (await Keys.RemoveAsync(remove, tenant, default)).Volume);
+            Assert.Equal([0], (await Keys.ListAsync(new() { Volume = Disk }, tenant, default)).Slots);
+        });
+
+    [Fact]
+    public void ARefusalDoesNotSayWhereAVolumeWasMovedTo() =>
+        _world.Run(async () =>
+        {
+            Caller tenant = await _world.AddTenantAsync("shop");
+            await _world.CreateAsync(Disk, 7);
+            await _world.Store.Mover.MoveAsync(VolumeWorld.Name(Disk), VolumeWorld.Name("slow/secret"));
+            Assert.DoesNotContain(
+                "slow",
+                await FailsAsync(ErrorCode.NotPermitted, Keys.ListAsync(new() { Volume = Disk }, tenant, default))
+            );
+        });
+
+    [Fact]
     public void ASlotThatCostsTooMuchIsNotTriedButCanBeRemoved() =>
         _world.Run(async () =>
         {

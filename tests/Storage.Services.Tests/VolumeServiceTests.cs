@@ -73,6 +73,8 @@ public sealed class VolumeServiceTests
             );
 
             await Services.Snapshots.RemoveAsync(new() { Snapshot = "pool/a@one" }, s_self, default);
+            Assert.Equal(clone, await CloneAsync("pool/a@one", "fast/b"));
+            await FailsAsync(ErrorCode.NotFound, CloneAsync("pool/a@never", "fast/b"));
             await SnapshotAsync("pool/a@one");
             await FailsAsync(ErrorCode.Exists, CloneAsync("pool/a@one", "fast/b"));
         });
@@ -215,7 +217,7 @@ public sealed class VolumeServiceTests
                 var request = new RemoveVolumeRequest { Volume = "id:" + (await GetAsync(name)).Uuid, Now = true };
                 (bool wasSuspended, _) = await _world.SuspendAsync(
                     step,
-                    store => ServicesOn(store).Volumes.RemoveAsync(request, s_self, default),
+                    store => ServiceWorld.On(store).Volumes.RemoveAsync(request, s_self, default),
                     async () =>
                     {
                         await _world.Store.RenameAsync(VolumeWorld.Name(name), VolumeWorld.Name(name + "x"));
@@ -225,17 +227,149 @@ public sealed class VolumeServiceTests
                 Assert.True(wasSuspended);
                 Assert.Equal(8, await _world.ReadAsync(name));
             }
+        });
 
-            static ClusterServices ServicesOn(Block.VolumeStore store) =>
-                new(
-                    new ServiceContext
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AShrinkOrRenamingByIdentifierSparesAVolumeThatTakesTheNameMeanwhile(bool shrinks) =>
+        _world.Run(async () =>
+        {
+            for (int step = 0; step < 8; step++)
+            {
+                string name = $"pool/a{step}";
+                await _world.CreateAsync(name, 7);
+                string id = "id:" + (await GetAsync(name)).Uuid;
+                await _world.SuspendAsync(
+                    step,
+                    store =>
+                        shrinks
+                            ? ServiceWorld
+                                .On(store)
+                                .Volumes.ResizeAsync(
+                                    new()
+                                    {
+                                        Volume = id,
+                                        Size = 0,
+                                        AllowShrink = true,
+                                    },
+                                    s_self,
+                                    default
+                                )
+                            : ServiceWorld
+                                .On(store)
+                                .Volumes.RenameAsync(new() { Volume = id, NewName = name + "y" }, s_self, default),
+                    async () =>
                     {
-                        Store = store,
-                        SharedClient = store.Client,
-                        Admin = () => null!,
-                        Name = "test",
+                        await _world.Store.RenameAsync(VolumeWorld.Name(name), VolumeWorld.Name(name + "x"));
+                        await _world.CreateAsync(name, 8);
                     }
                 );
+                Assert.Equal(8, await _world.ReadAsync(name));
+            }
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void ARepeatedRemovalOrPurgeByIdentifierLeavesNoName(bool isInTrash) =>
+        _world.Run(async () =>
+        {
+            string id = "";
+            await AfterEachStepAsync(
+                async name =>
+                {
+                    await _world.CreateAsync(name, 9);
+                    id = "id:" + (await GetAsync(name)).Uuid;
+                    if (isInTrash)
+                    {
+                        await Services.Volumes.RemoveAsync(new() { Volume = id }, s_self, default);
+                    }
+                },
+                (services, _) =>
+                    isInTrash
+                        ? services.Trash.PurgeAsync(new() { Volume = id }, s_self, default)
+                        : services.Volumes.RemoveAsync(new() { Volume = id, Now = true }, s_self, default),
+                async _ =>
+                {
+                    Assert.Empty(await _world.Store.ListAsync("pool"));
+                    Assert.Empty(await _world.Store.Trash.ListTrashAsync("pool"));
+                }
+            );
+        });
+
+    [Fact]
+    public void ARestoreThatItsRepeatOvertakesGivesTheSameVolume() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("a", 7);
+            await Services.Volumes.RemoveAsync(new() { Volume = "pool/a" }, s_self, default);
+            var request = new RestoreFromTrashRequest { Volume = "pool/a" };
+            (bool wasSuspended, Task first) = await _world.SuspendAsync(
+                2,
+                store => ServiceWorld.On(store).Trash.RestoreAsync(request, s_self, default),
+                () => Services.Trash.RestoreAsync(request, s_self, default)
+            );
+            Assert.True(wasSuspended);
+            Assert.Equal(await GetAsync("pool/a"), await (Task<Volume>)first);
+        });
+
+    [Fact]
+    public void ACallerWhoHangsUpAtAnyStepLeavesNoLockBehind() =>
+        _world.Run(async () =>
+        {
+            bool hasEnded = false;
+            for (int step = 0; !hasEnded; step++)
+            {
+                var request = new RenameVolumeRequest { Volume = $"pool/a{step}", NewName = $"b{step}" };
+                await _world.CreateAsync(request.Volume, 7);
+                Block.VolumeInfo volume = await _world.Store.GetAsync(VolumeWorld.Name(request.Volume));
+                hasEnded = await _world.EndsBeforeHangUpAsync(step, (services, left) =>
+                    services.Volumes.RenameAsync(request, s_self, left)
+                );
+                Assert.Null((await new Volumes.VolumeLockSteps(_world.Store.Client, volume).ReadAsync(default)).Lock);
+            }
+        });
+
+    [Fact]
+    public void AReaderMayCloneAsOftenAsTheParentsNoteAllows() =>
+        _world.Run(async () =>
+        {
+            Caller stranger = await _world.AddTenantAsync("shop");
+            Caller reader = _world.AddCaller("reader", "volumes r pool=pool, volumes rw pool=fast namespace=shop");
+            await _world.CreateAsync("golden", 7);
+            await SnapshotAsync("pool/golden@v1");
+            await FailsAsync(ErrorCode.NotPermitted, CloneAsAsync(reader, "a"));
+
+            var allow = new ChangeVolumeMetadataRequest
+            {
+                Volume = "pool/golden",
+                Set = { ["readers_may_clone"] = "1" },
+            };
+            await Services.VolumeMetadata.ChangeAsync(allow, s_self, default);
+            await FailsAsync(ErrorCode.NotPermitted, CloneAsAsync(stranger, "a"));
+            Assert.Equal(await CloneAsAsync(reader, "a"), await CloneAsAsync(reader, "a"));
+            Assert.Equal(7, await _world.ReadAsync("fast/shop/a"));
+            await FailsAsync(ErrorCode.Full, CloneAsAsync(reader, "b"));
+            await Services.Volumes.RemoveAsync(new() { Volume = "fast/shop/a", Now = true }, reader, default);
+            await CloneAsAsync(reader, "b");
+
+            Task<Volume> CloneAsAsync(Caller who, string name) =>
+                Services.Clones.CreateAsync(
+                    new() { Snapshot = "pool/golden@v1", Volume = "fast/shop/" + name },
+                    who,
+                    default
+                );
+        });
+
+    [Fact]
+    public void LimitsCanBeSetByIdentifier() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("a", 7);
+            var request = new SetVolumeQosRequest { Volume = "id:" + (await GetAsync("pool/a")).Uuid, IopsSize = 8192 };
+            VolumeQos qos = await Services.Qos.SetAsync(request, s_self, default);
+            Assert.Equal(("pool/a", 8192), (qos.Volume, qos.IopsSize));
         });
 
     [Fact]
@@ -268,12 +402,41 @@ public sealed class VolumeServiceTests
             Task[] calls =
             [
                 volumes.CreateAsync(new() { Volume = "pool/b", Size = -1 }, s_self, default),
-                volumes.CreateAsync(new() { Volume = "pool/b", ObjectOrder = 64 }, s_self, default),
-                volumes.CreateAsync(new() { Volume = "pool/b", Passphrase = ByteString.Empty }, s_self, default),
-                volumes.CreateAsync(new() { Volume = "pool/b", Metadata = { many } }, s_self, default),
+                volumes.CreateAsync(
+                    new()
+                    {
+                        Volume = "pool/b",
+                        Size = 1,
+                        ObjectOrder = 64,
+                    },
+                    s_self,
+                    default
+                ),
+                volumes.CreateAsync(
+                    new()
+                    {
+                        Volume = "pool/b",
+                        Size = 1,
+                        Passphrase = ByteString.Empty,
+                    },
+                    s_self,
+                    default
+                ),
+                volumes.CreateAsync(
+                    new()
+                    {
+                        Volume = "pool/b",
+                        Size = 1,
+                        Metadata = { many },
+                    },
+                    s_self,
+                    default
+                ),
                 volumes.CreateAsync(new() { Volume = "pool/b@s" }, s_self, default),
                 volumes.CreateAsync(new() { Volume = "id:" + before.Uuid }, s_self, default),
                 volumes.ResizeAsync(new() { Volume = "pool/a", Size = long.MaxValue }, s_self, default),
+                volumes.ResizeAsync(new() { Volume = "pool/a", AllowShrink = true }, s_self, default),
+                volumes.CreateAsync(new() { Volume = "pool/b" }, s_self, default),
                 volumes.RenameAsync(new() { Volume = "pool/a" }, s_self, default),
                 volumes.RenameAsync(new() { Volume = "pool/a", NewName = "fast/a" }, s_self, default),
                 volumes.RemoveAsync(new() { Volume = "pool/a", KeepSeconds = double.NaN }, s_self, default),

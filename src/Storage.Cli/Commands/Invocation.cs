@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Spectre.Console;
 using Storage.Rpc.Admin;
@@ -88,23 +87,6 @@ internal sealed class Invocation(ParseResult parsed) : IDisposable
     /// <summary>Prints a text, or with --json an array of strings.</summary>
     public void PrintStrings(IEnumerable<string> strings, string text) =>
         Console.Out.WriteLine(Json ? MessageJson.Write(strings) : text);
-
-    /// <summary>Prints some lines, or with --json the value.</summary>
-    public void Print(JsonNode json, string text) =>
-        Console.Out.WriteLine(Json ? MessageJson.Write(writer => json.WriteTo(writer)) : text);
-
-    /// <summary>Prints a table, or with --json the value.</summary>
-    public void Print(JsonNode json, Table table)
-    {
-        if (Json)
-        {
-            Print(json, "");
-        }
-        else
-        {
-            Out.Write(table);
-        }
-    }
 
     public void Dispose() => _admin?.Dispose();
 }

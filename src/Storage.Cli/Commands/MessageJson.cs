@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Json;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
+using Storage.Contracts;
 
 namespace Storage.Cli.Commands;
 
@@ -104,13 +105,19 @@ internal static class MessageJson
         return (name.StartsWith(prefix, StringComparison.Ordinal) ? name[prefix.Length..] : name).ToLowerInvariant();
     }
 
-    public static void WriteMessage(Utf8JsonWriter writer, IMessage message)
+    private static void WriteMessage(Utf8JsonWriter writer, IMessage message)
     {
         writer.WriteStartObject();
         foreach (FieldDescriptor field in message.Descriptor.Fields.InDeclarationOrder())
         {
             if (field.HasPresence && !IsNullable(field) && !field.Accessor.HasValue(message))
             {
+                // Scripts tell a gateway that has ended (null) from one that was not looked at (no field).
+                if (message is Opener { GatewayEnded: true } && field.FieldNumber == Opener.GatewayLastSeenFieldNumber)
+                {
+                    writer.WriteNull(field.Name);
+                }
+
                 continue;
             }
 

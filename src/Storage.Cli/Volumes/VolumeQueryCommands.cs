@@ -139,7 +139,7 @@ internal static class VolumeQueryCommands
             : opener.Writes ? ", writing"
             : "";
         string gateway =
-            opener.GatewayLastSeen is null ? "; the gateway has ended"
+            opener.GatewayEnded ? "; the gateway has ended"
             : opener.GatewaySilent ? $"; the gateway is silent since {opener.GatewayLastSeen}"
             : "";
         return $"{opener.Description}{what}, since {opener.Since}{gateway}";

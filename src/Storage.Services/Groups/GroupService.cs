@@ -15,6 +15,9 @@ public sealed class GroupService(ServiceContext context)
 {
     private const int SnapshotAttempts = 3;
 
+    // No quota counts groups, and they lie in the directory that all tenants of a pool share.
+    private const int MostOfTenant = 1000;
+
     private static readonly TimeSpan s_pause = TimeSpan.FromMilliseconds(200);
 
     private VolumeGroups Groups => context.Store.Groups;
@@ -23,8 +26,9 @@ public sealed class GroupService(ServiceContext context)
     /// <exception cref="VolumeException">A volume does not exist, or the group exists with other volumes.</exception>
     public async Task<Group> CreateAsync(CreateGroupRequest request, Caller caller, CancellationToken cancellation)
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Group, Access.All, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Group, Access.All, cancellation);
         VolumeName[] volumes = await RequireVolumesAsync(request.Volumes, 0, caller, cancellation);
+        await RefuseTooManyAsync(name, caller, cancellation);
         VolumeGroups groups = GroupsFor(caller);
         VolumeGroup group;
         try
@@ -48,7 +52,7 @@ public sealed class GroupService(ServiceContext context)
     /// <exception cref="VolumeException">There is no such group.</exception>
     public async Task<Group> GetAsync(GetGroupRequest request, Caller caller, CancellationToken cancellation)
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Group, Access.Read, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Group, Access.Read, cancellation);
         return await DescribeAsync(await Groups.GetGroupAsync(name, cancellation), caller, cancellation);
     }
 
@@ -63,19 +67,27 @@ public sealed class GroupService(ServiceContext context)
         string pool = ReadableVolumes.PoolOf(request.Pool);
         string? inside = ReadableVolumes.NamespaceOf(request.Namespace);
         await context.Rights.RequireAsync(caller, pool, inside, Access.Read, cancellation);
+        string prefix = VolumeGroup.Keys + (inside is null ? "" : inside + "/");
         (List<KeyValuePair<string, byte[]>> entries, string next) = await DirectoryPages.ReadAsync(
             context.Store,
             pool,
-            VolumeGroup.Keys + (inside is null ? "" : inside + "/"),
+            prefix,
             request.PageSize,
             request.PageToken,
             cancellation
         );
         var reply = new ListGroupsReply { NextPageToken = next };
+        int bytes = 0;
         foreach ((string key, byte[] value) in entries)
         {
             var group = VolumeGroup.Decode(new VolumeName(pool, key[VolumeGroup.Keys.Length..]), value);
             reply.Groups.Add(await DescribeAsync(group, caller, cancellation));
+            bytes += reply.Groups[^1].CalculateSize();
+            if (bytes > Pages.MostBytes)
+            {
+                reply.NextPageToken = Pages.TokenOf(key[prefix.Length..]);
+                break;
+            }
         }
 
         return reply;
@@ -89,7 +101,7 @@ public sealed class GroupService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Group, Access.All, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Group, Access.All, cancellation);
         VolumeName[] volumes = await RequireVolumesAsync(request.Volumes, 1, caller, cancellation);
         VolumeGroup group = await GroupsFor(caller).ChangeGroupAsync(name, volumes, [], cancellation);
         return await DescribeAsync(group, caller, cancellation);
@@ -104,8 +116,8 @@ public sealed class GroupService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Group, Access.All, cancellation);
-        VolumeName[] named = await RequireVolumesAsync(request.Volumes, 1, caller, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Group, Access.All, cancellation);
+        VolumeName[] named = await RequireVolumesAsync(request.Volumes, 1, caller, cancellation, request.MustExist);
         VolumeGroup group = await Groups.GetGroupAsync(name, cancellation);
         var leaving = new List<VolumeName>();
         foreach (VolumeName volume in named)
@@ -133,7 +145,7 @@ public sealed class GroupService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Group, Access.All, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Group, Access.All, cancellation);
         try
         {
             await RefuseLeavingMirrorAsync(await Groups.GetGroupAsync(name, cancellation), cancellation);
@@ -158,7 +170,7 @@ public sealed class GroupService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Snapshot, Access.All, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Snapshot, Access.All, cancellation);
         VolumeGroupSnapshot taken = request.Exclusive
             ? await GroupsFor(caller).CreateGroupSnapshotAsync(name, cancellation)
             : await TakeOrFindAsync(name, caller, cancellation);
@@ -178,7 +190,7 @@ public sealed class GroupService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Snapshot, Access.Read, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Snapshot, Access.Read, cancellation);
         return await DescribeAsync(name, await FindSnapshotAsync(name, cancellation), caller, cancellation);
     }
 
@@ -190,7 +202,7 @@ public sealed class GroupService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Snapshot, Access.All, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Snapshot, Access.All, cancellation);
         try
         {
             await GroupsFor(caller).RemoveGroupSnapshotAsync(name, cancellation);
@@ -213,7 +225,7 @@ public sealed class GroupService(ServiceContext context)
     /// of them is open. Nothing was rolled back then.</exception>
     public async Task<Group> RollBackAsync(RollBackGroupRequest request, Caller caller, CancellationToken cancellation)
     {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Snapshot, Access.All, cancellation);
+        VolumeName name = await RequireGroupAsync(caller, request.Snapshot, Access.All, cancellation);
         await GroupsFor(caller).RollBackGroupAsync(name, caller.Progress, cancellation);
         return await DescribeAsync(await Groups.GetGroupAsync(name, cancellation), caller, cancellation);
     }
@@ -273,7 +285,8 @@ public sealed class GroupService(ServiceContext context)
         RepeatedField<string> volumes,
         int least,
         Caller caller,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        bool mustExist = true
     )
     {
         if (volumes.Count < least || volumes.Count > VolumeGroups.MostMembers)
@@ -284,13 +297,54 @@ public sealed class GroupService(ServiceContext context)
             );
         }
 
-        var names = new VolumeName[volumes.Count];
-        for (int i = 0; i < names.Length; i++)
+        var names = new List<VolumeName>();
+        foreach (string volume in volumes)
         {
-            names[i] = await context.Rights.RequireAsync(caller, volumes[i], Access.All, cancellation);
+            if (await Removals.ResolveAsync(context, caller, volume, mustExist, cancellation) is (var name, _))
+            {
+                names.Add(name);
+            }
         }
 
-        return names;
+        return [.. names];
+    }
+
+    // Groups have no identifiers. That of a volume must not lead to the group that happens to have the volume's name.
+    private async ValueTask<VolumeName> RequireGroupAsync(
+        Caller caller,
+        string group,
+        Access access,
+        CancellationToken cancellation
+    )
+    {
+        var name = VolumeName.Parse(group);
+        await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, access, cancellation);
+        return name;
+    }
+
+    // Calls at the same moment may all pass, so the limit can be exceeded by as many as a caller may have under way.
+    private async Task RefuseTooManyAsync(VolumeName name, Caller caller, CancellationToken cancellation)
+    {
+        PoolInfo pool = await context.Store.FindPoolAsync(name, cancellation);
+        if (caller.Principal.RightsIn(context.Client.Map!)?.OnVolumes(pool, null).HasFlag(Access.All) == true)
+        {
+            return;
+        }
+
+        (List<KeyValuePair<string, byte[]>> groups, _) = await context.Store.Tenant.ReadDirectoryAsync(
+            pool.Id,
+            $"list the groups of pool {name.Pool}",
+            $"{VolumeGroup.Keys}{name.Namespace}/",
+            cancellation,
+            most: MostOfTenant
+        );
+        if (groups.Count == MostOfTenant && await Groups.GetGroupAsync(name, cancellation).OrNullAsync() is null)
+        {
+            throw new ServiceException(
+                ErrorCode.Full,
+                $"namespace {name.Pool}/{name.Namespace} has {MostOfTenant} groups: remove some first"
+            );
+        }
     }
 
     // The group's members are those that would leave it.

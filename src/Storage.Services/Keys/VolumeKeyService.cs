@@ -40,7 +40,7 @@ public sealed class VolumeKeyService(ServiceContext context)
             caller,
             cancellation
         );
-        KeyChange result = await ApplyAsync(request.Volume, change, caller, cancellation);
+        KeyChange result = await ApplyAsync(request.Volume, name, change, caller, cancellation);
         result.AddedSlot ??= present;
         return result;
     }
@@ -82,7 +82,7 @@ public sealed class VolumeKeyService(ServiceContext context)
             );
         }
 
-        return await ApplyAsync(request.Volume, change, caller, cancellation);
+        return await ApplyAsync(request.Volume, name, change, caller, cancellation);
     }
 
     /// <summary>Declares that a volume holds a LUKS2 container.</summary>
@@ -143,9 +143,15 @@ public sealed class VolumeKeyService(ServiceContext context)
     )
     {
         VolumeName name = await context.Rights.RequireAsync(caller, volume, access, cancellation);
-        while (await context.Store.GetAsync(name with { Snapshot = null }, cancellation) is { MovedTo: { } place } old)
+        while (await context.Store.GetAsync(name with { Snapshot = null }, cancellation) is { MovedTo: not null } old)
         {
-            name = await context.Store.Moved.FindNameAsync(old, place, cancellation) with { Snapshot = name.Snapshot };
+            ReadableVolumes readable = await ReadableVolumes.OfAsync(context, caller, cancellation);
+            VolumeName moved = await readable.FindMovedAsync(context.Store, old, cancellation)
+                ?? throw new ServiceException(
+                    ErrorCode.NotPermitted,
+                    $"volume {old.Name} was moved to a place that {caller.Principal.Name} may not read"
+                );
+            name = moved with { Snapshot = name.Snapshot };
             await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, access, cancellation);
         }
 
@@ -162,12 +168,16 @@ public sealed class VolumeKeyService(ServiceContext context)
 
     private async Task<KeyChange> ApplyAsync(
         string volume,
+        VolumeName found,
         KeySlotChange? change,
         Caller caller,
         CancellationToken cancellation
     )
     {
-        var result = new KeyChange { Volume = VolumeName.Parse(volume).ToString() };
+        var result = new KeyChange
+        {
+            Volume = (CallerRights.IsIdentifier(volume) ? found : VolumeName.Parse(volume)).ToString(),
+        };
         if (change is not null)
         {
             VolumeName name = change.Volume.Name;

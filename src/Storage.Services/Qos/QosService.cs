@@ -41,7 +41,9 @@ public sealed class QosService(ServiceContext context)
     /// <exception cref="ServiceException">The limit of operations would be below the guarantee.</exception>
     public async Task<VolumeQos> SetAsync(SetVolumeQosRequest request, Caller caller, CancellationToken cancellation)
     {
-        var name = VolumeName.Parse(request.Volume);
+        VolumeName name = CallerRights.IsIdentifier(request.Volume)
+            ? await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation)
+            : VolumeName.Parse(request.Volume);
         await context.Rights.RequireAsync(caller, name.Pool, null, Access.All, cancellation);
         if (request.MinIops is < 0 or > RateLimit.Highest)
         {

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
@@ -9,8 +10,15 @@ namespace Storage.Services;
 /// <param name="context">What it takes from the process.</param>
 public sealed class CloneService(ServiceContext context)
 {
-    /// <summary>Makes a clone, or returns the one that the same request has made before. The caller needs to write the
-    /// parent too: the clone is entered in its header, and keeps its snapshot's space from being freed.</summary>
+    /// <summary>The note by which a volume's owner lets its readers clone it. Its value is the number of clones up to
+    /// which they may.</summary>
+    private const string ReadersNote = "readers_may_clone";
+
+    private const int MostForReaders = 10_000;
+
+    /// <summary>Makes a clone, or returns the one that the same request has made before. A clone keeps its snapshot's
+    /// space from being freed. So the caller needs to write the parent too, unless its owner lets readers clone it.
+    /// </summary>
     /// <exception cref="VolumeException">There is no such snapshot, or the namespace is missing or full.</exception>
     /// <exception cref="ServiceException">The name belongs to another volume than the request describes.</exception>
     public async Task<Contracts.Volume> CreateAsync(
@@ -19,14 +27,35 @@ public sealed class CloneService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        VolumeName source = await context.Rights.RequireAsync(caller, request.Snapshot, Access.All, cancellation);
+        VolumeName source = await context.Rights.RequireAsync(caller, request.Snapshot, Access.Read, cancellation);
         var name = VolumeName.Parse(request.Volume);
         await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
         VolumeMetadata.Check(request.Metadata);
         VolumeInfo info;
         try
         {
-            info = await context.Store.Clones.CloneAsync(source, name, request.Metadata, cancellation);
+            // A reader who hangs up must not leave half a clone behind, which the parent's owner would have to clear.
+            bool isReader = await AdmitReaderAsync(source, name, caller, cancellation);
+            info = await context.Store.Clones.CloneAsync(
+                source,
+                name,
+                request.Metadata,
+                isReader ? CancellationToken.None : cancellation
+            );
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.Exclusive)
+        {
+            // The snapshot may have been removed since the first sending of this request.
+            if (
+                await context.Store.GetAsync(name, cancellation).OrNullAsync() is not { } made
+                || (await context.Store.Clones.FindParentAsync(made, cancellation))?.Name != source
+            )
+            {
+                throw;
+            }
+
+            info = made;
+            await new ExistingVolume(context, info).ExpectReadyWithAsync(request.Metadata, cancellation);
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !request.Exclusive)
         {
@@ -74,5 +103,48 @@ public sealed class CloneService(ServiceContext context)
         }
 
         return page;
+    }
+
+    // False if the caller may write the parent. Refuses a reader whom the parent's note does not admit.
+    private async Task<bool> AdmitReaderAsync(
+        VolumeName source,
+        VolumeName name,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            await context.Rights.RequireAsync(caller, source.Pool, source.Namespace, Access.All, cancellation);
+            return false;
+        }
+        catch (ServiceException e) when (e.Code == ErrorCode.NotPermitted)
+        {
+            VolumeInfo parent = await context.Store.GetAsync(source with { Snapshot = null }, cancellation);
+            string? note = await context.Store.Metadata.FindAsync(parent, ReadersNote, cancellation);
+            if (!int.TryParse(note, CultureInfo.InvariantCulture, out int most) || most is < 1 or > MostForReaders)
+            {
+                throw new ServiceException(
+                    ErrorCode.NotPermitted,
+                    $"{e.Message}. Or the owner of volume {parent.Name} sets its note {ReadersNote} to the number of "
+                        + $"clones that it may have, 1 to {MostForReaders}",
+                    e
+                );
+            }
+
+            if (
+                await context.Store.Clones.CountAsync(parent, most, cancellation) == most
+                && await context.Store.GetAsync(name, cancellation).OrNullAsync() is null
+            )
+            {
+                throw new ServiceException(
+                    ErrorCode.Full,
+                    $"volume {parent.Name} has the {most} clones that its note {ReadersNote} allows: remove or flatten "
+                        + "one, and purge those in the trash"
+                );
+            }
+
+            return true;
+        }
     }
 }

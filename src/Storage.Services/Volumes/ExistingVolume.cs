@@ -69,6 +69,13 @@ internal sealed class ExistingVolume(ServiceContext context, VolumeInfo info)
         await ExpectMetadataAsync(request.Metadata, cancellation);
     }
 
+    /// <summary>Refuses unless the volume is ready and has some notes.</summary>
+    public Task ExpectReadyWithAsync(MapField<string, string> metadata, CancellationToken cancellation)
+    {
+        ExpectReady();
+        return ExpectMetadataAsync(metadata, cancellation);
+    }
+
     private static bool Opens(KeySlots slots, byte[] passphrase)
     {
         try

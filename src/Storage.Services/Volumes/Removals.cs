@@ -28,6 +28,72 @@ internal static class Removals
         }
     }
 
+    /// <summary>A removal takes the header first and the name last. If it was cut off in between, the identifier leads
+    /// nowhere, and only the directory of the pool that it names knows the volume's id.</summary>
+    /// <returns>The pool and the id, if the text is an identifier and the header that it names is gone.</returns>
+    public static async ValueTask<(PoolInfo Pool, string Id)?> FindPlaceWithoutHeaderAsync(
+        ServiceContext context,
+        Caller caller,
+        string volume,
+        CancellationToken cancellation
+    )
+    {
+        ReadableVolumes readable = await ReadableVolumes.OfAsync(context, caller, cancellation);
+        return
+            CallerRights.UuidOf(volume) is { } uuid
+            && VolumeUuid.OriginOf(uuid) is { } place
+            && context.Client.Map!.FindPool(place.PoolId) is { } pool
+            && !ProtectedPools.IsOfS3(pool)
+            && readable.PrefixesIn(pool.Name).Count > 0
+            && await context.Store.Moved.ReadAsync(place, cancellation) is null
+            ? (pool, place.Id)
+            : null;
+    }
+
+    /// <summary>Ends a removal by identifier that has left only the name. This searches the part of the directory that
+    /// the caller may read, and only if the header is gone.</summary>
+    /// <returns>Whether there was such a name.</returns>
+    public static async ValueTask<bool> TryRemoveLeftNameAsync(
+        ServiceContext context,
+        Caller caller,
+        string volume,
+        CancellationToken cancellation
+    )
+    {
+        if (await FindPlaceWithoutHeaderAsync(context, caller, volume, cancellation) is not (var pool, var id))
+        {
+            return false;
+        }
+
+        byte[] entry = VolumeStore.EncodeEntry(id);
+        foreach (string prefix in (await ReadableVolumes.OfAsync(context, caller, cancellation)).PrefixesIn(pool.Name))
+        {
+            (List<KeyValuePair<string, byte[]>> entries, _) = await context.Store.Tenant.ReadDirectoryAsync(
+                pool.Id,
+                $"list the volumes of pool {pool.Name}",
+                prefix,
+                cancellation
+            );
+            if (entries.Find(one => !one.Key.StartsWith('.') && one.Value.SequenceEqual(entry)).Key is { } key)
+            {
+                var name = new VolumeName(pool.Name, key);
+                await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
+                try
+                {
+                    await context.Store.Removal.RemoveAsync(name, withSnapshots: false, null, cancellation, entry);
+                }
+                catch (VolumeException e) when (e.Problem is VolumeProblem.NotFound or VolumeProblem.Conflict)
+                {
+                    // The removal was still under way, and has ended by itself.
+                }
+
+                return true;
+            }
+        }
+
+        return false;
+    }
+
     /// <summary>Whether the directory has no such name. A removal that has failed with "not found" may have missed
     /// something else than the volume itself.</summary>
     public static async ValueTask<bool> IsGoneAsync(

@@ -57,19 +57,32 @@ public sealed class TrashService(ServiceContext context)
     )
     {
         VolumeName wanted = await ParseAsync(request.Volume, caller, cancellation) ?? throw Missing(request.Volume);
-        if (await FindAsync(wanted, caller, cancellation) is not { } found)
+        if (await FindAsync(wanted, caller, cancellation) is { } found)
         {
-            VolumeInfo? restored = request.MustExist
-                ? null
-                : await FindRestoredAsync(wanted, request.NewName, caller, cancellation);
-            return VolumeMessages.Describe(restored ?? throw Missing(wanted.ToString()));
+            VolumeName name = request.NewName.Length == 0 ? found.Name : found.Name.ParseBeside(request.NewName);
+            await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
+            var place = new VolumePlace((await Store.FindPoolAsync(wanted, cancellation)).Id, found.Id);
+            await FormerNames.NoteAsync(Store, place, FormerNames.InTrash(found.Name), cancellation);
+            try
+            {
+                return VolumeMessages.Describe(await Store.Trash.RestoreAsync(found, name, cancellation));
+            }
+            catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)
+            {
+                // An earlier sending of this request may have restored it while this one waited for the lock.
+                if (await FindRestoredAsync(wanted, request.NewName, caller, cancellation) is not { } meanwhile)
+                {
+                    throw;
+                }
+
+                return VolumeMessages.Describe(meanwhile);
+            }
         }
 
-        VolumeName name = request.NewName.Length == 0 ? found.Name : found.Name.ParseBeside(request.NewName);
-        await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
-        var place = new VolumePlace((await Store.FindPoolAsync(wanted, cancellation)).Id, found.Id);
-        await FormerNames.NoteAsync(Store, place, FormerNames.InTrash(found.Name), cancellation);
-        return VolumeMessages.Describe(await Store.Trash.RestoreAsync(found, name, cancellation));
+        VolumeInfo? restored = request.MustExist
+            ? null
+            : await FindRestoredAsync(wanted, request.NewName, caller, cancellation);
+        return VolumeMessages.Describe(restored ?? throw Missing(wanted.ToString()));
     }
 
     /// <summary>Removes one volume of the trash for good.</summary>
@@ -129,7 +142,10 @@ public sealed class TrashService(ServiceContext context)
         }
 
         (FoundVolume? found, string? snapshot) = await context.Rights.FindAsync(caller, text, cancellation);
-        return found is null ? null : new VolumeName(found.Info.Name.Pool, found.Info.Id, snapshot);
+        return found is not null ? new VolumeName(found.Info.Name.Pool, found.Info.Id, snapshot)
+            : await Removals.FindPlaceWithoutHeaderAsync(context, caller, text, cancellation) is (var pool, var id)
+                ? new VolumeName(pool.Name, id)
+            : null;
     }
 
     // Requires the right to write what it finds. An id tells no namespace, so what the caller may not read is missing.

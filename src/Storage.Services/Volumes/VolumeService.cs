@@ -11,9 +11,6 @@ namespace Storage.Services;
 /// <param name="context">What it takes from the process.</param>
 public sealed class VolumeService(ServiceContext context)
 {
-    // gRPC clients take replies of up to 4 MiB by default, and each volume may have 1024 snapshots.
-    private const int MostPageBytes = 2 << 20;
-
     private static readonly TimeSpan s_usualKeep = TimeSpan.FromDays(7);
     private static readonly TimeSpan s_longestKeep = TimeSpan.FromDays(3650);
 
@@ -31,7 +28,7 @@ public sealed class VolumeService(ServiceContext context)
         var name = VolumeName.Parse(request.Volume);
         await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
         VolumeStore.RefuseSnapshot(name);
-        VolumeStore.CheckSize(request.Size);
+        CheckSize(request.HasSize, request.Size);
         VolumeMetadata.Check(request.Metadata);
         int order = request.HasObjectOrder ? request.ObjectOrder : VolumeInfo.DefaultObjectOrder;
         try
@@ -84,6 +81,10 @@ public sealed class VolumeService(ServiceContext context)
                 shown.GatewayLastSeen = Times.Text(seen);
                 shown.GatewaySilent = context.Time.GetUtcNow() - seen > Store.LockTimes.Patience;
             }
+            else
+            {
+                shown.GatewayEnded = true;
+            }
         }
 
         if (await readable.FindMovedAsync(Store, info, cancellation) is { } moved)
@@ -132,7 +133,7 @@ public sealed class VolumeService(ServiceContext context)
             foreach (ListedVolume volume in volumes)
             {
                 bytes += Add(page, volume);
-                if (bytes > MostPageBytes)
+                if (bytes > Pages.MostBytes)
                 {
                     last = volume.Name.Name;
                     break;
@@ -168,7 +169,7 @@ public sealed class VolumeService(ServiceContext context)
             cancellation
         );
         VolumeStore.RefuseSnapshot(name);
-        VolumeStore.CheckSize(request.Size);
+        CheckSize(request.HasSize, request.Size);
         VolumeInfo before = await Store.GetWholeAsync(name, cancellation);
         LookUps.ExpectId(name, before, id);
         long size = before.SizeFor(request.Size);
@@ -181,7 +182,7 @@ public sealed class VolumeService(ServiceContext context)
             );
         }
 
-        return VolumeMessages.Describe(await Store.ResizeAsync(name, size, request.AllowShrink, cancellation));
+        return VolumeMessages.Describe(await Store.ResizeFoundAsync(before, size, request.AllowShrink, cancellation));
     }
 
     /// <summary>Renames a volume within its pool. The caller needs to write both namespaces.</summary>
@@ -210,7 +211,7 @@ public sealed class VolumeService(ServiceContext context)
             if (from != to || request.MustExist)
             {
                 await FormerNames.NoteAsync(Store, info.Place, from, cancellation);
-                await Store.RenameAsync(from, to, cancellation);
+                await Store.RenameFoundAsync(info, to, cancellation);
             }
 
             return VolumeMessages.Describe(await Store.GetAsync(to, cancellation));
@@ -236,9 +237,10 @@ public sealed class VolumeService(ServiceContext context)
     )
     {
         if (
-            await Removals.ResolveAsync(context, caller, request.Volume, request.MustExist, cancellation)
-            is not
-            (var name, var id)
+            await Removals.TryRemoveLeftNameAsync(context, caller, request.Volume, cancellation)
+            || await Removals.ResolveAsync(context, caller, request.Volume, request.MustExist, cancellation)
+                is not
+                (var name, var id)
         )
         {
             return new VolumeRemovalResult();
@@ -272,6 +274,10 @@ public sealed class VolumeService(ServiceContext context)
             return new VolumeRemovalResult();
         }
     }
+
+    // A size that was forgotten must not be taken for 0: with allow_shrink, that would discard all data.
+    private static void CheckSize(bool isGiven, long size) =>
+        VolumeStore.CheckSize(isGiven ? size : throw new ServiceException(ErrorCode.Invalid, "size is missing"));
 
     private static TimeSpan KeepOf(RemoveVolumeRequest request) =>
         !request.HasKeepSeconds ? s_usualKeep

@@ -173,6 +173,22 @@ internal sealed class VolumeClones(VolumeStore store)
         return (clones, more ? entries[^1].Key : null);
     }
 
+    /// <summary>Counts the clones that are entered in a volume's header, but no more than a number.</summary>
+    internal async ValueTask<int> CountAsync(VolumeInfo info, int most, CancellationToken cancellation) =>
+        (
+            await store.Client.ReadOmapPageAsync(
+                info.PoolId,
+                info.HeaderObject,
+                $"count the clones of volume {info.Name}",
+                VolumeClone.AllKeys,
+                "",
+                most,
+                cancellation
+            )
+        )
+            .Entries
+            .Count;
+
     /// <summary>Finds what a clone was made of.</summary>
     /// <param name="clone">The clone.</param>
     /// <param name="cancellation">Gives up.</param>

@@ -83,9 +83,13 @@ internal sealed class VolumeLookup(VolumeStore store)
     // Null while the volume is being made, and when only its clones keep it.
     private async ValueTask<FoundVolume?> NameAsync(VolumeInfo info, CancellationToken cancellation) =>
         await new VolumeNames(store).FindAsync(info.PoolId, info.Id, cancellation) is { } known
-        && !(known.IsFormer && info.IsRemoving)
+        && (!(known.IsFormer && info.IsRemoving) || await IsInTrashAsync(info, cancellation))
             ? new FoundVolume(info with { Name = known.Name }, known.IsFormer)
             : null;
+
+    private async ValueTask<bool> IsInTrashAsync(VolumeInfo info, CancellationToken cancellation) =>
+        await store.TryFindEntryAsync(info.PoolId, info.Name with { Name = TrashedVolume.Keys + info.Id }, cancellation)
+            is not null;
 
     private async Task<FoundVolume?> FindArrivedAsync(PoolInfo pool, VolumePlace from, CancellationToken cancellation)
     {

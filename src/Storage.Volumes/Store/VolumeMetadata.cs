@@ -28,6 +28,25 @@ internal sealed class VolumeMetadata(VolumeStore store)
         return (await ReadPageAsync(info, "", int.MaxValue, cancellation)).Notes;
     }
 
+    /// <summary>Reads one note; null if there is none.</summary>
+    internal async ValueTask<string?> FindAsync(VolumeInfo info, string key, CancellationToken cancellation)
+    {
+        var read = new ObjectOperation().Add(OperationCode.GetOmap, key: Encoding.UTF8.GetBytes(MetadataKeys + key));
+        using OperationResult result = await store.Client.ExecuteAsync(
+            info.PoolId,
+            info.HeaderObject,
+            read,
+            cancellation
+        );
+        if (result.Result == ResultCode.NotFound)
+        {
+            return null;
+        }
+
+        result.ThrowIfFailed($"read the notes about volume {info.Name}");
+        return Encoding.UTF8.GetString(result.InlineOf(0));
+    }
+
     /// <summary>Reads the notes whose keys follow a key.</summary>
     /// <returns>At most so many notes in bytewise order, and whether more may follow.</returns>
     internal async ValueTask<(List<KeyValuePair<string, string>> Notes, bool More)> ReadPageAsync(

@@ -341,7 +341,18 @@ public sealed partial class VolumeStore
     {
         CheckSize(size);
         RefuseSnapshot(name);
-        VolumeInfo info = await GetAsync(name, cancellation);
+        return await ResizeFoundAsync(await GetAsync(name, cancellation), size, allowShrink, cancellation);
+    }
+
+    /// <summary>Resizes the very volume that was read, and never another one that has taken over its name.</summary>
+    internal async ValueTask<VolumeInfo> ResizeFoundAsync(
+        VolumeInfo info,
+        long size,
+        bool allowShrink,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName name = info.Name;
         RefuseUnlessWhole(info);
         RefuseSizeBelowKeys(info with { Size = size });
         size = info.SizeFor(size - info.DataOffset);
@@ -430,6 +441,12 @@ public sealed partial class VolumeStore
     {
         RefuseSnapshot(name);
         RefuseSnapshot(newName);
+        RefuseOtherPool(name, newName);
+        await RenameFoundAsync(await GetAsync(name, cancellation), newName, cancellation);
+    }
+
+    private static void RefuseOtherPool(VolumeName name, VolumeName newName)
+    {
         if (name.Pool != newName.Pool)
         {
             throw new VolumeException(
@@ -437,9 +454,15 @@ public sealed partial class VolumeStore
                 $"volume {name} cannot be renamed to {newName}: that is another pool"
             );
         }
+    }
+
+    /// <summary>Renames the very volume that was read, and never another one that has taken over its name.</summary>
+    internal async ValueTask RenameFoundAsync(VolumeInfo info, VolumeName newName, CancellationToken cancellation)
+    {
+        RefuseOtherPool(info.Name, newName);
 
         // A guest that comes back after a while asks for the name that it knows.
-        var volume = new Volume(_client, await GetAsync(name, cancellation), null, this);
+        var volume = new Volume(_client, info, null, this);
         Mirrors.RefuseMirrored(volume.Info);
         await RunLockedAsync(volume, () => RenameAsync(volume, newName, cancellation), cancellation);
         await new VolumeNames(this).NoteAsync(volume.Info.PoolId, volume.Info.Id, newName, cancellation);
