@@ -79,7 +79,11 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
             open.Absent.Forget(absent => absent.Host == client.Host);
             return open;
         }
-        catch (VolumeException) when (!isFirst && (open.Volume.IsLost || (keys is not null && IsUnusable(open))))
+        catch (VolumeException e)
+            when (isFirst
+                    ? open.Volume.IsLost && e.Problem == VolumeProblem.Unreadable // shut out while it read the keys
+                    : open.Volume.IsLost || (keys is not null && IsUnusable(open))
+            )
         {
             Release(open, isListed ? client : null, mayReturn: false);
             return null;
