@@ -153,7 +153,7 @@ public sealed class BackupTests
     {
         using Repository repository = await BackupKit.OpenAsync(_bucket);
         await using BackupSession first = await BackupSession.BeginAsync(repository, "vm", "vm", null, default);
-        await Assert.ThrowsAsync<BackupException>(() => repository.BackUpAsync(new MemoryImage(Chunk)));
+        await Assert.ThrowsAsync<BackupRunningException>(() => repository.BackUpAsync(new MemoryImage(Chunk)));
         await repository.BackUpAsync(new MemoryImage(Chunk), "other");
         await BackupKit.FinishAsync(repository, first, new MemoryImage(Chunk), "vm", 0);
     }
