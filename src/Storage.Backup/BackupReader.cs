@@ -5,7 +5,7 @@ namespace Storage.Backup;
 /// <summary>Reads a backup back, in order, several chunks ahead.</summary>
 /// <param name="repository">Where it is.</param>
 /// <param name="backup">The backup.</param>
-internal sealed class BackupReader(Repository repository, VolumeBackup backup)
+public sealed class BackupReader(Repository repository, VolumeBackup backup)
 {
     /// <summary>Reads the backup's data; everything is checked on the way.</summary>
     /// <param name="take">Called for each piece, in order, with its place in the volume. What is left out is

@@ -10,7 +10,7 @@ namespace Storage.Backup;
 /// backup stands: so garbage collection knows that it has to wait, or the session knows what is about to go
 /// (<see cref="GarbageCollector"/>).
 /// </summary>
-internal sealed class BackupSession : IAsyncDisposable
+public sealed class BackupSession : IAsyncDisposable
 {
     private static readonly ConcurrentDictionary<uint, bool> s_ofThisProcess = new();
 
@@ -143,7 +143,7 @@ internal sealed class BackupSession : IAsyncDisposable
 
     /// <summary>Ends a session of others if it is dead; that takes a while to see.</summary>
     /// <returns>False if it lives.</returns>
-    public static async Task<bool> TryEndAsync(
+    internal static async Task<bool> TryEndAsync(
         Repository repository,
         uint session,
         Action<string>? notice,

@@ -6,7 +6,7 @@ namespace Storage.Backup;
 /// share are read once. What it finds it notes in the bucket (<see cref="DamagedChunks"/>), for the next backup to
 /// heal.</summary>
 /// <param name="repository">The repository.</param>
-internal sealed class BackupVerifier(Repository repository)
+public sealed class BackupVerifier(Repository repository)
 {
     private readonly Dictionary<ChunkName, string?> _checked = [];
     private HashSet<ChunkName>? _marked;

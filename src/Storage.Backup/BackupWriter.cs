@@ -6,7 +6,7 @@ namespace Storage.Backup;
 /// <param name="repository">Where to.</param>
 /// <param name="session">The session.</param>
 /// <param name="image">What is backed up.</param>
-internal sealed class BackupWriter(Repository repository, BackupSession session, IVolumeImage image)
+public sealed class BackupWriter(Repository repository, BackupSession session, IVolumeImage image)
 {
     private readonly int _chunkSize = repository.ChunkSize;
     private long _readBytes;

@@ -8,7 +8,7 @@ namespace Storage.Backup;
 /// freed its space.
 /// </summary>
 /// <param name="repository">The repository.</param>
-internal sealed class ExpiredBackups(Repository repository)
+public sealed class ExpiredBackups(Repository repository)
 {
     private const string Folder = "expired/";
 

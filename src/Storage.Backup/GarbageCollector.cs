@@ -6,7 +6,7 @@ namespace Storage.Backup;
 /// <summary>What a garbage collection did.</summary>
 /// <param name="Removed">Chunks that are gone.</param>
 /// <param name="Waiting">Chunks that go at the next one, because backups were running.</param>
-internal sealed record GarbageReport(int Removed, int Waiting);
+public sealed record GarbageReport(int Removed, int Waiting);
 
 /// <summary>
 /// Removes chunks that no backup names. It never takes what a running backup uses, and needs no lock for that: it first

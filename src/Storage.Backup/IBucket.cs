@@ -1,7 +1,7 @@
 namespace Storage.Backup;
 
 /// <summary>Named pieces of data in some store, which shows at once what was written or removed.</summary>
-internal interface IBucket
+public interface IBucket
 {
     /// <summary>Reads an object.</summary>
     /// <returns>Its content; null if there is none.</returns>

@@ -1,7 +1,7 @@
 namespace Storage.Backup;
 
 /// <summary>What a volume was at a moment.</summary>
-internal interface IVolumeImage
+public interface IVolumeImage
 {
     /// <summary>Bytes.</summary>
     long Size { get; }

@@ -1,7 +1,7 @@
 namespace Storage.Backup;
 
 /// <summary>Reads several pieces from a bucket at a time, and hands them on in their order.</summary>
-internal static class OrderedReads
+public static class OrderedReads
 {
     /// <summary>Reads all pieces. No read is under way any more when this ends, whether it fails or not.</summary>
     /// <param name="pieces">What to read.</param>

@@ -8,10 +8,10 @@ namespace Storage.Backup;
 /// names its pages. Nothing is ever written over but signs of life, so writers need no lock. docs/formats.md describes
 /// all objects.
 /// </summary>
-internal sealed class Repository : IDisposable
+public sealed class Repository : IDisposable
 {
     /// <summary>Requests to the bucket at a time.</summary>
-    public const int Parallelism = 16;
+    internal const int Parallelism = 16;
 
     private readonly RepositorySettings _settings;
 
@@ -31,10 +31,13 @@ internal sealed class Repository : IDisposable
         Id = Vault.Identify("repository"u8).ToString()[..8];
     }
 
+    /// <summary>Where its objects lie.</summary>
     public IBucket Bucket { get; }
 
+    /// <summary>Names, compresses and encrypts what is stored.</summary>
     public Vault Vault { get; }
 
+    /// <summary>The clock.</summary>
     public TimeProvider Time { get; }
 
     /// <summary>Tells it apart from others; 8 hexadecimal digits.</summary>
@@ -43,7 +46,7 @@ internal sealed class Repository : IDisposable
     /// <summary>Bytes of a volume in a chunk.</summary>
     public int ChunkSize => _settings.ChunkSize;
 
-    public SessionOptions Sessions { get; }
+    internal SessionOptions Sessions { get; }
 
     /// <summary>Opens the backups in a bucket.</summary>
     /// <param name="bucket">The bucket.</param>
@@ -89,7 +92,7 @@ internal sealed class Repository : IDisposable
     /// conditional writes, the slower of two first backups may write its own key over that of the other one, whose data
     /// nobody could read then.</summary>
     /// <exception cref="BackupException">The bucket has another key now, or none.</exception>
-    public async Task ExpectSameKeyAsync(CancellationToken cancellation)
+    internal async Task ExpectSameKeyAsync(CancellationToken cancellation)
     {
         byte[]? json = await Bucket.TryReadAsync(RepositorySettings.Key, cancellation);
         if (json is null || !RepositorySettings.Decode(json).Encode().AsSpan().SequenceEqual(_settings.Encode()))
@@ -138,7 +141,7 @@ internal sealed class Repository : IDisposable
 
     /// <summary>Lists also backups that do not count, because their session was taken for dead before they
     /// stood.</summary>
-    public async Task<List<BackupName>> ListAllAsync(CancellationToken cancellation, string? volume = null)
+    internal async Task<List<BackupName>> ListAllAsync(CancellationToken cancellation, string? volume = null)
     {
         var backups = new List<BackupName>();
         string prefix = volume is null ? BackupName.Folder : $"{BackupName.Folder}{volume}/";
@@ -168,7 +171,7 @@ internal sealed class Repository : IDisposable
     /// <summary>Reads a chunk.</summary>
     /// <exception cref="MissingChunkException">It is missing.</exception>
     /// <exception cref="MalformedDataException">It is damaged.</exception>
-    public async Task<byte[]> ReadChunkAsync(ChunkName chunk, int length, CancellationToken cancellation)
+    internal async Task<byte[]> ReadChunkAsync(ChunkName chunk, int length, CancellationToken cancellation)
     {
         byte[] content = Vault.Open(
             chunk.Key,
@@ -180,12 +183,13 @@ internal sealed class Repository : IDisposable
             : throw new MalformedDataException($"{chunk.Key} in the backup's bucket holds something else");
     }
 
-    public async Task<IndexPage> ReadPageAsync(ChunkName page, CancellationToken cancellation) =>
+    internal async Task<IndexPage> ReadPageAsync(ChunkName page, CancellationToken cancellation) =>
         IndexPage.Decode(await ReadChunkAsync(page, IndexPage.Length, cancellation));
 
     /// <summary>Removes a backup. Its space comes back with <see cref="GarbageCollector"/>.</summary>
-    public Task RemoveAsync(BackupName name, CancellationToken cancellation) =>
+    internal Task RemoveAsync(BackupName name, CancellationToken cancellation) =>
         Bucket.RemoveAsync(name.Key, cancellation);
 
+    /// <summary>Wipes the keys from memory.</summary>
     public void Dispose() => Vault.Dispose();
 }

@@ -6,7 +6,7 @@ namespace Storage.Backup;
 /// <summary>Remembers the keys of encrypted repositories. Deriving one takes seconds and 256 MiB, which a gateway must
 /// not spend on each call, nor on many calls at once. For any thread.</summary>
 #pragma warning disable CA1001 // the semaphore never makes a wait handle
-internal sealed class RepositoryKeys
+public sealed class RepositoryKeys
 #pragma warning restore CA1001
 {
     private const int MostKeys = 256;
@@ -15,7 +15,7 @@ internal sealed class RepositoryKeys
     private readonly SemaphoreSlim _deriving = new(1);
 
     /// <summary>Finds a repository's key, as <see cref="RepositorySettings.Unlock"/> does.</summary>
-    public async Task<byte[]> UnlockAsync(
+    internal async Task<byte[]> UnlockAsync(
         RepositorySettings settings,
         byte[]? passphrase,
         CancellationToken cancellation

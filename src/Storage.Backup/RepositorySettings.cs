@@ -9,8 +9,9 @@ using Storage.Wire;
 namespace Storage.Backup;
 
 /// <summary>What all backups of a repository have in common: the object <c>config</c>, in JSON.</summary>
-internal sealed record RepositorySettings
+public sealed record RepositorySettings
 {
+    /// <summary>The name of the object that holds the settings.</summary>
     public const string Key = "config";
 
     private const int FormatVersion = 1;
@@ -37,7 +38,7 @@ internal sealed record RepositorySettings
 
     /// <summary>Settings of a new repository.</summary>
     /// <param name="passphrase">Encrypts it; null for none.</param>
-    public static RepositorySettings Create(byte[]? passphrase)
+    internal static RepositorySettings Create(byte[]? passphrase)
     {
         byte[] key = RandomNumberGenerator.GetBytes(Vault.KeyLength);
         var settings = new RepositorySettings { Format = FormatVersion, ChunkSize = 1 << 20 };
@@ -50,10 +51,10 @@ internal sealed record RepositorySettings
         return settings with { Argon2id = cost, SealedKey = Vault.Seal(cost.Derive(passphrase), Key, key) };
     }
 
-    public byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, BackupJson.Default.RepositorySettings);
+    internal byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, BackupJson.Default.RepositorySettings);
 
     /// <exception cref="MalformedDataException">They make no sense, or are of a later format.</exception>
-    public static RepositorySettings Decode(ReadOnlySpan<byte> json)
+    internal static RepositorySettings Decode(ReadOnlySpan<byte> json)
     {
         RepositorySettings settings = BackupJson.Read(json, BackupJson.Default.RepositorySettings, Key);
         if (settings.Format != FormatVersion)
@@ -85,7 +86,7 @@ internal sealed record RepositorySettings
     /// <summary>Finds the repository's key.</summary>
     /// <param name="passphrase">The passphrase; null if it is said to have none.</param>
     /// <exception cref="BackupException">The passphrase is wrong, or missing, or there should be none.</exception>
-    public byte[] Unlock(byte[]? passphrase)
+    internal byte[] Unlock(byte[]? passphrase)
     {
         if (PlainKey is not null)
         {
@@ -116,10 +117,10 @@ internal sealed record RepositorySettings
 }
 
 /// <summary>Parameters of Argon2id (RFC 9106).</summary>
-internal sealed record PassphraseCost(byte[] Salt, int MemoryKib, int Passes, int Lanes)
+public sealed record PassphraseCost(byte[] Salt, int MemoryKib, int Passes, int Lanes)
 {
     /// <summary>Makes a key of a passphrase; takes a second or so.</summary>
-    public byte[] Derive(byte[] passphrase)
+    internal byte[] Derive(byte[] passphrase)
     {
         var key = new byte[Vault.KeyLength];
         new Argon2(Argon2Kind.Hybrid, Passes, MemoryKib, Lanes).Derive(passphrase, Salt, key);

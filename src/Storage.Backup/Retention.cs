@@ -4,14 +4,14 @@ namespace Storage.Backup;
 
 /// <summary>Which backups of a volume stay: the newest ones, and the newest of each of the last hours, days, weeks and
 /// months that have one (UTC, weeks from Monday).</summary>
-internal sealed record Retention(int Last, int Hourly, int Daily, int Weekly, int Monthly)
+public sealed record Retention(int Last, int Hourly, int Daily, int Weekly, int Monthly)
 {
     /// <summary>It says nothing: all stay.</summary>
     public bool KeepsAll => this == new Retention(0, 0, 0, 0, 0);
 
     /// <summary>Chooses those that go.</summary>
     /// <param name="backups">All of one volume.</param>
-    public IReadOnlyList<BackupName> FindExpired(IReadOnlyList<BackupName> backups) =>
+    internal IReadOnlyList<BackupName> FindExpired(IReadOnlyList<BackupName> backups) =>
         FindExpired(backups, backup => backup.Time);
 
     /// <summary>The same for other things that were made at times, such as snapshots.</summary>

@@ -8,7 +8,7 @@ using Storage.S3Client.Listing;
 namespace Storage.Backup;
 
 /// <summary>A bucket of any S3 store, or the objects in it that begin with a prefix.</summary>
-internal sealed class S3Bucket : IBucket, IDisposable
+public sealed class S3Bucket : IBucket, IDisposable
 {
     private const int LongestObject = 1 << 30;
 
@@ -152,6 +152,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
         }
     }
 
+    /// <inheritdoc/>
     public async Task<byte[]?> TryReadAsync(string name, CancellationToken cancellation)
     {
         try
@@ -165,6 +166,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
         }
     }
 
+    /// <inheritdoc/>
     public async Task WriteAsync(string name, byte[] content, CancellationToken cancellation)
     {
         try
@@ -177,6 +179,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
         }
     }
 
+    /// <inheritdoc/>
     public async Task<bool> TryCreateAsync(string name, byte[] content, CancellationToken cancellation)
     {
         try
@@ -210,6 +213,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
     }
 
     // The request names no version, so a bucket with versions or locks only gets a delete marker.
+    /// <inheritdoc/>
     public async Task RemoveAsync(string name, CancellationToken cancellation)
     {
         try
@@ -225,9 +229,11 @@ internal sealed class S3Bucket : IBucket, IDisposable
         }
     }
 
+    /// <inheritdoc/>
     public IAsyncEnumerable<string> ListAsync(string prefix, CancellationToken cancellation) =>
         ListAsync(prefix, "", cancellation);
 
+    /// <inheritdoc/>
     public async IAsyncEnumerable<string> ListAsync(
         string prefix,
         string after,
@@ -262,6 +268,7 @@ internal sealed class S3Bucket : IBucket, IDisposable
         }
     }
 
+    /// <summary>Closes the connections.</summary>
     public void Dispose() => _connections.Dispose();
 
     private BackupException Failed(string name, StoreException error) =>

@@ -7,8 +7,9 @@ namespace Storage.Backup;
 /// <param name="Patience">Who shows none for so long is taken for dead. Each observer measures it with his own
 /// clock.</param>
 /// <param name="Machine">Whoever has the same one can see whether a session's process still runs.</param>
-internal sealed record SessionOptions(TimeSpan Renewal, TimeSpan Patience, string Machine)
+public sealed record SessionOptions(TimeSpan Renewal, TimeSpan Patience, string Machine)
 {
+    /// <summary>The usual times, for this machine.</summary>
     public SessionOptions()
         : this(TimeSpan.FromSeconds(20), TimeSpan.FromSeconds(90), FindMachine()) { }
 

@@ -12,9 +12,9 @@ namespace Storage.Backup;
 /// first two bytes and the object's name, so nobody can change objects, or put one in the place of another. For any
 /// thread.
 /// </summary>
-internal sealed class Vault : IDisposable
+public sealed class Vault : IDisposable
 {
-    public const int KeyLength = 32;
+    internal const int KeyLength = 32;
 
     private const byte FormatVersion = 1;
     private const int HeadLength = 2;
@@ -38,7 +38,7 @@ internal sealed class Vault : IDisposable
     }
 
     /// <summary>Names content, so that the same is stored once.</summary>
-    public ChunkId Identify(ReadOnlySpan<byte> content)
+    internal ChunkId Identify(ReadOnlySpan<byte> content)
     {
         Span<byte> id = stackalloc byte[ChunkId.Length];
         HMACSHA256.HashData(_idKey, content, id);
@@ -48,7 +48,7 @@ internal sealed class Vault : IDisposable
     /// <summary>Packs an object.</summary>
     /// <param name="name">Its name in the bucket.</param>
     /// <param name="content">Its content.</param>
-    public byte[] Seal(string name, ReadOnlySpan<byte> content)
+    internal byte[] Seal(string name, ReadOnlySpan<byte> content)
     {
         if (!_compressors.TryTake(out Compressor? compressor))
         {
@@ -67,7 +67,7 @@ internal sealed class Vault : IDisposable
     /// <param name="bytes">What the bucket has under this name.</param>
     /// <param name="longest">The most content that there may be.</param>
     /// <exception cref="MalformedDataException">It is damaged, or not of this repository.</exception>
-    public byte[] Open(string name, ReadOnlySpan<byte> bytes, int longest)
+    internal byte[] Open(string name, ReadOnlySpan<byte> bytes, int longest)
     {
         byte[] content = Open(_contentKey, name, bytes, out byte compression);
         if (compression == 0)
@@ -96,7 +96,7 @@ internal sealed class Vault : IDisposable
     }
 
     /// <summary>Encrypts with a key of the caller's, without compression.</summary>
-    public static byte[] Seal(ReadOnlySpan<byte> key, string name, ReadOnlySpan<byte> content, byte compression = 0)
+    internal static byte[] Seal(ReadOnlySpan<byte> key, string name, ReadOnlySpan<byte> content, byte compression = 0)
     {
         var bytes = new byte[Overhead + content.Length];
         (bytes[0], bytes[1]) = (FormatVersion, compression);
@@ -115,7 +115,7 @@ internal sealed class Vault : IDisposable
 
     /// <summary>Undoes <see cref="Seal(ReadOnlySpan{byte}, string, ReadOnlySpan{byte}, byte)"/>.</summary>
     /// <exception cref="MalformedDataException">The key is wrong, or the bytes are damaged.</exception>
-    public static byte[] Open(ReadOnlySpan<byte> key, string name, ReadOnlySpan<byte> bytes, out byte compression)
+    internal static byte[] Open(ReadOnlySpan<byte> key, string name, ReadOnlySpan<byte> bytes, out byte compression)
     {
         if (bytes.Length < Overhead || bytes[0] != FormatVersion || bytes[1] > Zstandard)
         {
@@ -147,6 +147,7 @@ internal sealed class Vault : IDisposable
         return content;
     }
 
+    /// <summary>Wipes the keys from memory.</summary>
     public void Dispose()
     {
         CryptographicOperations.ZeroMemory(_contentKey);

@@ -8,12 +8,13 @@ namespace Storage.Backup;
 /// <param name="Volume">The volume as users name it.</param>
 /// <param name="Time">When its snapshot was taken, to the second.</param>
 /// <param name="Session">The session that made it.</param>
-internal sealed record BackupName(string Volume, DateTimeOffset Time, uint Session)
+public sealed record BackupName(string Volume, DateTimeOffset Time, uint Session)
 {
-    public const string Folder = "backups/";
+    internal const string Folder = "backups/";
 
     private const string TimeFormat = "yyyyMMdd'T'HHmmss'Z'";
 
+    /// <summary>The name of the object that describes the backup.</summary>
     public string Key => string.Create(CultureInfo.InvariantCulture, $"{Folder}{Volume}/{TimeText(Time)}-{Session:x8}");
 
     /// <summary>As <c>20261224T205000Z</c>.</summary>
@@ -21,7 +22,7 @@ internal sealed record BackupName(string Volume, DateTimeOffset Time, uint Sessi
         time.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture);
 
     /// <returns>Null if it is no backup's name.</returns>
-    public static BackupName? Parse(string key)
+    internal static BackupName? Parse(string key)
     {
         int end = key.LastIndexOf('/');
         int dash = key.LastIndexOf('-');
@@ -46,12 +47,13 @@ internal sealed record BackupName(string Volume, DateTimeOffset Time, uint Sessi
             : null;
     }
 
+    /// <summary>As users write it: VOLUME@TIME.</summary>
     public override string ToString() =>
         string.Create(CultureInfo.InvariantCulture, $"{Volume}@{Time:yyyy-MM-ddTHH:mm:ss}Z");
 }
 
 /// <summary>What a backup holds: JSON in the object that <see cref="BackupName"/> names.</summary>
-internal sealed record VolumeBackup
+public sealed record VolumeBackup
 {
     private const long LargestVolume = 1L << 50;
     private const int LongestJson = 64 << 20;
@@ -68,6 +70,7 @@ internal sealed record VolumeBackup
     /// <summary>The snapshot that was read, by the name and the number that it had.</summary>
     public required string Snapshot { get; init; }
 
+    /// <summary>The id of the snapshot that was read.</summary>
     public required ulong SnapshotId { get; init; }
 
     /// <summary>Bytes that were read of the volume for it.</summary>
@@ -80,9 +83,9 @@ internal sealed record VolumeBackup
     public required IReadOnlyList<string?> Pages { get; init; }
 
     /// <summary>The pages' names.</summary>
-    public ChunkName?[] PageNames() => [.. Pages.Select(page => page is null ? (ChunkName?)null : ParsePage(page))];
+    internal ChunkName?[] PageNames() => [.. Pages.Select(page => page is null ? (ChunkName?)null : ParsePage(page))];
 
-    public byte[] Seal(Vault vault, BackupName name) =>
+    internal byte[] Seal(Vault vault, BackupName name) =>
         vault.Seal(
             name.Key,
             System.Text.Json.JsonSerializer.SerializeToUtf8Bytes(this, BackupJson.Default.VolumeBackup)
@@ -93,7 +96,7 @@ internal sealed record VolumeBackup
         Decode(vault.Open(name.Key, bytes, LongestJson), name.Key, chunkSize);
 
     /// <exception cref="MalformedDataException">It makes no sense.</exception>
-    public static VolumeBackup Decode(ReadOnlySpan<byte> json, string name, int chunkSize)
+    internal static VolumeBackup Decode(ReadOnlySpan<byte> json, string name, int chunkSize)
     {
         VolumeBackup backup = BackupJson.Read(json, BackupJson.Default.VolumeBackup, name);
         if (
@@ -113,7 +116,7 @@ internal sealed record VolumeBackup
         return backup;
     }
 
-    public static int PageCount(long size, int chunkSize)
+    internal static int PageCount(long size, int chunkSize)
     {
         long covered = (long)chunkSize * IndexPage.Chunks;
         return (int)((size + covered - 1) / covered);

@@ -1,23 +1,31 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Client;
 
 /// <summary>Stands before another client, to change its operations.</summary>
-internal abstract class ForwardingClient(IObjectClient client) : IObjectClient
+[Experimental(NoPromise.Id)]
+public abstract class ForwardingClient(IObjectClient client) : IObjectClient
 {
+    /// <inheritdoc/>
     public ClusterMap? Map => client.Map;
 
+    /// <inheritdoc/>
     public ulong ClientId => client.ClientId;
 
     Principal? IObjectClient.Identity => client.Identity;
 
+    /// <inheritdoc/>
     public ValueTask<ClusterMap> WaitForMapAsync(Epoch atLeast, CancellationToken cancellation = default) =>
         client.WaitForMapAsync(atLeast, cancellation);
 
+    /// <inheritdoc/>
     public ValueTask<ClusterMap> ConfirmMapAsync(CancellationToken cancellation = default) =>
         client.ConfirmMapAsync(cancellation);
 
+    /// <inheritdoc/>
     public virtual ValueTask<OperationResult> ExecuteAsync(
         long pool,
         string objectName,
@@ -26,6 +34,7 @@ internal abstract class ForwardingClient(IObjectClient client) : IObjectClient
         CancellationToken cancellation = default
     ) => client.ExecuteAsync(pool, objectName, operation, context, cancellation);
 
+    /// <inheritdoc/>
     public ValueTask<ObjectListing> ListObjectsAsync(
         long pool,
         uint groupSeed,

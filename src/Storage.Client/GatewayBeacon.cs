@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Wire;
@@ -9,7 +11,8 @@ namespace Storage.Client;
 /// the loop of the gateway's client, so a loop that hangs counts as a dead gateway.</summary>
 /// <param name="client">The gateway's client, whose connection to a monitor carries the reports.</param>
 /// <param name="self">What the gateway says of itself.</param>
-internal sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
+[Experimental(NoPromise.Id)]
+public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_retry = TimeSpan.FromMilliseconds(200);

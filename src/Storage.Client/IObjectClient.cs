@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Client;
@@ -21,7 +23,8 @@ public interface IObjectClient
     ulong ClientId { get; }
 
     /// <summary>As whom it appears to the cluster; null if it has no identity.</summary>
-    internal Principal? Identity => null;
+    [Experimental(NoPromise.Id)]
+    public Principal? Identity => null;
 
     /// <summary>Waits for a map.</summary>
     /// <param name="atLeast">Its epoch or a later one; <see cref="Epoch.None"/> takes the first that comes.</param>
@@ -84,7 +87,8 @@ public interface IObjectClient
     /// <exception cref="ObjectOperationException">There is no such pool, or the answer was a refusal: NotSupported if
     /// the OSD is too old.</exception>
     /// <exception cref="NotSupportedException">This client cannot do it.</exception>
-    internal ValueTask<StoredPage> ListStoredAsync(
+    [Experimental(NoPromise.Id)]
+    public ValueTask<StoredPage> ListStoredAsync(
         long pool,
         StoredQuery query,
         CancellationToken cancellation = default

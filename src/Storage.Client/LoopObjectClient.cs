@@ -1,5 +1,7 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Reactor;
 
@@ -20,7 +22,9 @@ public sealed class LoopObjectClient : IObjectClient
     public LoopObjectClient(IEventLoop loop, IObjectClient inner)
         : this(new LoopCalls(loop), inner) { }
 
-    internal LoopObjectClient(LoopCalls calls, IObjectClient inner)
+    /// <summary>Creates the facade on a queue of calls that others use too.</summary>
+    [Experimental(NoPromise.Id)]
+    public LoopObjectClient(LoopCalls calls, IObjectClient inner)
     {
         _calls = calls;
         _inner = inner;

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Storage.Cluster;
 using Storage.Crush;
@@ -86,10 +87,13 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     /// <summary>Whether the cluster has fenced this client; final.</summary>
     public bool IsFenced => _fenced;
 
-    internal IEventLoop Loop { get; }
+    /// <summary>The loop that it lives on.</summary>
+    [Experimental(NoPromise.Id)]
+    public IEventLoop Loop { get; }
 
     /// <summary>The longest wait for an answer, now or lately: scrapes are seconds apart.</summary>
-    internal TimeSpan LongestWait =>
+    [Experimental(NoPromise.Id)]
+    public TimeSpan LongestWait =>
         _issued.First is { } oldest && Loop.Now - oldest.IssuedAt > LatelyLongest
             ? Loop.Now - oldest.IssuedAt
             : LatelyLongest;

@@ -1,10 +1,13 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Client;
 
 /// <summary>Reads small directories that are kept in an object's omap.</summary>
-internal static class OmapEntries
+[Experimental(NoPromise.Id)]
+public static class OmapEntries
 {
     private const int PageSize = 1000;
 

@@ -1,5 +1,7 @@
 using System.Buffers.Binary;
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 
 namespace Storage.Client;
 
@@ -74,5 +76,6 @@ public sealed class SnapshotContext
     public ulong this[int index] => BinaryPrimitives.ReadUInt64LittleEndian(_packed.AsSpan(index * 8, 8));
 
     /// <summary>The same snapshots, known to be all up to a later barrier.</summary>
-    internal SnapshotContext At(ulong barrier) => new(_packed, barrier);
+    [Experimental(NoPromise.Id)]
+    public SnapshotContext At(ulong barrier) => new(_packed, barrier);
 }

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Storage.Cluster;
 using Storage.Invariants;
@@ -232,7 +233,9 @@ public readonly struct OperationResult : IDisposable, IEquatable<OperationResult
         }
     }
 
-    internal static string Describe(ResultCode result) =>
+    /// <summary>A result in words, for messages.</summary>
+    [Experimental(NoPromise.Id)]
+    public static string Describe(ResultCode result) =>
         result == ResultCode.NotPermitted ? "the rights of this identity do not allow it" : $"{result} ({(int)result})";
 
     /// <summary>Gives the memory back; does nothing the second time.</summary>

@@ -1,6 +1,8 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Client;
@@ -13,7 +15,8 @@ namespace Storage.Client;
 /// own.</param>
 /// <param name="Measure">Whether to say how large the objects are, which costs more. Without, objects are listed too
 /// that were removed and of which only clones are left.</param>
-internal readonly record struct StoredQuery(ObjectId From, uint Last, string Prefix, int LookAt, bool Measure)
+[Experimental(NoPromise.Id)]
+public readonly record struct StoredQuery(ObjectId From, uint Last, string Prefix, int LookAt, bool Measure)
 {
     /// <summary>Asks for the counters that the first PG keeps of these volumes, in place of its objects.</summary>
     public VolumeRange? Sums { get; init; }
@@ -25,14 +28,16 @@ internal readonly record struct StoredQuery(ObjectId From, uint Last, string Pre
 /// that answers.</param>
 /// <param name="OwnBytes">For a clone: those of them that changed since, which only older clones share. For a live
 /// object all.</param>
-internal readonly record struct StoredObject(ObjectId Id, long Bytes, long OwnBytes);
+[Experimental(NoPromise.Id)]
+public readonly record struct StoredObject(ObjectId Id, long Bytes, long OwnBytes);
 
 /// <summary>A stretch of what a pool stores.</summary>
 /// <param name="Objects">The objects of interest, ascending. Of those that come or go meanwhile some; no name is
 /// missing that was there before and still is, in whatever version.</param>
 /// <param name="LookedAt">How many there were of any name.</param>
 /// <param name="Next">Where the next stretch begins; null behind the last one.</param>
-internal sealed record StoredPage(IReadOnlyList<StoredObject> Objects, int LookedAt, ObjectId? Next)
+[Experimental(NoPromise.Id)]
+public sealed record StoredPage(IReadOnlyList<StoredObject> Objects, int LookedAt, ObjectId? Next)
 {
     /// <summary>The counters that were asked for; null if the PG has none yet.</summary>
     public VolumeSums? Sums { get; init; }
@@ -43,7 +48,8 @@ internal sealed record StoredPage(IReadOnlyList<StoredObject> Objects, int Looke
 }
 
 /// <summary>Goes through all that a pool stores.</summary>
-internal static class StoredObjectExtensions
+[Experimental(NoPromise.Id)]
+public static class StoredObjectExtensions
 {
     private const int LookAtFirst = 512; // a sample: the caller may find that there is too much
     private const int LookAt = 4096;
@@ -126,4 +132,5 @@ internal static class StoredObjectExtensions
 /// <param name="Objects">The objects of interest.</param>
 /// <param name="LookedAt">How many there were of any name.</param>
 /// <param name="Share">How much of the pool it is, 0 to 1.</param>
-internal readonly record struct StoredStretch(IReadOnlyList<StoredObject> Objects, int LookedAt, double Share);
+[Experimental(NoPromise.Id)]
+public readonly record struct StoredStretch(IReadOnlyList<StoredObject> Objects, int LookedAt, double Share);

@@ -1,13 +1,17 @@
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Client;
 
 /// <summary>Spans of sampled requests. OSDs only tell the client where the time went, so that no OSD needs a collector,
 /// and no two clocks have to agree.</summary>
-internal static class Tracing
+[Experimental(NoPromise.Id)]
+public static class Tracing
 {
+    /// <summary>The name of the source of our traces.</summary>
     public const string SourceName = "Storage";
 
     private static readonly ActivitySource s_source = new(SourceName);
@@ -17,7 +21,7 @@ internal static class Tracing
     public static int Every { get; set; }
 
     /// <summary>The span of the request on whose behalf this code runs; null if that is not traced.</summary>
-    public static Activity? Request =>
+    internal static Activity? Request =>
         Every > 0 && Activity.Current is { IsStopped: false } span && span.Source == s_source ? span : null;
 
     /// <summary>Whether the request that has just come is to be traced.</summary>
@@ -34,7 +38,7 @@ internal static class Tracing
     }
 
     /// <summary>Adds an operation that is being answered to its request's span.</summary>
-    public static void Add(PendingOperation operation, OsdId primary, OperationTrace trace, DateTimeOffset now)
+    internal static void Add(PendingOperation operation, OsdId primary, OperationTrace trace, DateTimeOffset now)
     {
         (Activity request, DateTimeOffset issued) = operation.Trace!;
         Activity? before = Activity.Current;

@@ -14,7 +14,7 @@ namespace Storage.Daemons;
 /// each other their messages in memory; each OSD still has its own disk, and a write is acknowledged when all of them
 /// have it. Monitors and the S3 gateway keep loops of their own.
 /// </summary>
-internal sealed class ClusterProcess(
+public sealed class ClusterProcess(
     DaemonContext context,
     ClusterFile cluster,
     DaemonLogging logging,

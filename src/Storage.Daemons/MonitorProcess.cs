@@ -20,7 +20,7 @@ using Storage.Security;
 namespace Storage.Daemons;
 
 /// <summary>A monitor as a process: its loop, its Raft log, its messenger and its admin API.</summary>
-internal sealed class MonitorProcess(
+public sealed class MonitorProcess(
     DaemonContext context,
     string folder,
     MonitorOptions options,

@@ -22,7 +22,7 @@ namespace Storage.Daemons;
 /// <param name="file">What the folder says.</param>
 /// <param name="faultFolder">Where to be told of faults to play; null for none.</param>
 /// <param name="settings">What its command line says.</param>
-internal sealed class NbdProcess(DaemonContext context, DaemonFile file, string? faultFolder, NbdSettings settings)
+public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? faultFolder, NbdSettings settings)
     : IHandsOver
 {
     private static readonly TimeSpan s_lastWrites = TimeSpan.FromSeconds(3);

@@ -1,7 +1,7 @@
 namespace Storage.Daemons;
 
 /// <summary>What the command line of an NBD gateway says.</summary>
-internal sealed record NbdSettings
+public sealed record NbdSettings
 {
     /// <summary>Name of the folder with passphrases in a gateway's data folder.</summary>
     public const string KeyFolderName = "keys";

@@ -19,7 +19,7 @@ using Storage.Reactor;
 namespace Storage.Daemons;
 
 /// <summary>An OSD as a process: its loop, its store, its messenger.</summary>
-internal sealed class OsdProcess(
+public sealed class OsdProcess(
     DaemonContext context,
     string folder,
     DaemonFile file,

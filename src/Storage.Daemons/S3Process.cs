@@ -12,7 +12,7 @@ using Storage.Security;
 namespace Storage.Daemons;
 
 /// <summary>An S3 gateway as a process.</summary>
-internal sealed class S3Process(
+public sealed class S3Process(
     DaemonContext context,
     DaemonFile file,
     DaemonLogging logging,

@@ -16,7 +16,7 @@ namespace Storage.Dashboard;
 /// </summary>
 /// <param name="view">The monitor.</param>
 /// <param name="describe">What a command's help says that it does.</param>
-internal sealed class DashboardSite(ClusterObserver view, Func<string[], string> describe)
+public sealed class DashboardSite(ClusterObserver view, Func<string[], string> describe)
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(5);
     private static readonly Dictionary<string, Type> s_pages = new()

@@ -7,7 +7,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Faults;
 
 /// <summary>What operators do with single faults: inject one, heal it, and list those in force.</summary>
-internal sealed class FaultControl(ClusterFile cluster)
+public sealed class FaultControl(ClusterFile cluster)
 {
     private readonly FaultInjector _injector = new(cluster);
 

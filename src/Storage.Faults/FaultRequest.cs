@@ -4,7 +4,7 @@ using Storage.Coding;
 namespace Storage.Faults;
 
 /// <summary>What can be done to a local cluster's daemons.</summary>
-internal enum FaultKind
+public enum FaultKind
 {
     /// <summary>SIGKILL; healed by starting the daemon again.</summary>
     Kill,
@@ -33,7 +33,7 @@ internal enum FaultKind
 }
 
 /// <summary>A fault to inject, its daemons named.</summary>
-internal sealed record FaultRequest
+public sealed record FaultRequest
 {
     public static readonly TimeSpan LongestDuration = TimeSpan.FromHours(1);
 
@@ -74,7 +74,7 @@ internal sealed record FaultRequest
 
     /// <summary>Refuses numbers that are out of range.</summary>
     /// <exception cref="OperatorException">The duration or the count is.</exception>
-    public void Validate()
+    internal void Validate()
     {
         if (Duration <= TimeSpan.Zero && DefaultDuration(Kind) > TimeSpan.Zero)
         {
@@ -93,7 +93,7 @@ internal sealed record FaultRequest
     }
 
     /// <summary>For people.</summary>
-    public string Describe()
+    internal string Describe()
     {
         string targets = string.Join(", ", Targets);
         return Kind switch
@@ -124,7 +124,7 @@ internal sealed record FaultRequest
             _ => kind.ToString().ToLowerInvariant(),
         };
 
-    public static FaultKind ParseKind(string name) =>
+    internal static FaultKind ParseKind(string name) =>
         Enum.GetValues<FaultKind>().Cast<FaultKind?>().FirstOrDefault(kind => NameOf(kind!.Value) == name)
         ?? throw new OperatorException(
             $"no fault '{name}'; there are {string.Join(", ", Enum.GetValues<FaultKind>().Select(NameOf))}."

@@ -5,7 +5,7 @@ using Storage.Nodes.Processes;
 namespace Storage.Faults;
 
 /// <summary>A fault that was injected and is to be healed.</summary>
-internal sealed record ActiveFault
+public sealed record ActiveFault
 {
     public required string Id { get; init; }
 
@@ -38,9 +38,9 @@ internal sealed record FaultFile
 /// <c>run/faults.json</c> of a local cluster: what was injected and not yet healed, so that any later command can heal
 /// it, whatever became of the one that injected it.
 /// </summary>
-internal sealed class FaultState(ClusterFile cluster)
+public sealed class FaultState(ClusterFile cluster)
 {
-    public const int FormatVersion = 1;
+    internal const int FormatVersion = 1;
 
     private string Folder => Path.Combine(cluster.Folder, "run");
 
@@ -53,10 +53,10 @@ internal sealed class FaultState(ClusterFile cluster)
         return file.Faults;
     }
 
-    public Task AddAsync(ActiveFault fault, CancellationToken cancellation) =>
+    internal Task AddAsync(ActiveFault fault, CancellationToken cancellation) =>
         ChangeAsync(faults => [.. faults.Where(other => other.Id != fault.Id), fault], cancellation);
 
-    public Task RemoveAsync(string id, CancellationToken cancellation) =>
+    internal Task RemoveAsync(string id, CancellationToken cancellation) =>
         ChangeAsync(faults => [.. faults.Where(fault => fault.Id != id)], cancellation);
 
     private async Task ChangeAsync(

@@ -7,7 +7,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Faults;
 
 /// <summary>Whom a fault is for: daemons by name, or by what they are at the moment.</summary>
-internal sealed class FaultTargets(ClusterFile cluster, AdminClient admin, Random random)
+public sealed class FaultTargets(ClusterFile cluster, AdminClient admin, Random random)
 {
     /// <summary>What may be written, for help texts.</summary>
     public const string Syntax =
@@ -22,7 +22,7 @@ internal sealed class FaultTargets(ClusterFile cluster, AdminClient admin, Rando
     /// <param name="cancellation">Gives up.</param>
     /// <returns>Names, at least one.</returns>
     /// <exception cref="OperatorException">There is none such.</exception>
-    public async Task<IReadOnlyList<string>> ResolveAsync(
+    internal async Task<IReadOnlyList<string>> ResolveAsync(
         string selector,
         IReadOnlyCollection<string> except,
         CancellationToken cancellation

@@ -94,7 +94,7 @@ public sealed class VolumeSession : IDisposable
     internal bool IsDetached => _byAttachments == Access.None;
 
     /// <summary>The number by which the volume's writes can be fenced; 0 for a snapshot.</summary>
-    internal ulong LockOwner => _open?.Volume.Lock?.Owner ?? 0;
+    public ulong LockOwner => _open?.Volume.Lock?.Owner ?? 0;
 
     /// <summary>The top layer of the volume.</summary>
     internal IVolume Volume { get; }

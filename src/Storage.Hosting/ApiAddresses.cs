@@ -1,7 +1,7 @@
 namespace Storage.Hosting;
 
 /// <summary>Where a gateway's API has its Unix socket, unless the operator names a place.</summary>
-internal static class ApiAddresses
+public static class ApiAddresses
 {
     /// <summary>The socket's path. A node's NBD gateway has it beside <c>nbd.sock</c>, where the group
     /// <c>storage</c> can reach it.</summary>

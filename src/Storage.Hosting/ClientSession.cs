@@ -17,7 +17,7 @@ using Storage.Volumes;
 namespace Storage.Hosting;
 
 /// <summary>An object client on a loop of its own, for commands and gateways.</summary>
-internal sealed class ClientSession : IAsyncDisposable
+public sealed class ClientSession : IAsyncDisposable
 {
     private readonly bool _ownsThread;
 

@@ -12,7 +12,7 @@ namespace Storage.Hosting;
 /// <param name="Name">As in <c>osd.0</c>.</param>
 /// <param name="Logging">Makes loggers.</param>
 /// <param name="Home">Where its identity is.</param>
-internal sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHome Home)
+public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHome Home)
 {
     /// <summary>The loop that it shares with others of its process; null if it has one of its own.</summary>
     public SharedLoop? Shared { get; init; }

@@ -9,7 +9,7 @@ namespace Storage.Hosting;
 
 /// <summary>The cluster's folder on a daemon's machine, where its identity is or will be: the daemon's own folder, the
 /// one above it or <c>$STORAGE_CLUSTER</c>, whichever has that cluster's <c>cluster.json</c>.</summary>
-internal sealed class DaemonHome
+public sealed class DaemonHome
 {
     private readonly bool _isInsecure;
     private IReadOnlyList<Cluster.MonitorInfo>? _followed;
@@ -49,7 +49,7 @@ internal sealed class DaemonHome
     public bool MayLeaveLoopback => _isInsecure || Identity.Current is not null;
 
     /// <summary>The monitors as the machine knows them.</summary>
-    public IReadOnlyList<MonitorEntry> Monitors =>
+    internal IReadOnlyList<MonitorEntry> Monitors =>
         Identity.Current is null ? [] : ClusterFile.TryRead(Folder)?.Monitors ?? [];
 
     /// <summary>The operator's own certificate and key for HTTPS; null if there is none.</summary>

@@ -12,13 +12,13 @@ namespace Storage.Hosting;
 /// Runs one daemon as this process: logs to standard error, readiness and stop as systemd (or a terminal) wants them,
 /// exit codes. Whatever ends it is the log's last line.
 /// </summary>
-internal static class DaemonHost
+public static class DaemonHost
 {
     /// <summary>Exit code after a failure while running.</summary>
     public const int ExitFailed = 70;
 
     /// <summary>Exit code of a daemon that could not start.</summary>
-    public const int ExitNotStarted = 1;
+    internal const int ExitNotStarted = 1;
 
     /// <summary>Runs until a signal or a failure ends it.</summary>
     /// <param name="name">As in <c>osd.0</c>.</param>

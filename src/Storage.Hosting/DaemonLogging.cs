@@ -8,7 +8,7 @@ namespace Storage.Hosting;
 /// <summary>Sets up a daemon's log.</summary>
 /// <param name="Level">The least severe level that is written.</param>
 /// <param name="Json">One JSON object per line instead of text.</param>
-internal sealed record DaemonLogging(LogLevel Level, bool Json)
+public sealed record DaemonLogging(LogLevel Level, bool Json)
 {
     private const string JournalVariable = "JOURNAL_STREAM";
 

@@ -4,7 +4,7 @@ namespace Storage.Hosting;
 /// <param name="Logging">How it logs.</param>
 /// <param name="StopLimit">How long a stop in order may take.</param>
 /// <param name="Home">Where its identity is.</param>
-internal sealed record DaemonSettings(DaemonLogging Logging, TimeSpan StopLimit, DaemonHome Home)
+public sealed record DaemonSettings(DaemonLogging Logging, TimeSpan StopLimit, DaemonHome Home)
 {
     /// <summary>Where nothing else is asked for; systemd waits for 90 s.</summary>
     public static readonly TimeSpan DefaultStopLimit = TimeSpan.FromSeconds(60);

@@ -5,7 +5,7 @@ using Storage.Cluster;
 namespace Storage.Hosting;
 
 /// <summary>Finds the address at which other gateways reach this one.</summary>
-internal static class GatewayAddress
+public static class GatewayAddress
 {
     /// <summary>Finds it.</summary>
     /// <param name="listener">Where the gateway listens.</param>

@@ -6,7 +6,7 @@ namespace Storage.Hosting;
 
 /// <summary>Makes a gateway known to the monitors for as long as it serves. Disposing of it tells them that the gateway
 /// stops on purpose; a process that ends in any other way is reported as down.</summary>
-internal sealed class GatewayRegistration : IAsyncDisposable
+public sealed class GatewayRegistration : IAsyncDisposable
 {
     private readonly DaemonContext _context;
     private readonly ClientSession _session;

@@ -7,7 +7,7 @@ namespace Storage.Hosting;
 
 /// <summary>Lets a daemon wait for the IP addresses that it is to listen on. After a power cut a switch or a DHCP
 /// server may be slower than the nodes, and a daemon that gave up would stay dead until an operator came.</summary>
-internal static class ListenAddresses
+public static class ListenAddresses
 {
     private const int PollsBetweenWarnings = 240;
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(250);

@@ -13,7 +13,7 @@ namespace Storage.Hosting;
 /// process notices nothing. What the old one has to say stands in a file without a name, whose descriptor is in the
 /// environment.
 /// </summary>
-internal static partial class NextProgram
+public static partial class NextProgram
 {
     /// <summary>Names the descriptor, and a number that differs each time: so others see that the program is
     /// new.</summary>
@@ -32,11 +32,11 @@ internal static partial class NextProgram
 
     /// <summary>Makes the process hear SIGHUP also where it was started with that signal ignored, as by nohup: .NET
     /// sets up no handler for an ignored signal. To be called before a handler is registered.</summary>
-    public static void HearHangUp() => _ = SetHandler(SignalHangUp, 0);
+    internal static void HearHangUp() => _ = SetHandler(SignalHangUp, 0);
 
     /// <summary>Whether the program that is installed now starts at all.</summary>
     /// <returns>What is wrong; null if it starts.</returns>
-    public static async Task<string?> FindFaultAsync()
+    internal static async Task<string?> FindFaultAsync()
     {
         string[] arguments = Arguments();
         bool isHosted = arguments.Length > 1 && arguments[1].EndsWith(".dll", StringComparison.Ordinal);
@@ -67,7 +67,7 @@ internal static partial class NextProgram
     /// <summary>Takes the program's place; descriptors that are to stay are marked so.</summary>
     /// <param name="message">For the new program.</param>
     /// <exception cref="Win32Exception">It cannot be started. If it can, this does not return.</exception>
-    public static unsafe void Start(byte[] message)
+    internal static unsafe void Start(byte[] message)
     {
         int descriptor = CreateFile("handed-over", 0);
         if (descriptor < 0)

@@ -5,7 +5,7 @@ using Storage.Reactor.Files;
 namespace Storage.Hosting;
 
 /// <summary>Which build a daemon runs. It notes that in its folder, where <c>upgrade next</c> looks.</summary>
-internal static class ProgramBuild
+public static class ProgramBuild
 {
     private const string FileName = "build";
 
@@ -19,7 +19,7 @@ internal static class ProgramBuild
             var parts => parts[0],
         };
 
-    public static void Note(string folder) =>
+    internal static void Note(string folder) =>
         WholeFile.Replace(Path.Combine(folder, FileName), Encoding.UTF8.GetBytes(NoteOf(Environment.ProcessId)));
 
     /// <summary>Whether a daemon's process runs this very build.</summary>
@@ -30,10 +30,10 @@ internal static class ProgramBuild
 
     /// <summary>Whether the last process of a folder ended without <see cref="Forget"/>. Releases before 1.3 always
     /// did.</summary>
-    public static bool WasLeft(string folder) =>
+    internal static bool WasLeft(string folder) =>
         Path.Combine(folder, FileName) is var path
         && File.Exists(path)
         && !File.ReadAllText(path).Contains(" 1.2.", StringComparison.Ordinal);
 
-    public static void Forget(string folder) => File.Delete(Path.Combine(folder, FileName));
+    internal static void Forget(string folder) => File.Delete(Path.Combine(folder, FileName));
 }

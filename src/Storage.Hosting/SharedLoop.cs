@@ -6,7 +6,7 @@ using Storage.Reactor;
 namespace Storage.Hosting;
 
 /// <summary>One loop for several daemons of a process, with a network in memory between them.</summary>
-internal sealed class SharedLoop : IDisposable
+public sealed class SharedLoop : IDisposable
 {
     private readonly LocalNetwork _network;
 

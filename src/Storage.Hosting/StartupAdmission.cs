@@ -9,14 +9,14 @@ namespace Storage.Hosting;
 /// start's error. If no monitor answers, the daemon starts all the same and keeps trying.</summary>
 /// <param name="context">The daemon.</param>
 /// <param name="fsid">Its cluster.</param>
-internal sealed class StartupAdmission(DaemonContext context, Guid fsid)
+public sealed class StartupAdmission(DaemonContext context, Guid fsid)
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(5);
     private readonly TaskCompletionSource _over = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private string? _foreign;
 
-    public Guid Fsid => fsid;
+    internal Guid Fsid => fsid;
 
     /// <summary>The daemon has ended itself: it could not start, or if it had started the process ends.</summary>
     public void Fail(Exception failure)
@@ -28,7 +28,7 @@ internal sealed class StartupAdmission(DaemonContext context, Guid fsid)
     }
 
     /// <summary>A process that this one turned to belongs to another cluster.</summary>
-    public void OnForeign(PeerIdentity peer, Guid cluster) =>
+    internal void OnForeign(PeerIdentity peer, Guid cluster) =>
         _foreign ??=
             $"{peer} belongs to cluster {cluster} and this daemon to {fsid}: its folder names monitors of another "
             + "cluster, or has come from there";

@@ -16,7 +16,7 @@ namespace Storage.Hosting;
 /// </summary>
 /// <param name="Socket">Bound.</param>
 /// <param name="Address">What others are told.</param>
-internal sealed record WebPort(Socket Socket, IPEndPoint Address)
+public sealed record WebPort(Socket Socket, IPEndPoint Address)
 {
     /// <summary>What an operator writes in place of an address, for none.</summary>
     public const string Off = "off";

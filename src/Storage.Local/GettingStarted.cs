@@ -6,11 +6,11 @@ using Storage.Nodes.Administration;
 namespace Storage.Local;
 
 /// <summary>Writes the commands that a user can try on a local cluster that has just started.</summary>
-internal static class GettingStarted
+public static class GettingStarted
 {
-    public const string DemoVolume = "demo";
+    internal const string DemoVolume = "demo";
 
-    public static string Write(ClusterFile cluster, S3Credentials keys, bool isNew, string[] warnings, TimeSpan took)
+    internal static string Write(ClusterFile cluster, S3Credentials keys, bool isNew, string[] warnings, TimeSpan took)
     {
         string nbd = cluster.Daemons.First(daemon => daemon.Role == "nbd").Address;
         string s3 = cluster.Daemons.First(daemon => daemon.Role == "s3").Address;

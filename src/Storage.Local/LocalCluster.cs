@@ -20,7 +20,7 @@ namespace Storage.Local;
 /// Brings a local cluster up: makes what is missing, starts what does not run, waits until all is well. Every step may
 /// be repeated, so an interrupted start is finished by the next one.
 /// </summary>
-internal sealed class LocalCluster(LocalRequest request, StartLog log)
+public sealed class LocalCluster(LocalRequest request, StartLog log)
 {
     private const string VolumePool = "volumes";
     private const string DemoUser = "demo";

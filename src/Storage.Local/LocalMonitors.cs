@@ -11,7 +11,7 @@ namespace Storage.Local;
 
 /// <summary>Adds and removes the monitors of a local cluster: their entries in the map, their folders and processes,
 /// and the files that name them.</summary>
-internal static class LocalMonitors
+public static class LocalMonitors
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(100);

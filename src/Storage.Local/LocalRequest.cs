@@ -2,7 +2,7 @@ namespace Storage.Local;
 
 /// <summary>The options of <c>cluster up</c>. For a null the folder's setting applies, or in a new folder the
 /// default.</summary>
-internal sealed record LocalRequest(
+public sealed record LocalRequest(
     string Folder,
     int? PortBase,
     int? Monitors,

@@ -4,7 +4,7 @@ using Storage.Nodes.Processes;
 namespace Storage.Local;
 
 /// <summary><c>cluster down</c>: stops all daemons of a local cluster. Its data stays.</summary>
-internal static class LocalShutdown
+public static class LocalShutdown
 {
     // Each daemon stops while those that it needs still run.
     private static readonly string[][] s_order =

@@ -6,17 +6,17 @@ namespace Storage.Local;
 /// <summary>Tells whoever starts a cluster how far it is.</summary>
 /// <param name="output">Where to.</param>
 /// <param name="isTerminal">The line of what is waited for may be written over.</param>
-internal sealed class StartLog(TextWriter output, bool isTerminal)
+public sealed class StartLog(TextWriter output, bool isTerminal)
 {
     private const string Clear = "\r\u001b[K";
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private string _waiting = "";
 
     /// <summary>Since the start began.</summary>
-    public TimeSpan Elapsed => _clock.Elapsed;
+    internal TimeSpan Elapsed => _clock.Elapsed;
 
     /// <summary>Something is done.</summary>
-    public void Step(string text)
+    internal void Step(string text)
     {
         string line = string.Create(CultureInfo.InvariantCulture, $"{Elapsed.TotalSeconds, 6:0.0}s  {text}");
         output.WriteLine(_waiting.Length > 0 ? Clear + line : line);
@@ -24,7 +24,7 @@ internal sealed class StartLog(TextWriter output, bool isTerminal)
     }
 
     /// <summary>Shows what is waited for, on a terminal only.</summary>
-    public void Wait(string what)
+    internal void Wait(string what)
     {
         if (isTerminal && what != _waiting)
         {
@@ -35,5 +35,5 @@ internal sealed class StartLog(TextWriter output, bool isTerminal)
     }
 
     /// <summary>Writes lines as they are.</summary>
-    public void Write(string text) => output.WriteLine(text);
+    internal void Write(string text) => output.WriteLine(text);
 }

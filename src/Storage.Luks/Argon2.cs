@@ -7,7 +7,7 @@ namespace Storage.Luks;
 
 /// <summary>Whether the passphrase decides which memory an <see cref="Argon2"/> reads. If it does, guessing costs more,
 /// but another program on the same processor may learn something from the order of the reads.</summary>
-internal enum Argon2Kind
+public enum Argon2Kind
 {
     /// <summary>It never does.</summary>
     Independent = 1, // Argon2i
@@ -22,7 +22,7 @@ internal enum Argon2Kind
 /// <param name="Passes">How often the memory is overwritten.</param>
 /// <param name="MemoryKiB">Memory, at least 8 for each lane.</param>
 /// <param name="Lanes">Parts of the memory that threads may work on at once.</param>
-internal sealed record Argon2(Argon2Kind Kind, int Passes, int MemoryKiB, int Lanes)
+public sealed record Argon2(Argon2Kind Kind, int Passes, int MemoryKiB, int Lanes)
 {
     private const int MostIdleMemoryKiB = 128 << 10;
 

@@ -19,7 +19,7 @@ namespace Storage.Luks;
 /// the checksum 32, salt 64, UUID 40, subsystem 48, offset of the copy u64, 184 unused, checksum 64 of the copy with
 /// this field zeroed.
 /// </remarks>
-internal sealed class LuksHeader
+public sealed class LuksHeader
 {
     /// <summary>Bytes in front of the data of containers that are made here, as cryptsetup leaves.</summary>
     public const int DefaultDataOffset = 16 << 20;
@@ -283,14 +283,14 @@ internal sealed class LuksHeader
     /// <param name="cost">What each guess is to cost; null for the default.</param>
     /// <returns>The new header, and what to write.</returns>
     /// <exception cref="LuksException">There is no room for one more.</exception>
-    public LuksChange AddSlot(ReadOnlySpan<byte> key, ReadOnlySpan<byte> passphrase, LuksKeyCost? cost = null) =>
+    internal LuksChange AddSlot(ReadOnlySpan<byte> key, ReadOnlySpan<byte> passphrase, LuksKeyCost? cost = null) =>
         ChangeSlots(LuksSealedKey.Seal(key, passphrase, cost), []);
 
     /// <summary>Removes a slot: its passphrase opens the container no longer.</summary>
     /// <param name="slot">Its number.</param>
     /// <returns>The new header, and what to write; old copies of the container keep the slot.</returns>
     /// <exception cref="LuksException">There is no such slot, or it is the last one that opens the data.</exception>
-    public LuksChange RemoveSlot(int slot) => ChangeSlots(null, [slot]);
+    internal LuksChange RemoveSlot(int slot) => ChangeSlots(null, [slot]);
 
     /// <summary>Adds a slot and removes others in one step. Takes no time to speak of.</summary>
     /// <param name="added">The new slot's content; null to add none.</param>
@@ -506,9 +506,9 @@ internal sealed class LuksHeader
 /// <summary>A changed header.</summary>
 /// <param name="Header">The new one.</param>
 /// <param name="Writes">What to write, in this order: offsets in the container, and bytes.</param>
-internal sealed record LuksChange(LuksHeader Header, IReadOnlyList<(long Offset, byte[] Data)> Writes);
+public sealed record LuksChange(LuksHeader Header, IReadOnlyList<(long Offset, byte[] Data)> Writes);
 
 /// <summary>A key slot as one header had it.</summary>
 /// <param name="Number">Its number, which a later slot may get as well.</param>
 /// <param name="Description">Its JSON. That holds a random salt, so no other slot has the same.</param>
-internal sealed record LuksSlot(int Number, string Description);
+public sealed record LuksSlot(int Number, string Description);

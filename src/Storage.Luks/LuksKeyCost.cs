@@ -4,7 +4,7 @@ using System.Text.Json.Nodes;
 namespace Storage.Luks;
 
 /// <summary>How a slot's key is made of a passphrase; <c>kdf</c> of a slot.</summary>
-internal abstract record LuksKeyCost
+public abstract record LuksKeyCost
 {
     private const int SaltLength = 32;
 
@@ -30,7 +30,7 @@ internal abstract record LuksKeyCost
 
     /// <summary>Reads it from the header.</summary>
     /// <exception cref="LuksException">It is of no known kind, or takes too much.</exception>
-    public static LuksKeyCost Read(JsonNode kdf)
+    internal static LuksKeyCost Read(JsonNode kdf)
     {
         string type = LuksJson.Text(kdf, "type");
         byte[] salt = LuksJson.Bytes(kdf, "salt");

@@ -6,7 +6,7 @@ namespace Storage.Luks;
 
 /// <summary>The content of a key slot: the data's key, spread over many stripes and encrypted with a key that is
 /// derived from a passphrase. Making it is slow on purpose, and does not depend on where the slot will lie.</summary>
-internal sealed class LuksSealedKey
+public sealed class LuksSealedKey
 {
     private const int Unit = 512; // in which slots are encrypted
     private const int Stripes = 4000;
@@ -22,7 +22,7 @@ internal sealed class LuksSealedKey
     }
 
     /// <summary>What is written to the slot's area.</summary>
-    public byte[] Content { get; }
+    internal byte[] Content { get; }
 
     /// <summary>Seals a key.</summary>
     /// <param name="key">The data's key, of 32 or 64 bytes.</param>
@@ -53,7 +53,7 @@ internal sealed class LuksSealedKey
     /// <param name="container">The container's first bytes.</param>
     /// <returns>The key, or noise if the passphrase is not the slot's.</returns>
     /// <exception cref="LuksException">The slot is damaged or not supported.</exception>
-    public static byte[] Open(JsonNode slot, ReadOnlySpan<byte> passphrase, ReadOnlySpan<byte> container)
+    internal static byte[] Open(JsonNode slot, ReadOnlySpan<byte> passphrase, ReadOnlySpan<byte> container)
     {
         JsonNode area = LuksJson.Part(slot, "area"),
             spread = LuksJson.Part(slot, "af");
@@ -88,7 +88,7 @@ internal sealed class LuksSealedKey
     /// <param name="offset">Where its area begins in the container.</param>
     /// <param name="length">Bytes of its area.</param>
     /// <returns>The entry.</returns>
-    public JsonObject Describe(long offset, long length) =>
+    internal JsonObject Describe(long offset, long length) =>
         new()
         {
             ["type"] = "luks2",

@@ -11,7 +11,7 @@ namespace Storage.Luks;
 /// stored beside it. Whoever changes stored bytes changes 16 bytes of plain text to others that he cannot choose; that
 /// it was done is not found out here. For one thread at a time.
 /// </summary>
-internal sealed class XtsCipher : IDisposable
+public sealed class XtsCipher : IDisposable
 {
     private const int Block = 16;
     private const int AtOnce = 8; // blocks that a processor works on side by side

@@ -3,7 +3,7 @@ using Storage.Reactor;
 namespace Storage.Machine;
 
 /// <summary>Checks the free space of the file system that a folder is on.</summary>
-internal static class FolderSpace
+public static class FolderSpace
 {
     /// <summary>With less than this many bytes, a daemon that ended may well have ended of it.</summary>
     public const long Little = 64 << 20;

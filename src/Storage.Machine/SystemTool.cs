@@ -5,7 +5,7 @@ using Storage.Coding;
 namespace Storage.Machine;
 
 /// <summary>Runs other programs of this machine, without a shell.</summary>
-internal static class SystemTool
+public static class SystemTool
 {
     /// <summary>Runs one to its end.</summary>
     /// <returns>What it printed.</returns>
@@ -17,7 +17,7 @@ internal static class SystemTool
     /// <param name="program">Its name.</param>
     /// <param name="arguments">Its arguments.</param>
     /// <param name="mostExitCode">The highest exit code that means success.</param>
-    public static string RunWithInput(string input, string program, string[] arguments, int mostExitCode = 0) =>
+    internal static string RunWithInput(string input, string program, string[] arguments, int mostExitCode = 0) =>
         Run(program, arguments, input, mostExitCode);
 
     /// <summary>Refuses work that would stop halfway for lack of a program.</summary>

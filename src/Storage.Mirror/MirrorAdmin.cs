@@ -4,7 +4,7 @@ using Storage.Volumes;
 namespace Storage.Mirror;
 
 /// <summary>What operators do to mirrors. Each command can be repeated after it was interrupted.</summary>
-internal sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellation)
+public sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellation)
 {
     private const string TestSuffix = "-test";
 
@@ -78,6 +78,7 @@ internal sealed class MirrorAdmin(MirrorSite site, CancellationToken cancellatio
             await turn.BecomeAsync(MirrorRole.Ending);
         });
 
+    /// <summary>Pauses a mirror's transfers, or lets them go on.</summary>
     public Task PauseAsync(string name, bool isPaused) =>
         RunAsync(name, turn => turn.SaveAsync(turn.Record with { IsPaused = isPaused }));
 

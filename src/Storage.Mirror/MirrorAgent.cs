@@ -6,7 +6,7 @@ namespace Storage.Mirror;
 /// at a time do no harm.</summary>
 /// <param name="site">The cluster.</param>
 /// <param name="describe">Says in a line why something has failed that will be tried again.</param>
-internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describe)
+public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describe)
 {
     private const int MostAtOnce = 4;
 
@@ -31,6 +31,7 @@ internal sealed class MirrorAgent(MirrorSite site, Func<Exception, string> descr
         Fetch,
     }
 
+    /// <summary>How each mirror fares, as of the last contact with its peer.</summary>
     public IEnumerable<MirrorStatus> Statuses =>
         _mirrors.Values.Select(mirror => new MirrorStatus(
             mirror,

@@ -6,7 +6,7 @@ using Storage.Wire;
 namespace Storage.Mirror;
 
 /// <summary>One cluster as mirrors see it. All that uses it runs on its client's loop.</summary>
-internal sealed record MirrorSite(
+public sealed record MirrorSite(
     Guid Fsid,
     long Pool,
     IObjectClient Client,
@@ -16,6 +16,7 @@ internal sealed record MirrorSite(
     Func<MirrorPeer, IPeerLink> Connect
 )
 {
+    /// <summary>The pace of exclusive locks.</summary>
     public VolumeLockTimes Times { get; init; } = new();
 
     /// <summary>Bytes from which on a frame is sent.</summary>
@@ -24,8 +25,10 @@ internal sealed record MirrorSite(
     /// <summary>Hears which share of a long step is done.</summary>
     public Action<double>? Progress { get; init; }
 
+    /// <summary>A new store of this site's volumes.</summary>
     public VolumeStore Volumes => new(Client, Time, Random, Authority) { LockTimes = Times };
 
+    /// <summary>The records of the mirrors, by name.</summary>
     public MirrorTable<MirrorRecord> Mirrors => MirrorsOf(Client, Pool);
 
     /// <summary>By their clusters' ids.</summary>
@@ -40,6 +43,7 @@ internal sealed record MirrorSite(
     /// <summary>Why the last work on a mirror has failed.</summary>
     public MirrorTable<string> Problems => new(Client, Pool, "problem/");
 
+    /// <summary>The records that say who works on a mirror.</summary>
     public MirrorTable<TurnRecord> Turns => new(Client, Pool, "turn/");
 
     /// <summary>Signs of life of commands that have a turn.</summary>
@@ -49,9 +53,10 @@ internal sealed record MirrorSite(
     public static long? PoolIn(ClusterMap? map) =>
         map?.Pools.FirstOrDefault(pool => pool.Application == PoolInfo.MirrorApplication)?.Id;
 
+    /// <summary>The records of the mirrors in a pool, for those who have no site.</summary>
     public static MirrorTable<MirrorRecord> MirrorsOf(IObjectClient client, long pool) => new(client, pool, "mirror/");
 
-    public async Task<MirrorPeer> GetPeerAsync(Guid fsid, CancellationToken cancellation) =>
+    internal async Task<MirrorPeer> GetPeerAsync(Guid fsid, CancellationToken cancellation) =>
         await Peers.FindAsync(fsid.ToString(), cancellation)
         ?? throw new VolumeException(
             VolumeProblem.NotFound,

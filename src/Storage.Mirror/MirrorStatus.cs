@@ -4,8 +4,9 @@ namespace Storage.Mirror;
 /// <param name="Own">This site's record.</param>
 /// <param name="Site">What the peer says; null if it does not answer.</param>
 /// <param name="Now">By this site's clock.</param>
-internal sealed record MirrorStatus(MirrorRecord Own, SiteState? Site, DateTimeOffset Now)
+public sealed record MirrorStatus(MirrorRecord Own, SiteState? Site, DateTimeOffset Now)
 {
+    /// <summary>The peer's record of this mirror; null if it has none or was not reached.</summary>
     public MirrorRecord? Peer { get; } = Site?.Find(Own);
 
     /// <summary>Both sites have been written to, and an operator has to choose.</summary>
@@ -23,6 +24,7 @@ internal sealed record MirrorStatus(MirrorRecord Own, SiteState? Site, DateTimeO
     /// <summary>As <see cref="Age"/>, but without a copy from the mirror's beginning.</summary>
     public TimeSpan Exposure => Age ?? Now - Own.Created;
 
+    /// <summary>Whether the copy is further behind than was promised.</summary>
     public bool IsLate => Exposure > Own.Plan.Promise;
 
     /// <summary>Of moments that are taken and have not arrived.</summary>
@@ -35,11 +37,13 @@ internal sealed record MirrorStatus(MirrorRecord Own, SiteState? Site, DateTimeO
                     - (Copy!.Transfer?.Bytes ?? 0)
             );
 
+    /// <summary>What the last transfer took; null before the first.</summary>
     public TransferCost? Cost => Copy?.Cost;
 
     /// <summary>At the pace of the last transfer.</summary>
     public double? SecondsLeft => BytesLeft == 0 ? 0 : BytesLeft * Cost?.Seconds / Cost?.Bytes;
 
+    /// <summary>The state in one word, as commands show it.</summary>
     public string State =>
         Site is null ? "peer-unreachable"
         : Peer is null ? (Own.Role == MirrorRole.Primary ? "waiting-for-peer" : "orphaned")

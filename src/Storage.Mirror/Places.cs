@@ -1,13 +1,14 @@
 namespace Storage.Mirror;
 
 /// <summary>Lets so many pieces of work run at a time, in the order in which they came. On one loop.</summary>
-internal sealed class Places(int count)
+public sealed class Places(int count)
 {
     private readonly Queue<TaskCompletionSource> _waiting = new();
     private int _free = count;
 
-    public bool AreWanted => _free < 0;
+    internal bool AreWanted => _free < 0;
 
+    /// <summary>Runs a piece of work as soon as it is its turn.</summary>
     public async Task RunAsync(Func<Task> work)
     {
         if (--_free < 0)

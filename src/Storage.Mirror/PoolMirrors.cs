@@ -4,12 +4,12 @@ using Storage.Volumes;
 namespace Storage.Mirror;
 
 /// <summary>Gives each group of a pool, and each of its other volumes, a mirror.</summary>
-internal static class PoolMirrors
+public static class PoolMirrors
 {
     private static readonly KeyValuePair<string, string> s_leftOut = new("mirror", "off");
 
     /// <summary>Notes in a volume's metadata that it is not mirrored with its pool.</summary>
-    public static ValueTask LeaveOutAsync(MirrorSite site, VolumeName volume, CancellationToken cancellation) =>
+    internal static ValueTask LeaveOutAsync(MirrorSite site, VolumeName volume, CancellationToken cancellation) =>
         site.Volumes.Metadata.SetMetadataAsync(volume, s_leftOut.Key, s_leftOut.Value, cancellation);
 
     /// <exception cref="VolumeException">Some are not mirrored as they should be; the others are.</exception>

@@ -7,7 +7,7 @@ namespace Storage.MirrorTransport;
 
 /// <summary>Makes two clusters peers. A token can be used by one cluster, within a day. It does not contain the secret
 /// that the peers use afterwards.</summary>
-internal sealed class Pairing(MirrorSite site, CancellationToken cancellation)
+public sealed class Pairing(MirrorSite site, CancellationToken cancellation)
 {
     public static string[] AddressesIn(ClusterMap map) =>
         [
@@ -73,7 +73,7 @@ internal sealed class Pairing(MirrorSite site, CancellationToken cancellation)
     }
 
     /// <summary>Takes in who shows a token.</summary>
-    public async Task AcceptAsync(string hash, Func<Task<MirrorPeer>> read)
+    internal async Task AcceptAsync(string hash, Func<Task<MirrorPeer>> read)
     {
         var refusal = new UnauthorizedAccessException(
             "this token is used, older than a day, or not of this cluster: make a new one"

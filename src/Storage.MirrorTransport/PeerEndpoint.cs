@@ -14,7 +14,7 @@ namespace Storage.MirrorTransport;
 /// <param name="call">The peer's request.</param>
 /// <param name="describe">Returns the text that the peer gets for an exception, or null for a bug.</param>
 /// <param name="cancellation">Aborts the call.</param>
-internal sealed class PeerEndpoint(
+public sealed class PeerEndpoint(
     MirrorSite site,
     HttpContext call,
     Func<Exception, string?> describe,

@@ -11,7 +11,7 @@ namespace Storage.MirrorTransport;
 
 /// <summary>Calls the <see cref="PeerEndpoint"/> of any monitor of a peer. Only that cluster's authority is
 /// trusted.</summary>
-internal sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDisposable
+public sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDisposable
 {
     public const string Route = "/mirror";
 
@@ -48,7 +48,7 @@ internal sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDi
     }
 
     /// <summary>Uses a token: tells its maker who we are.</summary>
-    public async Task JoinAsync(MirrorPeer self, CancellationToken cancellation) =>
+    internal async Task JoinAsync(MirrorPeer self, CancellationToken cancellation) =>
         (await CallAsync("join", MirrorJson.Encode(self), cancellation)).Dispose();
 
     public async Task PullAsync(
@@ -182,4 +182,4 @@ internal sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDi
 }
 
 /// <summary>No monitor of a peer answers.</summary>
-internal sealed class PeerUnreachableException(string message) : IOException(message);
+public sealed class PeerUnreachableException(string message) : IOException(message);

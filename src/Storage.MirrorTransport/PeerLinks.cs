@@ -7,7 +7,7 @@ using Storage.Volumes;
 namespace Storage.MirrorTransport;
 
 /// <summary>Keeps the connections to each peer. On one loop.</summary>
-internal sealed class PeerLinks : IDisposable
+public sealed class PeerLinks : IDisposable
 {
     private readonly Dictionary<string, PeerLink> _links = [];
 

@@ -9,18 +9,18 @@ namespace Storage.MirrorTransport;
 
 /// <summary>The token that makes two clusters peers. It holds how to reach the cluster that made it, a secret, and a
 /// CRC-32C.</summary>
-internal static class PeerToken
+public static class PeerToken
 {
     public const string Prefix = "mirror1.";
 
     private const int Longest = 16_000;
 
-    public static string NewSecret() => RandomNumberGenerator.GetHexString(64);
+    internal static string NewSecret() => RandomNumberGenerator.GetHexString(64);
 
-    public static string HashOf(string secret) =>
+    internal static string HashOf(string secret) =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(secret)));
 
-    public static string Write(MirrorPeer maker)
+    internal static string Write(MirrorPeer maker)
     {
         var writer = new WireWriter();
         byte[] content = MirrorJson.Encode(maker);

@@ -5,7 +5,7 @@ using static Storage.Rpc.Admin.Monitor;
 namespace Storage.Monitoring;
 
 /// <summary>What the leading monitor has said of the cluster at one time.</summary>
-internal sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo> Osds, IReadOnlyList<PoolInfo> Pools)
+public sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo> Osds, IReadOnlyList<PoolInfo> Pools)
 {
     /// <exception cref="RpcException">There is no leader, or one of a release that tells less.</exception>
     public static async Task<ClusterPicture> TakeAsync(MonitorClient admin, CancellationToken cancellation)
@@ -29,9 +29,10 @@ internal sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo>
         $"{osd.Location.GetValueOrDefault("datacenter")} {osd.Location.GetValueOrDefault("rack")}".Trim();
 
     /// <summary>PGs of a pool that have a word in their state.</summary>
-    public static long Count(PoolInfo pool, string word) =>
+    internal static long Count(PoolInfo pool, string word) =>
         pool.PgStates.Where(some => some.State.Split('+').Contains(word)).Sum(some => (long)some.Count);
 
     /// <summary>A health check that is raised and not muted.</summary>
-    public HealthCheck? Check(string code) => Status.Checks.FirstOrDefault(check => check.Code == code && !check.Muted);
+    internal HealthCheck? Check(string code) =>
+        Status.Checks.FirstOrDefault(check => check.Code == code && !check.Muted);
 }

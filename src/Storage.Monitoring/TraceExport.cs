@@ -7,7 +7,7 @@ using Storage.Client;
 namespace Storage.Monitoring;
 
 /// <summary>Sends sampled requests' spans by OTLP, if OpenTelemetry's variables say where.</summary>
-internal static class TraceExport
+public static class TraceExport
 {
     private const string EveryVariable = "STORAGE_TRACE_EVERY";
 

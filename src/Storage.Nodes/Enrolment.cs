@@ -11,7 +11,7 @@ using Storage.Security;
 namespace Storage.Nodes;
 
 /// <summary>Gives a folder an identity. The private key is created in that folder, and never leaves it.</summary>
-internal static class Enrolment
+public static class Enrolment
 {
     public const uint UsualUses = 16;
     public static readonly TimeSpan UsualValidity = TimeSpan.FromHours(24);
@@ -20,7 +20,7 @@ internal static class Enrolment
     /// <param name="identity">The folder.</param>
     /// <param name="root">The authority's certificate.</param>
     /// <param name="ask">Asks the monitors to certify a public key.</param>
-    public static async Task<CertificateReply> CertifyAsync(
+    internal static async Task<CertificateReply> CertifyAsync(
         IdentityFolder identity,
         byte[] root,
         Func<ByteString, AsyncUnaryCall<CertificateReply>> ask
@@ -38,7 +38,7 @@ internal static class Enrolment
     }
 
     /// <summary>Gives a machine a node's identity for a token.</summary>
-    public static async Task JoinAsync(
+    internal static async Task JoinAsync(
         IdentityFolder identity,
         JoinToken token,
         NodeJoinRequest request,
@@ -101,7 +101,7 @@ internal static class Enrolment
     }
 
     /// <summary>The certificate of a cluster's authority.</summary>
-    public static byte[] RootOf(ClusterFile cluster) =>
+    internal static byte[] RootOf(ClusterFile cluster) =>
         new IdentityFolder(cluster.Folder).Current?.Trust.Root
         ?? throw new OperatorException(
             $"{cluster.Folder} holds no identity; 'storage cluster secure' gives a cluster its first."
@@ -109,7 +109,7 @@ internal static class Enrolment
 
     /// <summary>The authority of a folder, made now if it has none; and a copy of it to be kept offline.</summary>
     /// <returns>The authority, and where the copy is.</returns>
-    public static (Authority Authority, string RecoveryFile) BeginAuthority(
+    internal static (Authority Authority, string RecoveryFile) BeginAuthority(
         IdentityFolder identity,
         Guid fsid,
         string? recoveryFile
@@ -133,7 +133,7 @@ internal static class Enrolment
 
     /// <summary>Gives a folder a monitor's identity without asking anybody.</summary>
     /// <returns>What the map of that epoch has to say of it.</returns>
-    public static Entity CertifyAlone(
+    internal static Entity CertifyAlone(
         IdentityFolder identity,
         Authority authority,
         string name,

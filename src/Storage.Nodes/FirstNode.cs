@@ -11,13 +11,13 @@ namespace Storage.Nodes;
 
 /// <summary><c>cluster create</c>: authority, first monitor, pools and gateways. One that was interrupted is finished
 /// by the next.</summary>
-internal sealed class FirstNode(NodeRequest request, Action<string> report)
+public sealed class FirstNode(NodeRequest request, Action<string> report)
 {
     private readonly NodeDaemons _daemons = new(request.Folder, report);
 
     /// <summary>Makes the folder of a monitor that founds a cluster, or founds it anew, and lists it as the only
     /// one.</summary>
-    public static void Found(NodeDaemons daemons, Founding founding)
+    internal static void Found(NodeDaemons daemons, Founding founding)
     {
         ClusterMap map = founding.Result;
         Cluster.MonitorInfo monitor = map.Monitors[0];

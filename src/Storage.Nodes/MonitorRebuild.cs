@@ -15,7 +15,7 @@ namespace Storage.Nodes;
 /// <param name="request">The machine that is to run it.</param>
 /// <param name="confirmed">Do without OSDs that do not answer.</param>
 /// <param name="report">Told each step.</param>
-internal sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<string> report)
+public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<string> report)
 {
     private readonly NodeDaemons _daemons = new(request.Folder, report);
     private readonly Dictionary<NodeAddress, Epoch?> _asked = [];

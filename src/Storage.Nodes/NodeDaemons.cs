@@ -12,15 +12,15 @@ namespace Storage.Nodes;
 /// <summary>The daemons of this machine, as its <c>cluster.json</c> lists them.</summary>
 /// <param name="folder">The cluster's folder.</param>
 /// <param name="report">Told each step.</param>
-internal sealed class NodeDaemons(string folder, Action<string> report)
+public sealed class NodeDaemons(string folder, Action<string> report)
 {
     private const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
     private static readonly string[] s_order = ["mon", "osd", "nbd", "s3"];
 
-    public ClusterFile Cluster => ClusterFile.Find(folder);
+    internal ClusterFile Cluster => ClusterFile.Find(folder);
 
     /// <summary>In the order in which they start.</summary>
-    public DaemonProcess[] All
+    internal DaemonProcess[] All
     {
         get
         {
@@ -35,7 +35,7 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
         }
     }
 
-    public DaemonProcess? Find(string name) => All.FirstOrDefault(process => process.Name == name);
+    internal DaemonProcess? Find(string name) => All.FirstOrDefault(process => process.Name == name);
 
     /// <summary>Keeps other commands from changing the node.</summary>
     public Task<IDisposable> HoldAsync(CancellationToken cancellation) =>
@@ -46,10 +46,11 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
         );
 
     /// <summary>Makes a daemon's folder, unless it is there.</summary>
-    public string MakeFolder(string name) => Directory.CreateDirectory(Path.Combine(folder, name), OwnerOnly).FullName;
+    internal string MakeFolder(string name) =>
+        Directory.CreateDirectory(Path.Combine(folder, name), OwnerOnly).FullName;
 
     /// <summary>Lists a daemon, in place of one of that name.</summary>
-    public DaemonProcess Enter(string name, NodeAddress address)
+    internal DaemonProcess Enter(string name, NodeAddress address)
     {
         var entry = new DaemonEntry(name, name.Split('.')[0], address.ToString());
         return new DaemonProcess(
@@ -65,7 +66,7 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
 
     /// <summary>Stops a daemon for good. Its folder goes to <c>removed</c>.</summary>
     /// <returns>Where that is now; null if it had none.</returns>
-    public async Task<string?> RetireAsync(string name, CancellationToken cancellation)
+    internal async Task<string?> RetireAsync(string name, CancellationToken cancellation)
     {
         if (Find(name) is { } process)
         {
@@ -87,7 +88,7 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
     }
 
     /// <summary>Gives a node its gateways, and all its daemons its address for their next start.</summary>
-    public void Settle(NodeFile node)
+    internal void Settle(NodeFile node)
     {
         foreach (
             (string role, int offset) in ((string, int)[])[("nbd", PortLayout.NbdOffset), ("s3", PortLayout.S3Offset)]
@@ -117,11 +118,11 @@ internal sealed class NodeDaemons(string folder, Action<string> report)
 
     /// <summary>Starts those that do not run; one that fails keeps no other from it.</summary>
     /// <exception cref="OperatorException">Some did not start.</exception>
-    public Task StartAsync(CancellationToken cancellation, params string[] roles) =>
+    internal Task StartAsync(CancellationToken cancellation, params string[] roles) =>
         StartAsync([.. All.Where(process => roles.Length == 0 || roles.Contains(process.Daemon.Role))], cancellation);
 
     /// <inheritdoc cref="StartAsync(CancellationToken, string[])"/>
-    public async Task StartAsync(DaemonProcess[] processes, CancellationToken cancellation)
+    internal async Task StartAsync(DaemonProcess[] processes, CancellationToken cancellation)
     {
         DaemonProcess[] due = [.. processes.Where(process => process.Pid is null)];
         if (due.Length > 0 && NodeFile.TryRead(folder) is { } node && ListenAddresses.IsMissing(node.Bind))

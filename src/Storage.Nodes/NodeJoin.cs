@@ -12,7 +12,7 @@ namespace Storage.Nodes;
 
 /// <summary><c>join</c>: makes a machine a node. Every step may be repeated: that finishes a join which was
 /// interrupted, and takes a node to a new address, to a monitor of its own, or to rebuilt monitors.</summary>
-internal sealed class NodeJoin(NodeRequest request, Action<string> report)
+public sealed class NodeJoin(NodeRequest request, Action<string> report)
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(60);
 

@@ -10,7 +10,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Nodes;
 
 /// <summary>A node's addresses and ports, tried before daemons depend on them.</summary>
-internal static class NodeNetwork
+public static class NodeNetwork
 {
     private static readonly int[] s_offsets =
     [
@@ -23,7 +23,7 @@ internal static class NodeNetwork
 
     /// <summary>The IP address for what an operator wrote. A DNS name is looked up once: storage must not depend on a
     /// name server that may be stored on it.</summary>
-    public static IPAddress Resolve(string text)
+    internal static IPAddress Resolve(string text)
     {
         if (IPAddress.TryParse(text, out IPAddress? ip))
         {
@@ -49,9 +49,9 @@ internal static class NodeNetwork
     }
 
     /// <summary>Whether this machine can listen on an address.</summary>
-    public static bool IsHere(IPAddress address) => IsFree(new NodeAddress(address.ToString(), 0));
+    internal static bool IsHere(IPAddress address) => IsFree(new NodeAddress(address.ToString(), 0));
 
-    public static bool IsFree(NodeAddress address)
+    internal static bool IsFree(NodeAddress address)
     {
         try
         {
@@ -65,7 +65,7 @@ internal static class NodeNetwork
     }
 
     /// <summary>This machine's address on the way to some monitors.</summary>
-    public static string Towards(IEnumerable<string> monitors) =>
+    internal static string Towards(IEnumerable<string> monitors) =>
         NodeAddress.TryParse(
             GatewayAddress.Find(new IPEndPoint(IPAddress.Any, 1), [.. monitors.Select(AddressRules.Parse)]),
             out NodeAddress own
@@ -74,7 +74,7 @@ internal static class NodeNetwork
             : throw new OperatorException($"this machine has no route to {string.Join(", ", monitors)}.");
 
     /// <exception cref="OperatorException">Something else has one of a node's ports.</exception>
-    public static void RequireFree(NodeFile node)
+    internal static void RequireFree(NodeFile node)
     {
         if (
             s_offsets
@@ -116,7 +116,7 @@ internal static class NodeNetwork
 
     /// <summary>Has a monitor call the ports of a node whose daemons do not run.</summary>
     /// <returns>One line for each that it cannot reach.</returns>
-    public static async Task<string[]> TryInwardAsync(
+    internal static async Task<string[]> TryInwardAsync(
         AdminClient admin,
         NodeFile node,
         bool hasMonitor,

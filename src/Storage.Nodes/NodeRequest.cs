@@ -8,7 +8,7 @@ using Storage.Monitor.Core;
 namespace Storage.Nodes;
 
 /// <summary>The options of a command that sets up a node; null or empty for those that were not given.</summary>
-internal sealed record NodeRequest(
+public sealed record NodeRequest(
     string Folder,
     string? Address,
     string? Bind,
@@ -24,7 +24,7 @@ internal sealed record NodeRequest(
     /// <summary>The node as it is to be: what is not said stays as it was, or has its default.</summary>
     /// <param name="usualAddress">Finds the address if none is said.</param>
     /// <exception cref="OperatorException">It cannot be so.</exception>
-    public NodeFile Plan(Func<string> usualAddress)
+    internal NodeFile Plan(Func<string> usualAddress)
     {
         NodeFile? known = NodeFile.TryRead(Folder);
         string address = NodeNetwork.Resolve(Address ?? known?.Address ?? usualAddress()).ToString();

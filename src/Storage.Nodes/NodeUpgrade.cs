@@ -9,7 +9,7 @@ namespace Storage.Nodes;
 
 /// <summary><c>upgrade next</c>: restarts this machine's daemons that run another build than this program, one at a
 /// time, each when the cluster can do without it.</summary>
-internal sealed class NodeUpgrade(
+public sealed class NodeUpgrade(
     ClusterFile cluster,
     AdminClient admin,
     TimeSpan patience,

@@ -9,7 +9,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Nodes;
 
 /// <summary>Finds out which build each daemon runs, and which node is to be upgraded next.</summary>
-internal static class UpgradeSurvey
+public static class UpgradeSurvey
 {
     /// <summary>Asks all monitors for their sessions.</summary>
     /// <returns>The status, and a line for each monitor that has not answered.</returns>

@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 /// A disk, as those see it who serve it to guests: a <see cref="Volume"/>, or layers in front of one, each of which
 /// does its own part and hands the rest on. To be used on the client's loop only.
 /// </summary>
-internal interface IVolume
+public interface IVolume
 {
     /// <summary>What the volume's header said when it was last read.</summary>
     VolumeInfo Info { get; }

@@ -3,7 +3,7 @@ using Storage.Block;
 namespace Storage.Volumes;
 
 /// <summary>Deals with the outcomes of looking a volume or group up by its name.</summary>
-internal static class LookUps
+public static class LookUps
 {
     /// <summary>Refuses if a name that was found by an identifier has since been taken from that volume.</summary>
     /// <param name="name">The name.</param>

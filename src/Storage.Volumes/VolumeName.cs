@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 
 namespace Storage.Block;
 
@@ -14,22 +15,27 @@ public sealed record VolumeName(string Pool, string Name, string? Snapshot = nul
     public const string DefaultPool = "volumes";
 
     /// <summary>Whether volumes belong into a pool: the default one, and those for block devices.</summary>
-    internal static bool MayHoldVolumes(PoolInfo pool) => pool.Name == DefaultPool || pool.Application == "block";
+    [Experimental(NoPromise.Id)]
+    public static bool MayHoldVolumes(PoolInfo pool) => pool.Name == DefaultPool || pool.Application == "block";
 
     /// <summary>The longest name of a pool, volume or snapshot, in characters.</summary>
     public const int LongestPart = 128;
 
     /// <summary>The namespace; null for a volume that is in none.</summary>
-    internal string? Namespace => Slash < 0 ? null : Name[..Slash];
+    [Experimental(NoPromise.Id)]
+    public string? Namespace => Slash < 0 ? null : Name[..Slash];
 
     /// <summary>The name within the namespace.</summary>
-    internal string ShortName => Name[(Slash + 1)..];
+    [Experimental(NoPromise.Id)]
+    public string ShortName => Name[(Slash + 1)..];
 
     /// <summary>Who is billed for it: POOL/NAMESPACE, or its pool.</summary>
-    internal string Tenant => Namespace is { } inside ? $"{Pool}/{inside}" : Pool;
+    [Experimental(NoPromise.Id)]
+    public string Tenant => Namespace is { } inside ? $"{Pool}/{inside}" : Pool;
 
     /// <summary>The labels of its metrics, the last one under a given name.</summary>
-    internal (string, string)[] Labels(string last) =>
+    [Experimental(NoPromise.Id)]
+    public (string, string)[] Labels(string last) =>
         [("pool", Pool), ("namespace", Namespace ?? ""), (last, ShortName)];
 
     // What begins with a dot is no volume's name, and has slashes of its own.
@@ -41,7 +47,8 @@ public sealed record VolumeName(string Pool, string Name, string? Snapshot = nul
 
     /// <summary>Reads a name that stands for one in the same pool and namespace, unless it says otherwise.</summary>
     /// <exception cref="VolumeException">The text is no name.</exception>
-    internal VolumeName ParseBeside(string text) =>
+    [Experimental(NoPromise.Id)]
+    public VolumeName ParseBeside(string text) =>
         Parse(text.Contains('/', StringComparison.Ordinal) ? text : $"{Pool}/{Name[..(Slash + 1)]}{text}");
 
     /// <summary>Whether the name in the pool may be that of a volume.</summary>

@@ -1,6 +1,8 @@
+using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
 using Grpc.Core;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -11,11 +13,9 @@ namespace Storage.Client;
 /// <param name="identity">The folder.</param>
 /// <param name="monitors">Gives HOST:PORT of monitors' admin APIs as files name them.</param>
 /// <param name="warning">Told why a renewal failed.</param>
-internal sealed class IdentityKeeper(
-    IdentityFolder identity,
-    Func<IEnumerable<string>> monitors,
-    Action<string>? warning
-) : IAsyncDisposable
+[Experimental(NoPromise.Id)]
+public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<string>> monitors, Action<string>? warning)
+    : IAsyncDisposable
 {
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_seldom = TimeSpan.FromSeconds(5);
@@ -89,6 +89,7 @@ internal sealed class IdentityKeeper(
             : throw new IOException("no monitor's admin address is known yet");
     }
 
+    /// <summary>Stops renewing the identity.</summary>
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync().ConfigureAwait(false);

@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Rpc.Admin;
 using Storage.Security;
 
@@ -6,7 +8,8 @@ namespace Storage.Client;
 
 /// <summary>The monitors' admin API at the addresses that the map names, which change as monitors come and go. Used on
 /// the client's loop, once there is a map.</summary>
-internal sealed class MapAdmin(IObjectClient client, IdentityFolder? identity) : IDisposable
+[Experimental(NoPromise.Id)]
+public sealed class MapAdmin(IObjectClient client, IdentityFolder? identity) : IDisposable
 {
     private readonly List<AdminClient> _clients = []; // earlier ones may still have calls under way
     private IReadOnlyList<string> _addresses = [];
@@ -59,5 +62,6 @@ internal sealed class MapAdmin(IObjectClient client, IdentityFolder? identity) :
                 }
             );
 
+    /// <summary>Closes all clients that it has given out.</summary>
     public void Dispose() => _clients.ForEach(client => client.Dispose());
 }

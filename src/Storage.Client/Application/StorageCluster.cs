@@ -1,6 +1,8 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using Grpc.Core;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
@@ -54,18 +56,24 @@ public sealed class StorageCluster : IAsyncDisposable
     public ClusterMap Map => _inner.Map!;
 
     /// <summary>The name of the program's identity; null if it has none.</summary>
-    internal string? IdentityName { get; }
+    [Experimental(NoPromise.Id)]
+    public string? IdentityName { get; }
 
-    internal StorageClusterOptions Options => _options;
+    /// <summary>The settings that it was connected with.</summary>
+    [Experimental(NoPromise.Id)]
+    public StorageClusterOptions Options => _options;
 
     /// <summary>The client's loop, for what lives on it.</summary>
-    internal LoopThread Thread => _thread;
+    [Experimental(NoPromise.Id)]
+    public LoopThread Thread => _thread;
 
     /// <summary>The monitors' admin API; used on the loop only.</summary>
-    internal AdminClient Admin => _admin.Client;
+    [Experimental(NoPromise.Id)]
+    public AdminClient Admin => _admin.Client;
 
     /// <summary>The client itself; used on the loop only.</summary>
-    internal IObjectClient Inner => _inner;
+    [Experimental(NoPromise.Id)]
+    public IObjectClient Inner => _inner;
 
     /// <summary>Connects to a cluster.</summary>
     /// <param name="cluster">The data folder of a cluster on this machine, or the path of a <c>cluster.json</c>, or
@@ -217,7 +225,8 @@ public sealed class StorageCluster : IAsyncDisposable
 
     /// <summary>What another layer keeps for this connection, made at its first use and disposed of before the
     /// connection closes.</summary>
-    internal T Part<T>(Func<StorageCluster, T> make)
+    [Experimental(NoPromise.Id)]
+    public T Part<T>(Func<StorageCluster, T> make)
         where T : IAsyncDisposable
     {
         lock (_lock)
@@ -234,7 +243,8 @@ public sealed class StorageCluster : IAsyncDisposable
 
     /// <summary>Runs a function on the loop. What monitors refuse, or do not answer, is told in the library's own
     /// terms.</summary>
-    internal async Task<T> RunAsync<T>(Func<ValueTask<T>> function)
+    [Experimental(NoPromise.Id)]
+    public async Task<T> RunAsync<T>(Func<ValueTask<T>> function)
     {
         try
         {

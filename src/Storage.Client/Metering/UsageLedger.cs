@@ -1,5 +1,7 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Text;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Wire;
 
@@ -10,13 +12,19 @@ namespace Storage.Client;
 /// <param name="Kind"><see cref="Volume"/> or <see cref="Bucket"/>.</param>
 /// <param name="Owner">A volume's POOL or POOL/NAMESPACE; a bucket's user.</param>
 /// <param name="Name">As commands take it.</param>
-internal readonly record struct UsageKey(long Hour, string Kind, string Owner, string Name)
+[Experimental(NoPromise.Id)]
+public readonly record struct UsageKey(long Hour, string Kind, string Owner, string Name)
 {
+    /// <summary>The kind of a volume's usage.</summary>
     public const string Volume = "volume";
+
+    /// <summary>The kind of a bucket's usage.</summary>
     public const string Bucket = "bucket";
 
+    /// <summary>The hour of a time, counted from 1970.</summary>
     public static long HourOf(DateTimeOffset time) => time.ToUnixTimeSeconds() / 3600;
 
+    /// <summary>When an hour begins.</summary>
     public static DateTimeOffset StartOf(long hour) => DateTimeOffset.FromUnixTimeSeconds(hour * 3600);
 }
 
@@ -28,9 +36,10 @@ internal readonly record struct UsageKey(long Hour, string Kind, string Owner, s
 /// value = version u8 (1), the six counts i64
 /// </code>
 /// </summary>
-internal sealed class UsageLedger(IObjectClient client, string writer)
+[Experimental(NoPromise.Id)]
+public sealed class UsageLedger(IObjectClient client, string writer)
 {
-    public const string ObjectName = "usage_ledger";
+    internal const string ObjectName = "usage_ledger";
 
     private const byte FormatVersion = 1;
     private const int WrittenAtOnce = 500;
@@ -69,6 +78,7 @@ internal sealed class UsageLedger(IObjectClient client, string writer)
         result.ThrowIfFailed("remove old usage");
     }
 
+    /// <summary>Adds to the sum of a key, in memory until the ledger is written.</summary>
     public void Add(long pool, UsageKey key, UsageCounts more)
     {
         // A clock that is set back must not begin a sum again that was written and forgotten.

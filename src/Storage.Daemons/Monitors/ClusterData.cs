@@ -11,7 +11,7 @@ using Storage.Services;
 namespace Storage.Daemons.Monitors;
 
 /// <summary>A monitor's view of volumes and buckets, as a client of its own cluster. Safe for concurrent use.</summary>
-internal sealed class ClusterData(IObjectClient client, ILogger log)
+public sealed class ClusterData(IObjectClient client, ILogger log)
 {
     private const int RestPerWork = 100;
     private static readonly TimeSpan s_shortestRest = TimeSpan.FromSeconds(30);
@@ -21,13 +21,13 @@ internal sealed class ClusterData(IObjectClient client, ILogger log)
 
     public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
 
-    public UsageArchive Usage => new(client, Buckets, CountAsync);
+    internal UsageArchive Usage => new(client, Buckets, CountAsync);
 
-    public Census? LastCensus { get; private set; }
+    internal Census? LastCensus { get; private set; }
 
     /// <summary>Reads in all pools what health reports of jobs and schedules. A pool that does not answer is left
     /// out: health reports its PGs.</summary>
-    public Task<OverdueWork[]> FindOverdueAsync(TimeSpan grace, CancellationToken cancellation) =>
+    internal Task<OverdueWork[]> FindOverdueAsync(TimeSpan grace, CancellationToken cancellation) =>
         Task.WhenAll(
             client.Map!.Pools.Select(async pool =>
             {
@@ -46,7 +46,7 @@ internal sealed class ClusterData(IObjectClient client, ILogger log)
 
     /// <summary>The last census, or a new one if so much time has passed that counting takes a hundredth of
     /// it.</summary>
-    public async Task<Census> CountAsync(CancellationToken cancellation)
+    internal async Task<Census> CountAsync(CancellationToken cancellation)
     {
         if (LastCensus is { } last && (DateTimeOffset.UtcNow - last.Time).Duration() < _rest)
         {

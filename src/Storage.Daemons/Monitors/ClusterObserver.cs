@@ -21,7 +21,7 @@ namespace Storage.Daemons.Monitors;
 
 /// <summary>Collects in a monitor's process what metrics and the dashboard need beside the map: a day of history, the
 /// daemons' metrics, and a client for volumes and buckets. Nothing here runs on the monitor's loop.</summary>
-internal sealed class ClusterObserver(DaemonContext context, string folder, MonitorDaemon daemon) : IAsyncDisposable
+public sealed class ClusterObserver(DaemonContext context, string folder, MonitorDaemon daemon) : IAsyncDisposable
 {
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_young = TimeSpan.FromHours(1);
@@ -37,7 +37,7 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
 
     public DaemonContext Context => context;
 
-    public string Folder => folder;
+    internal string Folder => folder;
 
     /// <summary>The monitor was started with <c>--fault-injection</c>.</summary>
     public bool TakesFaults { get; init; }
@@ -50,7 +50,7 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
 
     public ClusterHistory History { get; } = new();
 
-    public ScrapeTargets Targets { get; } = new();
+    internal ScrapeTargets Targets { get; } = new();
 
     /// <summary>How to reach the cluster from here.</summary>
     public ClusterFile Cluster =>
@@ -61,7 +61,7 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
             Monitors = [.. Map.Monitors.Select(MonitorEntry.Of)],
         };
 
-    public void Start() =>
+    internal void Start() =>
         _chores = Task.WhenAll(
             RepeatAsync("the history", s_look, LookAsync, Load),
             RepeatAsync("the history's file", TimeSpan.FromMinutes(10), _ => Task.Run(Save, CancellationToken.None)),
@@ -103,7 +103,7 @@ internal sealed class ClusterObserver(DaemonContext context, string folder, Moni
     }
 
     /// <summary>Asks all monitors who is connected to them.</summary>
-    public async Task FindTargetsAsync(CancellationToken cancellation)
+    internal async Task FindTargetsAsync(CancellationToken cancellation)
     {
         IEnumerable<SessionInfo>[] all = await Task.WhenAll(Map.Monitors.Select(AskAsync));
         Targets.Learn(all.SelectMany(some => some), Map, DateTimeOffset.UtcNow);

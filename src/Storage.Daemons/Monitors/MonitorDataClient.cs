@@ -9,7 +9,7 @@ namespace Storage.Daemons.Monitors;
 
 /// <summary>A monitor's client of its own cluster, with the services. It has its own event loop. A failure that ends
 /// this loop, such as a broken invariant, fails the calls that are under way and leaves the monitor running.</summary>
-internal sealed class MonitorDataClient : IAsyncDisposable
+public sealed class MonitorDataClient : IAsyncDisposable
 {
     private readonly ClientSession _session;
     private readonly MapAdmin _admin;
@@ -25,19 +25,19 @@ internal sealed class MonitorDataClient : IAsyncDisposable
     }
 
     /// <summary>The client for any thread.</summary>
-    public IObjectClient Objects => _session.Client;
+    internal IObjectClient Objects => _session.Client;
 
     /// <summary>The admin API of all monitors, once the client has a map.</summary>
     public AdminClient Admin => _admin.Client;
 
     /// <summary>The census, and the records of usage.</summary>
-    public ClusterData Data { get; }
+    internal ClusterData Data { get; }
 
     /// <summary>Whether the loop has failed, so that another client is needed.</summary>
-    public bool HasFailed => _ended.IsCompleted;
+    internal bool HasFailed => _ended.IsCompleted;
 
     /// <summary>Starts the client, which looks for a monitor in the background.</summary>
-    public static async Task<MonitorDataClient> OpenAsync(DaemonContext context, ClusterFile cluster)
+    internal static async Task<MonitorDataClient> OpenAsync(DaemonContext context, ClusterFile cluster)
     {
         var ended = new TaskCompletionSource();
         ClientSession session = await ClientSession.OpenInsideAsync(context, cluster, failure =>

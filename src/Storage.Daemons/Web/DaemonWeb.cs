@@ -17,7 +17,7 @@ namespace Storage.Daemons.Web;
 /// <c>cluster r</c>.</summary>
 /// <param name="context">The daemon.</param>
 /// <param name="map">Its newest map; asked on any thread.</param>
-internal sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IAsyncDisposable
+public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IAsyncDisposable
 {
     private const int MostConnections = 256;
 
@@ -51,10 +51,10 @@ internal sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : 
 
     /// <summary>TLS with the daemon's identity, and with the operator's certificate for callers who ask by name.
     /// </summary>
-    public static AdminTls TlsOf(DaemonHome home) =>
+    internal static AdminTls TlsOf(DaemonHome home) =>
         new(home.Identity, home.Certificate is { } pem ? new ServerCertificate(pem, pem) : null);
 
-    public DaemonWeb Start()
+    internal DaemonWeb Start()
     {
         if (context.Web is { } port)
         {

@@ -16,7 +16,7 @@ namespace Storage.Faults.Running;
 /// Runs a scenario: clients at work on a volume and a bucket of their own, faults as the scenario says, everything
 /// healed, all data read back, the clients' history checked.
 /// </summary>
-internal sealed class FaultRun(
+public sealed class FaultRun(
     ClusterFile cluster,
     AdminClient admin,
     Scenario scenario,

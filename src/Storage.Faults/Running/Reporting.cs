@@ -4,11 +4,14 @@ using Storage.Simulation.Histories.Recorded;
 namespace Storage.Faults.Running;
 
 /// <summary>Makes a report's parts out of a history.</summary>
-internal static class Reporting
+public static class Reporting
 {
     private const int TimelineLines = 40;
 
-    public static IReadOnlyList<FaultLine> FaultLines(IEnumerable<RecordedFault> faults, IReadOnlyList<Stall> stalls) =>
+    internal static IReadOnlyList<FaultLine> FaultLines(
+        IEnumerable<RecordedFault> faults,
+        IReadOnlyList<Stall> stalls
+    ) =>
         [
             .. faults
                 .OrderBy(fault => fault.StartedUs)
@@ -25,7 +28,7 @@ internal static class Reporting
                 }),
         ];
 
-    public static IReadOnlyList<ClientLine> ClientLines(IReadOnlyList<RecordedOperation> operations) =>
+    internal static IReadOnlyList<ClientLine> ClientLines(IReadOnlyList<RecordedOperation> operations) =>
         [
             .. operations
                 .Where(operation => operation.Client != "final")
@@ -45,7 +48,7 @@ internal static class Reporting
                 )),
         ];
 
-    public static IReadOnlyDictionary<string, int> Errors(IEnumerable<RecordedOperation> operations) =>
+    internal static IReadOnlyDictionary<string, int> Errors(IEnumerable<RecordedOperation> operations) =>
         operations
             .Where(operation => operation is { Result: RecordedResult.Failed, Client: not "final" })
             .GroupBy(
@@ -57,7 +60,7 @@ internal static class Reporting
             .Take(8)
             .ToDictionary(group => group.Key, group => group.Count(), StringComparer.Ordinal);
 
-    public static StallLine? StallLineOf(Stall? stall) =>
+    internal static StallLine? StallLineOf(Stall? stall) =>
         stall is null ? null : new StallLine(Milliseconds(stall), stall.StartedUs / 1000, stall.Client);
 
     /// <summary>What happened to a register, operations and faults in one order; the last part of it, where the

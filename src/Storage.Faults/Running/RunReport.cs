@@ -4,7 +4,7 @@ using Storage.Faults.Scenarios;
 namespace Storage.Faults.Running;
 
 /// <summary>What became of a run, as <c>--json</c> prints it.</summary>
-internal sealed record RunReport
+public sealed record RunReport
 {
     public required string Scenario { get; init; }
 
@@ -59,9 +59,9 @@ internal sealed record RunReport
 }
 
 /// <summary>A fault and the longest waits while it lasted or right after it.</summary>
-internal sealed record FaultLine(string What, long AtMs, long ForMs, long LongestReadMs, long LongestWriteMs);
+public sealed record FaultLine(string What, long AtMs, long ForMs, long LongestReadMs, long LongestWriteMs);
 
-internal sealed record ClientLine(
+public sealed record ClientLine(
     string Gateway,
     int Operations,
     int Reads,
@@ -71,12 +71,12 @@ internal sealed record ClientLine(
     int Unknown
 );
 
-internal sealed record StallLine(long Ms, long AtMs, string Client);
+public sealed record StallLine(long Ms, long AtMs, string Client);
 
 /// <summary>A block or key whose answers cannot be explained, with the operations on it around what
 /// contradicts.</summary>
-internal sealed record ViolationLine(string Register, string Explanation, IReadOnlyList<string> Timeline);
+public sealed record ViolationLine(string Register, string Explanation, IReadOnlyList<string> Timeline);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower, WriteIndented = true)]
 [JsonSerializable(typeof(RunReport))]
-internal sealed partial class RunReportJson : JsonSerializerContext;
+public sealed partial class RunReportJson : JsonSerializerContext;

@@ -3,13 +3,13 @@ using Storage.Coding;
 namespace Storage.Faults.Scenarios;
 
 /// <summary>A range of time to choose from.</summary>
-internal readonly record struct TimeRange(TimeSpan Least, TimeSpan Most)
+public readonly record struct TimeRange(TimeSpan Least, TimeSpan Most)
 {
-    public TimeSpan Draw(Random random) => Least + (Most - Least) * random.NextDouble();
+    internal TimeSpan Draw(Random random) => Least + (Most - Least) * random.NextDouble();
 }
 
 /// <summary>What to do to whom when a step comes up; whom is decided then.</summary>
-internal sealed record FaultTemplate
+public sealed record FaultTemplate
 {
     public required FaultKind Kind { get; init; }
 
@@ -29,10 +29,10 @@ internal sealed record FaultTemplate
 }
 
 /// <summary>When to inject one of some faults.</summary>
-internal sealed record ScenarioStep(TimeSpan At, TimeSpan? Every, IReadOnlyList<FaultTemplate> Among);
+public sealed record ScenarioStep(TimeSpan At, TimeSpan? Every, IReadOnlyList<FaultTemplate> Among);
 
 /// <summary>A scenario that was read and checked.</summary>
-internal sealed record Scenario
+public sealed record Scenario
 {
     private static readonly TimeSpan s_longest = TimeSpan.FromHours(1);
 
@@ -70,7 +70,7 @@ internal sealed record Scenario
 
     /// <summary>Checks what a file says.</summary>
     /// <exception cref="OperatorException">It makes no sense; the message says what.</exception>
-    public static Scenario From(string name, string path, ScenarioFile file)
+    internal static Scenario From(string name, string path, ScenarioFile file)
     {
         if (file.Version != ScenarioFile.FormatVersion)
         {

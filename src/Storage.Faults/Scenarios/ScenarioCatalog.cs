@@ -5,7 +5,7 @@ namespace Storage.Faults.Scenarios;
 
 /// <summary>Where scenarios are: in cluster/faults of the source tree, else beside the program; or any file by its
 /// path.</summary>
-internal static class ScenarioCatalog
+public static class ScenarioCatalog
 {
     /// <summary>Set by cluster/storage.</summary>
     private const string EnvironmentVariable = "STORAGE_FAULTS";

@@ -32,7 +32,7 @@ internal sealed record ScenarioFile
 }
 
 /// <summary>What clients do meanwhile.</summary>
-internal sealed record WorkloadFile
+public sealed record WorkloadFile
 {
     /// <summary>Connections to the NBD gateway; 0 for none.</summary>
     public int NbdConnections { get; set; } = 3;

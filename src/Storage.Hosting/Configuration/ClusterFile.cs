@@ -14,7 +14,7 @@ namespace Storage.Hosting.Configuration;
 /// <param name="Name">Its name, as in <c>a</c>.</param>
 /// <param name="Address">HOST:PORT for messages.</param>
 /// <param name="AdminAddress">HOST:PORT of the admin API.</param>
-internal sealed record MonitorEntry(ulong Id, string Name, string Address, string AdminAddress)
+public sealed record MonitorEntry(ulong Id, string Name, string Address, string AdminAddress)
 {
     public static MonitorEntry Of(Cluster.MonitorInfo monitor) =>
         new(monitor.Id, monitor.Name, monitor.Address.ToString(), monitor.AdminAddress.ToString());
@@ -27,7 +27,7 @@ internal sealed record MonitorEntry(ulong Id, string Name, string Address, strin
 /// <param name="Name">As in <c>osd.0</c>; also its folder, log and pid file within the cluster's data folder.</param>
 /// <param name="Role"><c>mon</c>, <c>osd</c>, <c>nbd</c> or <c>s3</c>.</param>
 /// <param name="Address">HOST:PORT where it serves its users.</param>
-internal sealed record DaemonEntry(string Name, string Role, string Address)
+public sealed record DaemonEntry(string Name, string Role, string Address)
 {
     /// <summary>The rehearsal's host that it runs on; null for this machine.</summary>
     [JsonIgnore]
@@ -41,9 +41,9 @@ internal sealed record DaemonEntry(string Name, string Role, string Address)
 /// <summary>
 /// <c>cluster.json</c>: how to reach a cluster, and what runs of it on this machine. Holds no secret.
 /// </summary>
-internal sealed record ClusterFile
+public sealed record ClusterFile
 {
-    public const string FileName = "cluster.json";
+    internal const string FileName = "cluster.json";
     public const string EnvironmentVariable = "STORAGE_CLUSTER";
     private const int FormatVersion = 1;
 
@@ -81,7 +81,7 @@ internal sealed record ClusterFile
 
     /// <summary>Reads the identity beside it, and renews its certificate if that is due.</summary>
     /// <returns>Null if there is none.</returns>
-    public IdentityFolder? OpenIdentity()
+    internal IdentityFolder? OpenIdentity()
     {
         if (!HasIdentity)
         {

@@ -5,7 +5,7 @@ namespace Storage.Hosting.Configuration;
 
 /// <summary><c>daemon.json</c> in an OSD's or a gateway's data folder: who it is and where its cluster is. Written by
 /// mkfs.</summary>
-internal sealed record DaemonFile
+public sealed record DaemonFile
 {
     public const string FileName = "daemon.json";
     private const int FormatVersion = 1;
@@ -59,7 +59,7 @@ internal sealed record DaemonFile
 /// <param name="User">The user's id.</param>
 /// <param name="AccessKey">Access key id.</param>
 /// <param name="SecretKey">Secret access key.</param>
-internal sealed record S3Credentials(string User, string AccessKey, string SecretKey)
+public sealed record S3Credentials(string User, string AccessKey, string SecretKey)
 {
     public const string FileName = "s3-credentials.json";
 

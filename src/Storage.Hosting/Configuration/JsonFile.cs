@@ -7,7 +7,7 @@ using Storage.Reactor.Files;
 namespace Storage.Hosting.Configuration;
 
 /// <summary>Small configuration files, replaced whole.</summary>
-internal static class JsonFile
+public static class JsonFile
 {
     public static T? TryRead<T>(string path, JsonTypeInfo<T> type)
         where T : class

@@ -12,7 +12,7 @@ namespace Storage.Hosting.Configuration;
 /// <param name="Location">CRUSH buckets above its host, by type.</param>
 /// <param name="HasJoined">Whether the command that made it got to its end.</param>
 /// <param name="Version">Of this file.</param>
-internal sealed record NodeFile(
+public sealed record NodeFile(
     string Name,
     string Address,
     string Bind,
@@ -27,7 +27,7 @@ internal sealed record NodeFile(
     public const string DefaultFolder = "/var/lib/storage";
 
     /// <summary>Where an operator's own files are; on a machine that is no node also its identity.</summary>
-    public const string SettingsFolder = "/etc/storage";
+    internal const string SettingsFolder = "/etc/storage";
 
     private const string FileName = "node.json";
     private const int FormatVersion = 1;

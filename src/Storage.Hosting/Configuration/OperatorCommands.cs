@@ -2,7 +2,7 @@ namespace Storage.Hosting.Configuration;
 
 /// <summary>What an operator types, for messages that name a command: the scripts of the source tree if one of them
 /// started this program, else the installed command.</summary>
-internal static class OperatorCommands
+public static class OperatorCommands
 {
     // Set by cluster/common.
     private static readonly bool s_isScript = Environment.GetEnvironmentVariable("STORAGE_SCRIPTS") == "1";

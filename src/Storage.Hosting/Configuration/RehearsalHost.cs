@@ -5,7 +5,7 @@ namespace Storage.Hosting.Configuration;
 /// <summary>A host of <c>cluster/up --hosts</c> as it looks from outside its namespaces.</summary>
 /// <param name="Folder">Holds its disks, <c>state</c> (its <see cref="NodeFile.DefaultFolder"/>) and <c>enter</c>,
 /// which runs a command in it.</param>
-internal sealed record RehearsalHost(string Folder)
+public sealed record RehearsalHost(string Folder)
 {
     public string Name => Path.GetFileName(Folder);
 

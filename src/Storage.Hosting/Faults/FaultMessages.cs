@@ -4,9 +4,9 @@ using System.Text.Json.Serialization;
 namespace Storage.Hosting.Faults;
 
 /// <summary>What a daemon is asked over its fault socket: one line of JSON, answered by one.</summary>
-internal sealed record FaultCommand
+public sealed record FaultCommand
 {
-    public const int FormatVersion = 1;
+    internal const int FormatVersion = 1;
 
     public int Version { get; init; } = FormatVersion;
 
@@ -44,7 +44,7 @@ internal sealed record FaultCommand
 }
 
 /// <summary>What a daemon may be asked.</summary>
-internal enum FaultAction
+public enum FaultAction
 {
     Status,
     Heal,
@@ -56,7 +56,7 @@ internal enum FaultAction
 }
 
 /// <summary>A daemon's answer.</summary>
-internal sealed record FaultReply
+public sealed record FaultReply
 {
     public int Version { get; init; } = FaultCommand.FormatVersion;
 
@@ -74,7 +74,7 @@ internal sealed record FaultReply
 /// <param name="Name">Its name.</param>
 /// <param name="What">For people.</param>
 /// <param name="RemainingMs">Until it ends by itself.</param>
-internal sealed record FaultInForce(string Name, string What, long RemainingMs);
+public sealed record FaultInForce(string Name, string What, long RemainingMs);
 
 [JsonSourceGenerationOptions(
     PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower,
@@ -84,4 +84,4 @@ internal sealed record FaultInForce(string Name, string What, long RemainingMs);
 )]
 [JsonSerializable(typeof(FaultCommand))]
 [JsonSerializable(typeof(FaultReply))]
-internal sealed partial class FaultMessagesJson : JsonSerializerContext;
+public sealed partial class FaultMessagesJson : JsonSerializerContext;

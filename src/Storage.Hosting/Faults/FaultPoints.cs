@@ -12,12 +12,12 @@ namespace Storage.Hosting.Faults;
 /// Where faults get into a daemon: its messenger, its block device and its store's space. On the daemon's loop. Every
 /// fault ends by itself; of those that share a place (a delay, an error) the latest counts.
 /// </summary>
-internal sealed class FaultPoints(IEventLoop loop)
+public sealed class FaultPoints(IEventLoop loop)
 {
     private static readonly TimeSpan s_longest = TimeSpan.FromHours(1);
     private readonly List<Fault> _disk = [];
 
-    public MessageFilter Filter { get; } = new(loop);
+    internal MessageFilter Filter { get; } = new(loop);
 
     /// <summary>An OSD's disk; null in other daemons.</summary>
     public FaultyBlockDevice? Device { get; set; }
@@ -27,7 +27,7 @@ internal sealed class FaultPoints(IEventLoop loop)
 
     /// <summary>Carries a command out.</summary>
     /// <exception cref="OperatorException">It makes no sense here.</exception>
-    public FaultReply Run(FaultCommand command)
+    internal FaultReply Run(FaultCommand command)
     {
         if (command.Version != FaultCommand.FormatVersion)
         {

@@ -9,7 +9,7 @@ namespace Storage.Hosting.Faults;
 
 /// <summary>The Unix socket in a daemon's data folder over which faults are injected. Only the folder's owner may open
 /// it, and it exists only if the daemon was started with --fault-injection.</summary>
-internal sealed class FaultSocket : IAsyncDisposable
+public sealed class FaultSocket : IAsyncDisposable
 {
     public const string FileName = "fault.sock";
 

@@ -5,7 +5,7 @@ using Storage.Hosting.Configuration;
 namespace Storage.Hosting.Folders;
 
 /// <summary>Creates the data folder of an NBD or S3 gateway, which holds only its configuration.</summary>
-internal static class GatewayFolder
+public static class GatewayFolder
 {
     public static void Format(
         string folder,

@@ -5,7 +5,7 @@ using Storage.Monitor;
 namespace Storage.Hosting.Folders;
 
 /// <summary>Creates a monitor's data folder.</summary>
-internal static class MonitorFolder
+public static class MonitorFolder
 {
     /// <summary>Makes a monitor's data folder.</summary>
     public static void Format(

@@ -13,7 +13,7 @@ using Storage.Reactor;
 namespace Storage.Hosting.Folders;
 
 /// <summary>Creates an OSD's data folder, and opens the store in it.</summary>
-internal static class OsdFolder
+public static class OsdFolder
 {
     /// <summary>Size of a block file where none is given.</summary>
     public const long DefaultSize = 8L << 30;

@@ -4,10 +4,10 @@ namespace Storage.Machine.Disks;
 
 /// <summary>The ext4 file system in an OSD's database partition. It is mounted below <c>/run</c>, so that it needs
 /// nothing of the system disk, and emptying a node's folder cannot harm it. For root only.</summary>
-internal static class DatabaseVolume
+public static class DatabaseVolume
 {
     /// <summary>The folder of all mounts.</summary>
-    public const string Root = "/run/storage-disks";
+    internal const string Root = "/run/storage-disks";
 
     /// <summary>Where an OSD's file system is mounted.</summary>
     public static string FolderOf(Guid store) => $"{Root}/{store}";

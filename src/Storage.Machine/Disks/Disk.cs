@@ -9,12 +9,12 @@ namespace Storage.Machine.Disks;
 /// <param name="Number">Its number in the table.</param>
 /// <param name="Start">Its first byte; null for one that the device mapper has made, as of a multipath device.</param>
 /// <param name="Device">Its device, which may have no file.</param>
-internal sealed record KernelPartition(int Number, long? Start, Disk Device);
+public sealed record KernelPartition(int Number, long? Start, Disk Device);
 
 /// <summary>A block device of this machine, as the kernel describes it.</summary>
 /// <param name="Path">Its file.</param>
 /// <param name="Number">MAJOR:MINOR.</param>
-internal sealed record Disk(string Path, string Number)
+public sealed record Disk(string Path, string Number)
 {
     // Memory, removable media, and volumes of a cluster such as this one: a read of those may wait for ever.
     private static readonly string[] s_never = ["ram", "zram", "sr", "fd", "nbd", "rbd", "ublk"];
@@ -93,7 +93,7 @@ internal sealed record Disk(string Path, string Number)
         ];
 
     /// <summary>The kernel's loop devices, which may have no files.</summary>
-    public static IEnumerable<Disk> Loops() => Listed("/sys/block").Where(disk => disk.IsOneOf(["loop"]));
+    internal static IEnumerable<Disk> Loops() => Listed("/sys/block").Where(disk => disk.IsOneOf(["loop"]));
 
     /// <summary>The device that a path leads to; null if it leads to none.</summary>
     public static Disk? At(string path) =>

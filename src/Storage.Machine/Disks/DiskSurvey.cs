@@ -7,7 +7,7 @@ namespace Storage.Machine.Disks;
 /// <param name="Disk">The disk.</param>
 /// <param name="Finding">What its first and last bytes show.</param>
 /// <param name="Table">Its table, if an OSD has a partition in it.</param>
-internal sealed record SurveyedDisk(Disk Disk, DiskFinding Finding, PartitionTable? Table)
+public sealed record SurveyedDisk(Disk Disk, DiskFinding Finding, PartitionTable? Table)
 {
     /// <summary>It did not answer, or sfdisk is missing. So it may hold an OSD, and must not be written.</summary>
     public bool IsUnread { get; init; }
@@ -22,20 +22,20 @@ internal sealed record SurveyedDisk(Disk Disk, DiskFinding Finding, PartitionTab
 /// <summary>Where one part of an OSD lies.</summary>
 /// <param name="On">The disk.</param>
 /// <param name="Partition">Null for data that takes the whole disk, as up to release 1.3.</param>
-internal sealed record OsdPart(SurveyedDisk On, Partition? Partition)
+public sealed record OsdPart(SurveyedDisk On, Partition? Partition)
 {
     public Disk Disk => On.Disk;
 
     /// <summary>The MAJOR:MINOR of its device, which is made now if there is none.</summary>
-    public string Open() => Partition is null ? Disk.Number : PartitionDevices.Open(Disk, Partition);
+    internal string Open() => Partition is null ? Disk.Number : PartitionDevices.Open(Disk, Partition);
 }
 
 /// <summary>The parts of an OSD that this machine has; null for each that it has not.</summary>
-internal sealed record OsdParts(OsdPart? Data, OsdPart? Database, OsdPart? Journal);
+public sealed record OsdParts(OsdPart? Data, OsdPart? Database, OsdPart? Journal);
 
 /// <summary>What the disks of this machine hold, at one moment. Devices are found by their content, never by their
 /// names.</summary>
-internal sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
+public sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(15);
 

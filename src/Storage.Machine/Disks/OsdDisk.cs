@@ -17,7 +17,7 @@ namespace Storage.Machine.Disks;
 /// These links never change, so an OSD starts also when the system disk is full. In the layout of release 1.3,
 /// <c>db</c> is a folder and <c>block</c> leads to a whole disk.
 /// </summary>
-internal static class OsdDisk
+public static class OsdDisk
 {
     /// <summary>Marks a database in the node's folder while its copy is put in force. The OSD must not start with it
     /// then, or the copy would be outdated.</summary>

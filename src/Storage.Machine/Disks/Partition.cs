@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Storage.Machine.Disks;
 
 /// <summary>What a partition holds of an OSD.</summary>
-internal enum PartRole
+public enum PartRole
 {
     /// <summary>The store's <c>block</c>.</summary>
     Data,
@@ -23,7 +23,7 @@ internal enum PartRole
 /// <param name="Type">The type's id.</param>
 /// <param name="Id">Its own id.</param>
 /// <param name="Name">At most 36 characters.</param>
-internal sealed record Partition(int Number, long Start, long Bytes, Guid Type, Guid Id, string Name)
+public sealed record Partition(int Number, long Start, long Bytes, Guid Type, Guid Id, string Name)
 {
     /// <summary>The generation of a copy that is not complete yet.</summary>
     public const int Unfinished = 0;

@@ -7,16 +7,17 @@ namespace Storage.Machine.Disks;
 
 /// <summary>Makes the kernel's block devices of partitions, with or without udev. The kernel knows no partitions within
 /// a partition or a logical volume; there a loop device stands in for each. For root only.</summary>
-internal static class PartitionDevices
+public static class PartitionDevices
 {
     /// <summary>Where the files of devices are made. Those of udev may be missing, and belong to root.</summary>
-    public const string Folder = "/dev/storage";
+    internal const string Folder = "/dev/storage";
 
     private const string LoopFolder = Folder + "/loops";
     private const int LoopAttempts = 5;
 
     /// <summary>Whether a device is a loop device that stands in for a partition.</summary>
-    public static bool IsStandIn(Disk disk) => disk.BackingFile?.Contains(LoopFolder, StringComparison.Ordinal) == true;
+    internal static bool IsStandIn(Disk disk) =>
+        disk.BackingFile?.Contains(LoopFolder, StringComparison.Ordinal) == true;
 
     /// <summary>The device of a partition, made now if there is none.</summary>
     /// <returns>Its MAJOR:MINOR.</returns>
@@ -70,7 +71,7 @@ internal static class PartitionDevices
 
     /// <summary>Ends the loop device of a partition, if it has one. It would keep the disk open.</summary>
     /// <exception cref="OperatorException">It is in use.</exception>
-    public static void CloseLoop(Disk disk, Partition partition)
+    internal static void CloseLoop(Disk disk, Partition partition)
     {
         if (FindLoop(disk, partition) is { } loop)
         {
@@ -96,7 +97,7 @@ internal static class PartitionDevices
     }
 
     /// <summary>Makes a folder, and those above it, that daemons can enter whatever root's umask is.</summary>
-    public static void MakeOpenFolder(string folder)
+    internal static void MakeOpenFolder(string folder)
     {
         if (!Directory.Exists(folder))
         {

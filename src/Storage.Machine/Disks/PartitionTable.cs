@@ -10,7 +10,7 @@ namespace Storage.Machine.Disks;
 /// <param name="Id">The table's id, which tells one device from another.</param>
 /// <param name="DiskBytes">The size of the disk.</param>
 /// <param name="Partitions">Its entries.</param>
-internal sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Partition> Partitions)
+public sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Partition> Partitions)
 {
     /// <summary>Partitions begin and end at multiples of this. As much stays free at each end of the disk.</summary>
     public const long Grain = 1 << 20;
@@ -31,7 +31,7 @@ internal sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Par
     /// <summary>Reads the table of a device or a file.</summary>
     /// <returns>Null if it has another kind of table.</returns>
     /// <exception cref="OperatorException">It has none, or sfdisk is missing.</exception>
-    public static PartitionTable? Read(string path, long diskBytes)
+    internal static PartitionTable? Read(string path, long diskBytes)
     {
         string printed = SystemTool.Run("sfdisk", "--json", path);
         try
@@ -91,7 +91,7 @@ internal sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Par
     /// <summary>Writes it in place of the table that is there. The kernel is not told.</summary>
     /// <param name="path">A device or a file.</param>
     /// <param name="sectorBytes">Its logical sector size.</param>
-    public void Write(string path, int sectorBytes)
+    internal void Write(string path, int sectorBytes)
     {
         var script = new StringBuilder($"label: gpt\nlabel-id: {Id}\n");
 

@@ -6,7 +6,7 @@ namespace Storage.Machine.Smart;
 
 /// <summary>Finds the whole disks that a block device is made of, through partitions, loop devices, LVM, dm-crypt and
 /// RAID.</summary>
-internal static class PhysicalDisks
+public static class PhysicalDisks
 {
     private const int DeepestStack = 8;
 
@@ -25,7 +25,7 @@ internal static class PhysicalDisks
     /// <param name="entry">The device's folder in sysfs, or a link to it.</param>
     /// <param name="entryOf">Finds that folder for a device file; null for any other file.</param>
     /// <param name="depth">Devices that lie above it.</param>
-    public static IEnumerable<string> Under(string entry, Func<string, string?> entryOf, int depth = 0)
+    internal static IEnumerable<string> Under(string entry, Func<string, string?> entryOf, int depth = 0)
     {
         if (depth > DeepestStack || !Directory.Exists(entry))
         {

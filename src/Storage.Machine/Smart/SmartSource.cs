@@ -9,7 +9,7 @@ namespace Storage.Machine.Smart;
 /// </summary>
 /// <param name="Tool">Asks a disk.</param>
 /// <param name="Folder">Has a document for each disk, by the kernel's name.</param>
-internal sealed record SmartSource(Smartctl Tool, string Folder)
+public sealed record SmartSource(Smartctl Tool, string Folder)
 {
     // Six turns of the timer. By then another disk may have got the name.
     private static readonly TimeSpan s_oldest = TimeSpan.FromHours(1);
@@ -44,7 +44,7 @@ internal sealed record SmartSource(Smartctl Tool, string Folder)
     }
 
     /// <summary>Reads what <see cref="AskAsync"/> has saved of a disk. Blocking.</summary>
-    public DiskHealth ReadSaved(string name)
+    internal DiskHealth ReadSaved(string name)
     {
         const string Advice = "install smartmontools, and see that storage-smart.timer runs 'storage node smart'";
         try

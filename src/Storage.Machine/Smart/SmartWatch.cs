@@ -3,7 +3,7 @@ using Storage.Messaging;
 namespace Storage.Machine.Smart;
 
 /// <summary>Keeps the SMART verdicts of an OSD's disks current, away from the OSD's loop.</summary>
-internal sealed class SmartWatch : IAsyncDisposable
+public sealed class SmartWatch : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _running;

@@ -6,10 +6,10 @@ namespace Storage.Machine.Smart;
 /// <summary>Runs smartctl of smartmontools, which needs root.</summary>
 /// <param name="Program">Its name or path.</param>
 /// <param name="TimeLimit">For one disk. A dying disk is the one that does not answer.</param>
-internal sealed record Smartctl(string Program, TimeSpan TimeLimit)
+public sealed record Smartctl(string Program, TimeSpan TimeLimit)
 {
     /// <summary>Bytes of a document; real ones have some 20 000.</summary>
-    public const int LargestDocument = 1 << 20;
+    internal const int LargestDocument = 1 << 20;
 
     /// <summary>The program that is installed.</summary>
     public static Smartctl Installed { get; } = new("smartctl", TimeSpan.FromSeconds(30));
@@ -18,7 +18,7 @@ internal sealed record Smartctl(string Program, TimeSpan TimeLimit)
     /// does.</summary>
     /// <returns>The JSON document.</returns>
     /// <exception cref="IOException">The program is missing, takes too long, or prints too much.</exception>
-    public async Task<byte[]> ReadAsync(string device, CancellationToken cancellation)
+    internal async Task<byte[]> ReadAsync(string device, CancellationToken cancellation)
     {
         using Process process = Start(device);
         using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);

@@ -16,7 +16,7 @@ namespace Storage.Mirror;
 [JsonSerializable(typeof(Invitation))]
 [JsonSerializable(typeof(ChangesRequest))]
 [JsonSerializable(typeof(TurnRecord))]
-internal sealed partial class MirrorJson : JsonSerializerContext
+public sealed partial class MirrorJson : JsonSerializerContext
 {
     private const byte FormatVersion = 1;
 

@@ -8,8 +8,9 @@ namespace Storage.Mirror;
 /// <param name="Root">Its authority's certificate; empty if it speaks plain text.</param>
 /// <param name="Addresses">HOST:PORT of its monitors' web servers.</param>
 /// <param name="AreFixed">The operator has named them, so they do not follow its monitors.</param>
-internal sealed record SiteContact(Guid Fsid, string Name, byte[] Root, string[] Addresses, bool AreFixed)
+public sealed record SiteContact(Guid Fsid, string Name, byte[] Root, string[] Addresses, bool AreFixed)
 {
+    /// <summary>Whether these are 1 to 16 addresses of the form HOST:PORT.</summary>
     public static bool AreAddresses(string[] texts) =>
         texts.Length is > 0 and <= 16
         && Array.TrueForAll(texts, text =>
@@ -24,26 +25,26 @@ internal sealed record SiteContact(Guid Fsid, string Name, byte[] Root, string[]
 /// <param name="Sends">It may read the moments of mirrors that name it.</param>
 /// <param name="Receives">This cluster keeps copies of its mirrors.</param>
 /// <param name="Limit">Bytes a second that this cluster takes from it; 0 for no limit.</param>
-internal sealed record MirrorPeer(SiteContact Site, string Secret, bool Sends, bool Receives, long Limit = 0);
+public sealed record MirrorPeer(SiteContact Site, string Secret, bool Sends, bool Receives, long Limit = 0);
 
 /// <summary>What a token allows, until when; and the secret of the one peer who has used it.</summary>
-internal sealed record Invitation(bool Sends, bool Receives, DateTimeOffset Ends, string? UsedWith = null);
+public sealed record Invitation(bool Sends, bool Receives, DateTimeOffset Ends, string? UsedWith = null);
 
 /// <summary>What a site tells its peer.</summary>
-internal sealed record SiteState(DateTimeOffset Now, MirrorRecord[] Mirrors, string[] Addresses)
+public sealed record SiteState(DateTimeOffset Now, MirrorRecord[] Mirrors, string[] Addresses)
 {
     private ILookup<(uint, string), MirrorRecord>? _byName;
 
-    public MirrorRecord? Find(MirrorRecord own) =>
+    internal MirrorRecord? Find(MirrorRecord own) =>
         (_byName ??= Mirrors.ToLookup(one => (one.Id, one.Name)))[(own.Id, own.Name)].FirstOrDefault();
 }
 
 /// <summary>Asks for what a volume has at a moment from an offset on: all data, or what changed since
 /// another.</summary>
-internal sealed record ChangesRequest(string Mirror, string Volume, string Moment, string? Since, long Start);
+public sealed record ChangesRequest(string Mirror, string Volume, string Moment, string? Since, long Start);
 
 /// <summary>The way to a peer. Failures are <see cref="IOException"/>s.</summary>
-internal interface IPeerLink
+public interface IPeerLink
 {
     /// <summary>About one mirror, or with an empty name about all.</summary>
     Task<SiteState> AskAsync(string mirror, CancellationToken cancellation);

@@ -5,21 +5,30 @@ using Storage.Volumes;
 namespace Storage.Mirror;
 
 /// <summary>What a site is to a mirror. Who finds one of the passing roles ends that change.</summary>
-internal enum MirrorRole
+public enum MirrorRole
 {
+    /// <summary>Receives the other site's changes.</summary>
     Secondary,
+
+    /// <summary>Guests write here.</summary>
     Primary,
 
     /// <summary>Asks the peer whether it may be promoted. Of two who ask at once, at least one sees the
     /// other.</summary>
     Asking,
+
+    /// <summary>On its way from secondary to primary.</summary>
     Promoting,
+
+    /// <summary>On its way from primary to secondary.</summary>
     Demoting,
+
+    /// <summary>The mirror is being disabled.</summary>
     Ending,
 }
 
 /// <summary>A volume as a moment shows it.</summary>
-internal sealed record MomentPart(string Volume, long Size, int ObjectOrder, long DataOffset);
+public sealed record MomentPart(string Volume, long Size, int ObjectOrder, long DataOffset);
 
 /// <summary>One instant of a mirror's volumes. Snapshots of its name hold the same bytes at both sites.</summary>
 /// <param name="Name">Never used again.</param>
@@ -27,19 +36,19 @@ internal sealed record MomentPart(string Volume, long Size, int ObjectOrder, lon
 /// <param name="Site">The cluster that took it.</param>
 /// <param name="Bytes">That changed since the moment before.</param>
 /// <param name="Parts">Its volumes.</param>
-internal sealed record Moment(string Name, DateTimeOffset Taken, Guid Site, long Bytes, MomentPart[] Parts)
+public sealed record Moment(string Name, DateTimeOffset Taken, Guid Site, long Bytes, MomentPart[] Parts)
 {
-    public bool Has(string volume) => Array.Exists(Parts, part => part.Volume == volume);
+    internal bool Has(string volume) => Array.Exists(Parts, part => part.Volume == volume);
 }
 
 /// <summary>How far a moment has arrived: all before that part and offset is durable.</summary>
-internal sealed record Transfer(Moment Target, int Part = 0, long Offset = 0, long Bytes = 0);
+public sealed record Transfer(Moment Target, int Part = 0, long Offset = 0, long Bytes = 0);
 
 /// <summary>The last whole transfer: bytes that had changed, bytes on the link, and seconds of work.</summary>
-internal sealed record TransferCost(long Bytes, long SentBytes, double Seconds);
+public sealed record TransferCost(long Bytes, long SentBytes, double Seconds);
 
 /// <summary>To which cluster, how often, and from which age of the copy on health warns.</summary>
-internal sealed record MirrorPlan(Guid Peer, TimeSpan Every, TimeSpan Promise);
+public sealed record MirrorPlan(Guid Peer, TimeSpan Every, TimeSpan Promise);
 
 /// <summary>What one site knows of a mirror: of a volume, or of a group. Only who has its <see cref="MirrorTurn"/>
 /// changes it.</summary>
@@ -51,7 +60,7 @@ internal sealed record MirrorPlan(Guid Peer, TimeSpan Every, TimeSpan Promise);
 /// <param name="Created">When.</param>
 /// <param name="Members">Its volumes here; each is written down before it is marked or made.</param>
 /// <param name="Moments">Those that are whole here, each made from the one before.</param>
-internal sealed record MirrorRecord(
+public sealed record MirrorRecord(
     string Name,
     uint Id,
     bool IsGroup,
@@ -62,6 +71,7 @@ internal sealed record MirrorRecord(
     Moment[] Moments
 )
 {
+    /// <summary>Whether an operator has paused its transfers.</summary>
     public bool IsPaused { get; init; }
 
     /// <summary>The copies may differ from the newest moment.</summary>
@@ -76,24 +86,27 @@ internal sealed record MirrorRecord(
     /// <summary>A moment that was given up, and whose snapshots are yet to become the user's.</summary>
     public Moment? Diverged { get; init; }
 
+    /// <summary>The transfer that is under way; null for none.</summary>
     public Transfer? Transfer { get; init; }
 
+    /// <summary>What the last transfer took; null before the first.</summary>
     public TransferCost? Cost { get; init; }
 
+    /// <summary>The last of its moments; null if it has none.</summary>
     [JsonIgnore]
     public Moment? Newest => Moments.LastOrDefault();
 
-    public Moment? Find(string? moment) => Array.Find(Moments, one => one.Name == moment);
+    internal Moment? Find(string? moment) => Array.Find(Moments, one => one.Name == moment);
 
-    public Moment? CommonWith(MirrorRecord other) => Array.FindLast(Moments, one => other.Find(one.Name) is not null);
+    internal Moment? CommonWith(MirrorRecord other) => Array.FindLast(Moments, one => other.Find(one.Name) is not null);
 
     /// <summary>Whether it has all that the other one's moments have.</summary>
-    public bool Covers(MirrorRecord other) => other.Newest is null || Find(other.Newest.Name) is not null;
+    internal bool Covers(MirrorRecord other) => other.Newest is null || Find(other.Newest.Name) is not null;
 
-    public bool IsBehind(MirrorRecord other) => other.Covers(this) && !Covers(other);
+    internal bool IsBehind(MirrorRecord other) => other.Covers(this) && !Covers(other);
 
     /// <summary>Whether a peer's record can be acted on.</summary>
-    public bool IsSound() =>
+    internal bool IsSound() =>
         Id != 0
         && IsVolume(Name)
         && Enum.IsDefined(Role)

@@ -6,11 +6,12 @@ namespace Storage.Mirror;
 
 /// <summary>Records of one kind: the keys with one beginning in the omap of the object <c>mirrors</c>. Null stands for
 /// no record.</summary>
-internal sealed class MirrorTable<T>(IObjectClient client, long pool, string prefix)
+public sealed class MirrorTable<T>(IObjectClient client, long pool, string prefix)
     where T : class
 {
     private const string ObjectName = "mirrors";
 
+    /// <summary>Reads all records, by name.</summary>
     public async Task<SortedDictionary<string, T>> ListAsync(CancellationToken cancellation) =>
         new(
             (await client.ReadOmapAsync(pool, ObjectName, "list mirrors", cancellation, prefix)).ToDictionary(
@@ -20,6 +21,7 @@ internal sealed class MirrorTable<T>(IObjectClient client, long pool, string pre
             StringComparer.Ordinal
         );
 
+    /// <summary>Reads one record; null if there is none.</summary>
     public async Task<T?> FindAsync(string name, CancellationToken cancellation)
     {
         using OperationResult result = await client.ExecuteAsync(

@@ -8,7 +8,7 @@ internal readonly record struct ChangedRange(long Offset, ReadOnlyMemory<byte> D
 
 /// <summary>All changes between two offsets of a volume: from i64; for each range offset i64, zeroes i32, length i32,
 /// data; to i64; CRC-32C of all that.</summary>
-internal sealed class ChangeFrame
+public sealed class ChangeFrame
 {
     /// <summary>Bytes.</summary>
     public const int Longest = 4 << 20;
@@ -17,12 +17,13 @@ internal sealed class ChangeFrame
 
     private readonly WireWriter _writer = new();
 
+    /// <summary>Its bytes so far.</summary>
     public int Length => _writer.Length;
 
     /// <summary>Checks all of a frame before any of it is used.</summary>
     /// <exception cref="MalformedDataException">It is damaged, begins elsewhere, or reaches beyond the
     /// size.</exception>
-    public static (List<ChangedRange> Ranges, long To) Decode(ReadOnlyMemory<byte> frame, long from, long size)
+    internal static (List<ChangedRange> Ranges, long To) Decode(ReadOnlyMemory<byte> frame, long from, long size)
     {
         var tail = new WireReader(frame.Span[Math.Max(0, frame.Length - TailLength)..]);
         long to = tail.ReadInt64();
@@ -41,12 +42,13 @@ internal sealed class ChangeFrame
         return (ranges, to);
     }
 
-    public void Begin(long from)
+    internal void Begin(long from)
     {
         _writer.Clear();
         _writer.WriteInt64(from);
     }
 
+    /// <summary>Adds data, or a run of so many zero bytes, at an offset of the volume.</summary>
     public void Add(long offset, ReadOnlySpan<byte> data, int zeroes)
     {
         _writer.WriteInt64(offset);
@@ -55,7 +57,7 @@ internal sealed class ChangeFrame
     }
 
     /// <summary>Good until the next one begins.</summary>
-    public ReadOnlyMemory<byte> End(long to)
+    internal ReadOnlyMemory<byte> End(long to)
     {
         _writer.WriteInt64(to);
         _writer.WriteUInt32(Crc32C.Compute(_writer.WrittenSpan));

@@ -4,11 +4,12 @@ using Storage.Volumes;
 namespace Storage.Mirror;
 
 /// <summary>All that a peer can get of this site. It keeps nothing between requests.</summary>
-internal sealed class MirrorSource(MirrorSite site, MirrorPeer peer)
+public sealed class MirrorSource(MirrorSite site, MirrorPeer peer)
 {
     // Also where nothing has changed a frame goes out after so many bytes: silence means a dead link.
     private const long LongestStretch = 16L << 30;
 
+    /// <summary>What this site tells its peer: of one mirror, or of all if the name is empty.</summary>
     public async Task<SiteState> TellAsync(string only, CancellationToken cancellation)
     {
         ICollection<MirrorRecord> all =
@@ -18,6 +19,7 @@ internal sealed class MirrorSource(MirrorSite site, MirrorPeer peer)
         return new SiteState(site.Time.GetUtcNow(), [.. all.Where(mirror => mirror.Plan.Peer == peer.Site.Fsid)], []);
     }
 
+    /// <summary>Sends the changes that the peer has asked for, frame by frame.</summary>
     public async Task SendAsync(
         ChangesRequest request,
         Func<ReadOnlyMemory<byte>, Task> send,

@@ -3,7 +3,7 @@ using Storage.Block;
 namespace Storage.Mirror;
 
 /// <summary>Who has a mirror's turn.</summary>
-internal sealed record TurnRecord(ulong Owner, bool IsCommand);
+public sealed record TurnRecord(ulong Owner, bool IsCommand);
 
 /// <summary>The sole right to change a mirror and its copies at one site. Who takes it from another fences him first,
 /// so no clock is trusted. A transfer gives way to a command at once; a command keeps its turn while it shows signs of

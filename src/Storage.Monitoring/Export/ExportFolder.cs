@@ -8,7 +8,7 @@ namespace Storage.Monitoring;
 /// files are replaced that an export has written and nobody has changed since. A hidden file in the folder lists their
 /// SHA-256.</summary>
 /// <param name="folder">The folder; it is made if it is missing.</param>
-internal sealed class ExportFolder(string folder)
+public sealed class ExportFolder(string folder)
 {
     private const string ListName = ".storage-export";
 

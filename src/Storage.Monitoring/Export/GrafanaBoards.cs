@@ -4,7 +4,7 @@ namespace Storage.Monitoring;
 
 /// <summary>Dashboards for Grafana 10 and later. In a query, <c>{#</c> opens a selector of the chosen cluster and
 /// <c>[#]</c> is the range of a rate.</summary>
-internal static class GrafanaBoards
+public static class GrafanaBoards
 {
     private const int Columns = 24;
     private const string Osd = "{#,daemon=~\"$osd\"}";

@@ -3,7 +3,7 @@ using System.Text.Json;
 namespace Storage.Monitoring;
 
 /// <summary>Prometheus's configuration for a cluster.</summary>
-internal static class PrometheusFiles
+public static class PrometheusFiles
 {
     public static string Rules()
     {

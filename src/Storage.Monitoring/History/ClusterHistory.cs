@@ -5,7 +5,7 @@ namespace Storage.Monitoring;
 
 /// <summary>The cluster between one look and the one before. Rates are per second; latencies are means in seconds, 0
 /// without operations.</summary>
-internal readonly record struct ClusterSample(
+public readonly record struct ClusterSample(
     long UnixSeconds,
     float Reads,
     float Writes,
@@ -18,11 +18,11 @@ internal readonly record struct ClusterSample(
 );
 
 /// <summary>An OSD at one look.</summary>
-internal readonly record struct OsdSample(long UnixSeconds, float Fill, float CommitLatency, float Operations);
+public readonly record struct OsdSample(long UnixSeconds, float Fill, float CommitLatency, float Operations);
 
 /// <summary>The last day: every sample of the last ten minutes, and means of a minute before. One writer; readers get
 /// lists that never change.</summary>
-internal sealed class ClusterHistory
+public sealed class ClusterHistory
 {
     private const int Day = 86_400;
     private const int Recent = 600;

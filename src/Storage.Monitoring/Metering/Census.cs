@@ -8,7 +8,7 @@ using Storage.Volumes;
 namespace Storage.Monitoring;
 
 /// <summary>What all volumes and buckets take at one time. Taking it reads their counters.</summary>
-internal sealed record Census(
+public sealed record Census(
     DateTimeOffset Time,
     IReadOnlyList<VolumeUsage> Volumes,
     IReadOnlyList<(OwnedBucket Bucket, S3Usage Holds)> Buckets
@@ -41,7 +41,7 @@ internal sealed record Census(
 
     /// <summary>The space of an hour, as far as that has passed, if everything had its present size since it was
     /// made.</summary>
-    public IEnumerable<UsageRecord> SpaceIn(long hour, DateTimeOffset now)
+    internal IEnumerable<UsageRecord> SpaceIn(long hour, DateTimeOffset now)
     {
         return Volumes
             .Select(one =>

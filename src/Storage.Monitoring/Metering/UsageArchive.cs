@@ -13,11 +13,7 @@ namespace Storage.Monitoring;
 /// <param name="client">Has a map.</param>
 /// <param name="s3">Buckets.</param>
 /// <param name="census">Tells what volumes and buckets take now.</param>
-internal sealed class UsageArchive(
-    IObjectClient client,
-    OperatorBuckets s3,
-    Func<CancellationToken, Task<Census>> census
-)
+public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<CancellationToken, Task<Census>> census)
 {
     private const int KeptMonths = 13;
     private const int HoursInLedger = 6; // for a gateway that could not write
@@ -67,7 +63,7 @@ internal sealed class UsageArchive(
     }
 
     /// <summary>The records from one time up to another, with the running hour so far.</summary>
-    public async IAsyncEnumerable<UsageRecord> ReadAsync(
+    internal async IAsyncEnumerable<UsageRecord> ReadAsync(
         DateTimeOffset from,
         DateTimeOffset to,
         DateTimeOffset now,

@@ -5,7 +5,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Monitoring;
 
 /// <summary>The cluster under the names that dashboards and alerts for Ceph ask for.</summary>
-internal static class CephMetrics
+public static class CephMetrics
 {
     /// <param name="page">Takes them.</param>
     /// <param name="cluster">The cluster.</param>

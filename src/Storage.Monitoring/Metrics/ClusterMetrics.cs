@@ -5,7 +5,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Monitoring;
 
 /// <summary>Metrics of the cluster as a whole.</summary>
-internal static class ClusterMetrics
+public static class ClusterMetrics
 {
     public static void Write(MetricPage page, ClusterPicture cluster)
     {

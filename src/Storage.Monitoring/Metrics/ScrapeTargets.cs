@@ -5,14 +5,14 @@ using Storage.Rpc.Admin;
 namespace Storage.Monitoring;
 
 /// <summary>A daemon that serves <c>/metrics</c>, and when it was last connected to a monitor.</summary>
-internal sealed record ScrapeTarget(string Name, string Host, string Build, string Address, DateTimeOffset Seen)
+public sealed record ScrapeTarget(string Name, string Host, string Build, string Address, DateTimeOffset Seen)
 {
     public string Role => Name.Split('.')[0];
 }
 
 /// <summary>Whom Prometheus is to scrape. A daemon that has died stays, or nobody would miss it: monitors and OSDs
 /// while the map has them, gateways for a day. Safe for concurrent use.</summary>
-internal sealed class ScrapeTargets
+public sealed class ScrapeTargets
 {
     private static readonly TimeSpan s_remembered = TimeSpan.FromDays(1);
 

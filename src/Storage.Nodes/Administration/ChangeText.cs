@@ -3,7 +3,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Nodes.Administration;
 
 /// <summary>Tells operators in one line what became of a change of the map.</summary>
-internal static class ChangeText
+public static class ChangeText
 {
     /// <summary>Returns the monitor's message if it sent one; else <paramref name="done"/> or "unchanged".</summary>
     public static string Of(ChangeReply reply, string done) =>

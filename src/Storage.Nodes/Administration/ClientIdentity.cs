@@ -10,7 +10,7 @@ namespace Storage.Nodes.Administration;
 
 /// <summary>Writes the folder with which a client connects: its key, its certificate and the monitors'
 /// addresses.</summary>
-internal static class ClientIdentity
+public static class ClientIdentity
 {
     /// <summary>Makes a key in a folder, and has the monitors certify it.</summary>
     /// <param name="cluster">The cluster.</param>

@@ -10,7 +10,7 @@ namespace Storage.Nodes.Administration;
 
 /// <summary><c>cluster secure</c>: a running cluster gets an authority, then each machine an identity, which its
 /// daemons take up by themselves. At the end plain text is refused.</summary>
-internal sealed class ClusterSecuring(
+public sealed class ClusterSecuring(
     ClusterFile cluster,
     string name,
     Action<string> report,

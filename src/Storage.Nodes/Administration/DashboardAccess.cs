@@ -13,7 +13,7 @@ namespace Storage.Nodes.Administration;
 
 /// <summary>Finds the dashboard's address, and manages its passwords. Passwords are random and never chosen, because
 /// everybody can read their hashes in the map. They are kept there so that a login works while OSDs are down.</summary>
-internal static class DashboardAccess
+public static class DashboardAccess
 {
     public const string FirstUser = "admin";
 
@@ -38,7 +38,7 @@ internal static class DashboardAccess
     public static string? UrlOf(ClusterFile cluster) =>
         AddressesOf(cluster).FirstOrDefault() is { } address ? $"{SchemeOf(cluster)}://{address}" : null;
 
-    public static string SchemeOf(ClusterFile cluster) => cluster.HasIdentity ? "https" : "http";
+    internal static string SchemeOf(ClusterFile cluster) => cluster.HasIdentity ? "https" : "http";
 
     /// <summary>Who somebody is if that is their password.</summary>
     public static Principal PrincipalOf(string user, string password) =>

@@ -8,7 +8,7 @@ namespace Storage.Nodes.Administration;
 
 /// <summary>Finds where clients connect. The API is that of this machine's NBD gateway, or else of its S3
 /// gateway.</summary>
-internal static class GatewayEndpoints
+public static class GatewayEndpoints
 {
     /// <summary>Returns all addresses, with the keys and the password that a local cluster keeps.</summary>
     public static ClusterEndpoints AllOf(ClusterFile cluster)

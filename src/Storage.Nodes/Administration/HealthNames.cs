@@ -3,7 +3,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Nodes.Administration;
 
 /// <summary>The names under which operators know the cluster's health, such as HEALTH_OK.</summary>
-internal static class HealthNames
+public static class HealthNames
 {
     public static string Of(HealthStatus status) =>
         status switch

@@ -13,7 +13,7 @@ using MonitorInfo = Storage.Cluster.MonitorInfo;
 namespace Storage.Nodes.Administration;
 
 /// <summary>Enters a new monitor into the cluster map, and creates its data folder.</summary>
-internal static class MonitorAddition
+public static class MonitorAddition
 {
     /// <summary>Adds a monitor that somebody starts elsewhere: makes its folder if that is to be on this
     /// machine.</summary>

@@ -4,7 +4,7 @@ using Storage.Coding;
 namespace Storage.Nodes.Administration;
 
 /// <summary>The name of an OSD as operators type it.</summary>
-internal static class OsdName
+public static class OsdName
 {
     /// <summary>Reads <c>3</c> or <c>osd.3</c>.</summary>
     /// <exception cref="OperatorException">The text is neither.</exception>

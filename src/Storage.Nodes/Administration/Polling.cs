@@ -5,7 +5,7 @@ using Storage.Coding;
 namespace Storage.Nodes.Administration;
 
 /// <summary>Waits for a state of the cluster by asking again and again.</summary>
-internal static class Polling
+public static class Polling
 {
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan s_betweenLines = TimeSpan.FromSeconds(3);

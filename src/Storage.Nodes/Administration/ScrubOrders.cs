@@ -5,7 +5,7 @@ using Storage.Rpc.Admin;
 namespace Storage.Nodes.Administration;
 
 /// <summary>Orders scrubs and repairs of the PGs that an operator names.</summary>
-internal static class ScrubOrders
+public static class ScrubOrders
 {
     /// <summary>Orders the scrubs; it does not wait for them.</summary>
     /// <param name="admin">The monitors.</param>

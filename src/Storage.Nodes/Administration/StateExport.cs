@@ -15,7 +15,7 @@ namespace Storage.Nodes.Administration;
 /// </summary>
 /// <param name="Map">With pools, CRUSH map, settings, identities and their rights.</param>
 /// <param name="Authority">Null of a cluster that has none.</param>
-internal sealed record StateExport(ClusterMap Map, Authority? Authority)
+public sealed record StateExport(ClusterMap Map, Authority? Authority)
 {
     public const int Longest = 64 << 20;
 
@@ -26,7 +26,7 @@ internal sealed record StateExport(ClusterMap Map, Authority? Authority)
 
     private static ReadOnlySpan<byte> Magic => "STORSTAT"u8;
 
-    public static async Task<ClusterMap> ReadMapAsync(AdminClient admin, CancellationToken cancellation)
+    internal static async Task<ClusterMap> ReadMapAsync(AdminClient admin, CancellationToken cancellation)
     {
         MapGetReply reply;
         try

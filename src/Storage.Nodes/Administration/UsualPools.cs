@@ -5,7 +5,7 @@ using Storage.S3;
 namespace Storage.Nodes.Administration;
 
 /// <summary>The pools that gateways use unless they are told others.</summary>
-internal static class UsualPools
+public static class UsualPools
 {
     /// <summary>Makes those that are missing.</summary>
     /// <param name="admin">The monitors.</param>

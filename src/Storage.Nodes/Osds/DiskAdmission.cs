@@ -22,12 +22,12 @@ internal enum DiskUse
 /// <param name="cluster">The cluster's id.</param>
 /// <param name="folder">The node's folder.</param>
 /// <param name="osds">The cluster's OSDs.</param>
-internal sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<OsdInfo> osds)
+public sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<OsdInfo> osds)
 {
-    public OsdInfo? OsdOf(Guid store) => osds.FirstOrDefault(osd => osd.Uuid == store.ToString());
+    internal OsdInfo? OsdOf(Guid store) => osds.FirstOrDefault(osd => osd.Uuid == store.ToString());
 
     /// <summary>What a disk holds, in a few words; null for nothing.</summary>
-    public string? Describe(SurveyedDisk disk) =>
+    internal string? Describe(SurveyedDisk disk) =>
         !disk.Stores.Any()
             ? disk.Finding.What
             : (disk.IsFast ? "journals and databases of " : "")
@@ -38,7 +38,7 @@ internal sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<O
     /// <param name="use">What it is wanted for.</param>
     /// <param name="wipe">What it holds may be lost, unless that is an OSD of this cluster.</param>
     /// <param name="own">The stores that are being replaced. Their partitions may go.</param>
-    public TargetDisk Admit(string path, DiskUse use, bool wipe, params Guid[] own)
+    internal TargetDisk Admit(string path, DiskUse use, bool wipe, params Guid[] own)
     {
         Disk disk = Disk.At(path)
             ?? throw new OperatorException($"{path} is no block device; 'storage disk ls' lists them.");
@@ -47,7 +47,7 @@ internal sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<O
     }
 
     /// <summary>Lets a surveyed disk through, or refuses it.</summary>
-    public TargetDisk Admit(DiskSurvey survey, Disk disk, DiskUse use, bool wipe, Guid[] own)
+    internal TargetDisk Admit(DiskSurvey survey, Disk disk, DiskUse use, bool wipe, Guid[] own)
     {
         string path = disk.Path;
         SurveyedDisk found = survey.Of(disk)
@@ -114,16 +114,17 @@ internal sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<O
     }
 
     /// <summary>How many OSDs of this node have their data on a disk.</summary>
-    public int CountOwnOn(string path) =>
+    internal int CountOwnOn(string path) =>
         Disk.At(path) is { } disk && DiskSurvey.Read(disk) is { IsFast: false } found
             ? found.Stores.Select(OsdOf).Count(osd => osd is not null && HasFolderOf(osd))
             : 0;
 
     /// <summary>Whether this node has the folder of an OSD.</summary>
-    public bool HasFolderOf(OsdInfo osd) => OsdDisk.IdOf(Path.Combine(folder, $"osd.{osd.Id}"))?.ToString() == osd.Uuid;
+    internal bool HasFolderOf(OsdInfo osd) =>
+        OsdDisk.IdOf(Path.Combine(folder, $"osd.{osd.Id}"))?.ToString() == osd.Uuid;
 
     /// <summary>Why an OSD whose data is here cannot be started here, and what to do; null if it can.</summary>
-    public string? FindMissingPart(OsdInfo osd, OsdParts parts)
+    internal string? FindMissingPart(OsdInfo osd, OsdParts parts)
     {
         string own = Path.Combine(folder, $"osd.{osd.Id}");
         return parts.Data is null ? $"the data disk of osd.{osd.Id} is not in this machine. Connect it."

@@ -7,7 +7,7 @@ using Storage.ObjectStore.Device;
 namespace Storage.Nodes.Osds;
 
 /// <summary>Lists this machine's disks for operators: what they hold, how fast they sync, and their health.</summary>
-internal static class DiskInventory
+public static class DiskInventory
 {
     // An SSD with capacitors answers from its memory in well under this; one without writes its flash first.
     private static readonly TimeSpan s_slowSync = TimeSpan.FromMicroseconds(500);

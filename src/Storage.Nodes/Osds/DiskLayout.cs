@@ -7,10 +7,10 @@ namespace Storage.Nodes.Osds;
 /// <param name="DataBytes">The store's <c>block</c>.</param>
 /// <param name="DatabaseBytes">The file system of its database.</param>
 /// <param name="JournalBytes">Its journal on a fast device; 0 if the journal lies within the data partition.</param>
-internal sealed record DiskLayout(long DataBytes, long DatabaseBytes, long JournalBytes)
+public sealed record DiskLayout(long DataBytes, long DatabaseBytes, long JournalBytes)
 {
     /// <summary>A smaller disk has no room for a database that could be worked with.</summary>
-    public const long SmallestShare = 1000 * Grain;
+    internal const long SmallestShare = 1000 * Grain;
 
     /// <summary>The most OSDs on one device.</summary>
     public const int MostSplits = 16;
@@ -26,7 +26,7 @@ internal sealed record DiskLayout(long DataBytes, long DatabaseBytes, long Journ
     /// <param name="hasFastDevice">Journal and database lie elsewhere.</param>
     /// <param name="databaseBytes">What the operator asks for; null for the rule.</param>
     /// <exception cref="OperatorException">That size is too small, or leaves too little for data.</exception>
-    public static DiskLayout Plan(long shareBytes, bool hasFastDevice, long? databaseBytes)
+    internal static DiskLayout Plan(long shareBytes, bool hasFastDevice, long? databaseBytes)
     {
         long database = (databaseBytes ?? DatabaseFor(shareBytes)) / Grain * Grain;
         if (database < SmallestDatabase)
@@ -52,7 +52,7 @@ internal sealed record DiskLayout(long DataBytes, long DatabaseBytes, long Journ
     }
 
     /// <summary>The size of each of some equal shares of a disk.</summary>
-    public static long ShareOf(long diskBytes, int shares) =>
+    internal static long ShareOf(long diskBytes, int shares) =>
         PartitionTable.Empty(diskBytes).UsableBytes / shares / Grain * Grain;
 
     // Block maps take 1.2 GiB for each TiB, and as much again for each snapshot that has a clone of every object: 1.4 %

@@ -13,7 +13,7 @@ using OsdInfo = Storage.Rpc.Admin.OsdInfo;
 namespace Storage.Nodes.Osds;
 
 /// <summary>A node, and what the monitors know of its OSDs: what all commands about its disks work with.</summary>
-internal sealed class NodeOsds(
+public sealed class NodeOsds(
     ClusterFile cluster,
     AdminClient admin,
     Action<string> report,
@@ -21,21 +21,21 @@ internal sealed class NodeOsds(
 )
 {
     /// <summary>How long a wait for data to move may see no progress.</summary>
-    public static readonly TimeSpan Standstill = TimeSpan.FromMinutes(30);
+    internal static readonly TimeSpan Standstill = TimeSpan.FromMinutes(30);
 
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(30);
 
-    public ClusterFile Cluster => cluster;
+    internal ClusterFile Cluster => cluster;
 
-    public AdminClient Admin => admin;
+    internal AdminClient Admin => admin;
 
-    public Action<string> Report => report;
+    internal Action<string> Report => report;
 
-    public CancellationToken Cancellation => cancellation;
+    internal CancellationToken Cancellation => cancellation;
 
-    public NodeDaemons Daemons { get; } = new(cluster.Folder, report);
+    internal NodeDaemons Daemons { get; } = new(cluster.Folder, report);
 
-    public NodeFile Node { get; } =
+    internal NodeFile Node { get; } =
         NodeFile.TryRead(cluster.Folder)
         ?? throw new OperatorException(
             $"{cluster.Folder} is no node's folder: run this where 'storage join' ran. Elsewhere OSDs are made "
@@ -61,27 +61,27 @@ internal sealed class NodeOsds(
     }
 
     /// <summary>CRUSH buckets of the node's OSDs, by type.</summary>
-    public Dictionary<string, string> Location => LocationOf(Node);
+    internal Dictionary<string, string> Location => LocationOf(Node);
 
     /// <inheritdoc cref="Location"/>
-    public static Dictionary<string, string> LocationOf(NodeFile node) =>
+    internal static Dictionary<string, string> LocationOf(NodeFile node) =>
         new(node.Location) { ["host"] = node.Name, ["root"] = node.Location.GetValueOrDefault("root", CrushPlan.Root) };
 
     public string FolderOf(int osd) => Path.Combine(cluster.Folder, $"osd.{osd}");
 
-    public DaemonProcess? ProcessOf(int osd) => Daemons.Find($"osd.{osd}");
+    internal DaemonProcess? ProcessOf(int osd) => Daemons.Find($"osd.{osd}");
 
     /// <summary>Whether the map has an OSD under this node's host.</summary>
-    public bool IsPlacedHere(OsdInfo osd) => osd.Location.GetValueOrDefault("host") == Node.Name;
+    internal bool IsPlacedHere(OsdInfo osd) => osd.Location.GetValueOrDefault("host") == Node.Name;
 
     /// <summary>The cluster's OSDs; also after an interrupt, since they decide what is taken back.</summary>
-    public async Task<OsdInfo[]> ListAsync() =>
+    internal async Task<OsdInfo[]> ListAsync() =>
         [.. (await admin.OsdDumpAsync(new OsdDumpRequest(), cancellationToken: CancellationToken.None)).Osds];
 
-    public async Task<DiskAdmission> AdmissionAsync() => new(cluster.Fsid, cluster.Folder, await ListAsync());
+    internal async Task<DiskAdmission> AdmissionAsync() => new(cluster.Fsid, cluster.Folder, await ListAsync());
 
     /// <summary>An OSD that the map places here, or whose folder or disk is here.</summary>
-    public async Task<OsdInfo> FindOwnAsync(int id)
+    internal async Task<OsdInfo> FindOwnAsync(int id)
     {
         OsdInfo osd = (await ListAsync()).FirstOrDefault(one => one.Id == id)
             ?? throw new OperatorException($"osd.{id} does not exist.");
@@ -96,7 +96,7 @@ internal sealed class NodeOsds(
     }
 
     /// <summary>Whether no release that would leave a database partition unmounted can come back.</summary>
-    public async Task<bool> MayPartitionAsync()
+    internal async Task<bool> MayPartitionAsync()
     {
         MapGetReply map = await admin.MapGetAsync(
             new MapGetRequest { Json = true },
@@ -106,7 +106,7 @@ internal sealed class NodeOsds(
     }
 
     /// <summary>Refuses what release 1.3 could not start again, while it may come back.</summary>
-    public async Task RequirePartitionsAsync(string what)
+    internal async Task RequirePartitionsAsync(string what)
     {
         if (!await MayPartitionAsync())
         {
@@ -117,7 +117,7 @@ internal sealed class NodeOsds(
     }
 
     /// <summary>The configuration of an OSD on this node. It keeps its port if it has one.</summary>
-    public DaemonFile DaemonFileOf(int osd) =>
+    internal DaemonFile DaemonFileOf(int osd) =>
         new()
         {
             Role = "osd",
@@ -128,7 +128,7 @@ internal sealed class NodeOsds(
         };
 
     /// <summary>Refuses to stop an OSD that PGs cannot do without.</summary>
-    public async Task RequireOkToStopAsync(OsdInfo osd)
+    internal async Task RequireOkToStopAsync(OsdInfo osd)
     {
         if (
             osd.Up
@@ -141,7 +141,7 @@ internal sealed class NodeOsds(
     }
 
     /// <summary>Waits until the map shows an OSD up that was just started.</summary>
-    public Task AwaitUpAsync(int id) =>
+    internal Task AwaitUpAsync(int id) =>
         Polling.UntilAsync(
             async () =>
                 (await ListAsync()).Any(osd => osd.Id == id && osd.Up) ? null
@@ -154,7 +154,7 @@ internal sealed class NodeOsds(
         );
 
     /// <summary>Waits until all data has all its copies.</summary>
-    public Task AwaitCleanAsync() =>
+    internal Task AwaitCleanAsync() =>
         Polling.UntilAsync(
             () => RecoveryProgress.FindUncleanAsync(admin, cancellation),
             Standstill,
@@ -163,7 +163,7 @@ internal sealed class NodeOsds(
         );
 
     /// <summary>Marks an OSD out, and waits until no PG needs it.</summary>
-    public async Task DrainAsync(int id)
+    internal async Task DrainAsync(int id)
     {
         var ids = new OsdIdsRequest { Osds = { id } };
         await admin.OsdOutAsync(ids, cancellationToken: cancellation);
@@ -181,7 +181,7 @@ internal sealed class NodeOsds(
 
     /// <summary>Repeats a change while the monitors refuse it for now: they learn only from the next reports that PGs
     /// do without an OSD that has just stopped.</summary>
-    public Task WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change) =>
+    internal Task WhenAllowedAsync<T>(Func<AsyncUnaryCall<T>> change) =>
         Polling.UntilAsync(
             async () =>
             {
@@ -204,7 +204,7 @@ internal sealed class NodeOsds(
     /// <param name="osds">Those of them that are there already stay.</param>
     /// <param name="confirmed">Also if pools cannot place all their copies then.</param>
     /// <param name="checkOnly">Only refuse what would be refused.</param>
-    public async Task PlaceHereAsync(IEnumerable<OsdInfo> osds, bool confirmed, bool checkOnly = false)
+    internal async Task PlaceHereAsync(IEnumerable<OsdInfo> osds, bool confirmed, bool checkOnly = false)
     {
         var request = new OsdMoveRequest
         {
@@ -234,7 +234,7 @@ internal sealed class NodeOsds(
     }
 
     /// <summary>Tells the monitors which device an OSD shares with others, as its partitions show.</summary>
-    public async Task TellSharedDeviceAsync(OsdInfo osd, OsdParts parts)
+    internal async Task TellSharedDeviceAsync(OsdInfo osd, OsdParts parts)
     {
         SharedDeviceInfo? shared = null;
         if (parts is { Data: { } data, Database: { On.Table: { } table } database })

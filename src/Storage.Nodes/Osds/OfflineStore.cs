@@ -10,7 +10,7 @@ using Storage.Reactor;
 namespace Storage.Nodes.Osds;
 
 /// <summary>Works on the store of a stopped OSD.</summary>
-internal static class OfflineStore
+public static class OfflineStore
 {
     /// <summary>Opens a store, which replays its journal, runs some work on the store's loop, and closes it.</summary>
     /// <exception cref="OperatorException">The folder holds no store.</exception>

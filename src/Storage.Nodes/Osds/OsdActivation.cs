@@ -10,7 +10,7 @@ namespace Storage.Nodes.Osds;
 
 /// <summary>Takes disks in that carry an OSD of this cluster, and lets them go; for a caller that holds the node. An
 /// OSD has no key of its own: it runs with the identity of whichever node has its disk.</summary>
-internal sealed class OsdActivation(NodeOsds node)
+public sealed class OsdActivation(NodeOsds node)
 {
     // A node may start long before a majority of the monitors does.
     private static readonly AdminClientOptions s_briefly = new() { Timeout = TimeSpan.FromSeconds(4) };

@@ -11,10 +11,10 @@ namespace Storage.Nodes.Osds;
 /// <param name="Wipe">What they hold may be lost.</param>
 /// <param name="Fast">The device for journals and databases; null for none.</param>
 /// <param name="DatabaseBytes">The size of each database; null for the rule.</param>
-internal sealed record DiskOptions(bool Wipe, string? Fast, long? DatabaseBytes);
+public sealed record DiskOptions(bool Wipe, string? Fast, long? DatabaseBytes);
 
 /// <summary><c>osd add</c>, for a caller that holds the node.</summary>
-internal sealed class OsdAddition(NodeOsds node)
+public sealed class OsdAddition(NodeOsds node)
 {
     /// <summary>Plans an OSD.</summary>
     /// <param name="target">Its data disk.</param>
@@ -22,7 +22,7 @@ internal sealed class OsdAddition(NodeOsds node)
     /// <param name="fast">Its fast device; null for none.</param>
     /// <param name="databaseBytes">Null for the rule.</param>
     /// <param name="mayPartition">Whether the upgrade is finished.</param>
-    public static OsdPlan Plan(
+    internal static OsdPlan Plan(
         TargetDisk target,
         long? shareBytes,
         TargetDisk? fast,

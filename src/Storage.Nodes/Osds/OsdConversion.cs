@@ -8,7 +8,7 @@ namespace Storage.Nodes.Osds;
 /// node. Both may be interrupted at any step, and repeated.</summary>
 /// <param name="node">The node.</param>
 /// <param name="confirmed">Also if PGs may need an OSD meanwhile.</param>
-internal sealed class OsdConversion(NodeOsds node, bool confirmed)
+public sealed class OsdConversion(NodeOsds node, bool confirmed)
 {
     private readonly OsdReplacement _replacement = new(node, confirmed);
 
@@ -103,7 +103,7 @@ internal sealed class OsdConversion(NodeOsds node, bool confirmed)
     /// <summary>Whether no disk of this machine holds an OSD's database.</summary>
     /// <exception cref="OperatorException">That is not certain, because a disk could not be read. A device that is
     /// only slow must not cost its OSDs all their data.</exception>
-    public static bool IsDatabaseLost(OsdInfo osd, DiskSurvey survey)
+    internal static bool IsDatabaseLost(OsdInfo osd, DiskSurvey survey)
     {
         bool isMissing = survey.PartsOf(Guid.Parse(osd.Uuid)).Database is null;
         return isMissing && survey.UnreadWarning is { } warning

@@ -17,7 +17,7 @@ namespace Storage.Nodes.Osds;
 /// <param name="Listen">Where the OSD will listen.</param>
 /// <param name="Host">Its CRUSH bucket.</param>
 /// <param name="DeviceClass">Its CRUSH device class.</param>
-internal sealed record OsdCreation(
+public sealed record OsdCreation(
     ClusterFile Cluster,
     string Folder,
     NodeAddress Listen,

@@ -6,13 +6,13 @@ namespace Storage.Nodes.Osds;
 /// <summary>A disk that may be written.</summary>
 /// <param name="Found">The disk as it is.</param>
 /// <param name="Kept">Its table with only the partitions that stay; null if all that it holds may go.</param>
-internal sealed record TargetDisk(SurveyedDisk Found, PartitionTable? Kept)
+public sealed record TargetDisk(SurveyedDisk Found, PartitionTable? Kept)
 {
     public Disk Disk => Found.Disk;
 
     /// <summary>Its table with more partitions. Writes nothing.</summary>
     /// <exception cref="OperatorException">They do not fit.</exception>
-    public PartitionTable With(params Partition[] added)
+    internal PartitionTable With(params Partition[] added)
     {
         PartitionTable table = Kept ?? PartitionTable.Empty(Disk.Bytes);
         long free = table.UsableBytes - table.Partitions.Sum(one => one.Bytes);
@@ -30,7 +30,7 @@ internal sealed record TargetDisk(SurveyedDisk Found, PartitionTable? Kept)
     }
 
     /// <summary>Gives the disk a table that <see cref="With"/> has returned.</summary>
-    public void Write(PartitionTable table)
+    internal void Write(PartitionTable table)
     {
         // The table of an OSD's disk is written over, never wiped first: after a crash between the two steps, nothing
         // would tell whose disk this is.
@@ -49,11 +49,11 @@ internal sealed record TargetDisk(SurveyedDisk Found, PartitionTable? Kept)
 /// <param name="Layout">Its partitions; null for the layout of release 1.3, where the data takes the whole disk and the
 /// database lies in the node's folder.</param>
 /// <param name="Fast">The device for its journal and database; null if they lie beside the data.</param>
-internal sealed record OsdPlan(TargetDisk Target, long ShareBytes, DiskLayout? Layout, TargetDisk? Fast)
+public sealed record OsdPlan(TargetDisk Target, long ShareBytes, DiskLayout? Layout, TargetDisk? Fast)
 {
     /// <summary>The tables of the data disk and the fast device with this OSD. Writes nothing.</summary>
     /// <exception cref="OperatorException">It does not fit.</exception>
-    public (PartitionTable? Data, PartitionTable? Fast) Tables(Guid cluster, Guid store)
+    internal (PartitionTable? Data, PartitionTable? Fast) Tables(Guid cluster, Guid store)
     {
         if (Layout is null)
         {

@@ -10,7 +10,7 @@ namespace Storage.Nodes.Osds;
 /// and weight stay, so only its own copies are made again.</summary>
 /// <param name="node">The node.</param>
 /// <param name="confirmed">Also if PGs may need the old store, or the new disk is smaller.</param>
-internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
+public sealed class OsdReplacement(NodeOsds node, bool confirmed)
 {
     /// <summary>Gives an OSD another disk. All OSDs of a split device get it, unless it is their own.</summary>
     /// <returns>The OSDs that were replaced.</returns>
@@ -59,7 +59,7 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
     /// <summary>Empties an OSD's own data disk, and makes the OSD anew there.</summary>
     /// <param name="osd">The OSD.</param>
     /// <param name="wishes">Whether its fast device may be wiped, and how the OSD is laid out.</param>
-    public Task RefillOwnDiskAsync(OsdInfo osd, DiskOptions wishes)
+    internal Task RefillOwnDiskAsync(OsdInfo osd, DiskOptions wishes)
     {
         DiskSurvey survey = DiskSurvey.Take();
         OsdPart data = StoresOf(osd)
@@ -73,11 +73,11 @@ internal sealed class OsdReplacement(NodeOsds node, bool confirmed)
     }
 
     /// <summary>Whether the map has an OSD's new store, and this node still has its old one.</summary>
-    public bool IsRefillUnderWay(OsdInfo osd) =>
+    internal bool IsRefillUnderWay(OsdInfo osd) =>
         OsdDisk.IdOf(node.FolderOf(osd.Id)) is { } old && OsdDisk.SuccessorOf(old).ToString() == osd.Uuid;
 
     /// <summary>An OSD's store, and the one before it if a refill was interrupted.</summary>
-    public Guid[] StoresOf(OsdInfo osd) =>
+    internal Guid[] StoresOf(OsdInfo osd) =>
         IsRefillUnderWay(osd)
             ? [Guid.Parse(osd.Uuid), OsdDisk.IdOf(node.FolderOf(osd.Id))!.Value]
             : [Guid.Parse(osd.Uuid)];

@@ -8,7 +8,7 @@ namespace Storage.Nodes.Processes;
 
 /// <summary>Lists, starts and stops the daemons of a local cluster or a node by their names, such as <c>osd.1</c>. All
 /// names are checked before anything is done; the daemons are then handled at the same time.</summary>
-internal sealed class DaemonControl(ClusterFile cluster)
+public sealed class DaemonControl(ClusterFile cluster)
 {
     public ListedDaemon[] List() =>
         [

@@ -13,7 +13,7 @@ namespace Storage.Nodes.Processes;
 
 /// <summary>One daemon of a local cluster as a process of this machine, its own or the cluster's one: found by its pid
 /// file, which is believed only if that process's command line fits.</summary>
-internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemon)
+public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemon)
 {
     private const int SignalHangUp = 1;
     private const int SignalKill = 9;
@@ -28,12 +28,12 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 
     /// <summary>The environment of a monitor, as in its systemd unit. Chores are all that it does: they are compiled
     /// for speed after 30 calls (in hex), and not measured first, which costs more than it ever gains.</summary>
-    public static (string Name, string Value)[] MonitorRuntime =>
+    internal static (string Name, string Value)[] MonitorRuntime =>
         [("DOTNET_TieredPGO", "0"), ("DOTNET_TC_CallCountThreshold", "1E")];
 
     /// <summary>The environment of an OSD, as in its systemd unit. The collector stops the loop for as long as it takes
     /// to pass the young objects, so it runs after only 4 MiB of them (in hex).</summary>
-    public static (string Name, string Value)[] OsdRuntime => [("DOTNET_GCgen0size", "400000")];
+    internal static (string Name, string Value)[] OsdRuntime => [("DOTNET_GCgen0size", "400000")];
 
     /// <summary>What runs it on a node with systemd; null elsewhere.</summary>
     public SystemdUnit? Unit { get; } = SystemdUnit.Of(cluster, daemon);
@@ -97,7 +97,7 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
     /// <summary>Starts the daemon, unless it runs, and waits until it is ready.</summary>
     /// <returns>Whether it is; false if it is still on its way after a while, as one with a long journal.</returns>
     /// <exception cref="OperatorException">It has ended; the message has the reason.</exception>
-    public async Task<bool> StartAsync(CancellationToken cancellation)
+    internal async Task<bool> StartAsync(CancellationToken cancellation)
     {
         if (Pid is not null)
         {
@@ -310,7 +310,7 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
     /// <summary>Puts the program that is installed now in the place of the one that runs, if the daemon can do that:
     /// its clients keep their connections.</summary>
     /// <returns>False if it cannot, or has not done so: it is to be stopped and started.</returns>
-    public async Task<bool> RenewAsync(CancellationToken cancellation)
+    internal async Task<bool> RenewAsync(CancellationToken cancellation)
     {
         if (Daemon.Role != "nbd" || cluster.SingleProcess || Pid is not { } pid || !KnowsHangUp(pid))
         {
@@ -362,7 +362,7 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 
     /// <summary>Stops it in order and starts it again; an NBD gateway keeps its clients if it can.</summary>
     /// <returns>As <see cref="StartAsync"/>.</returns>
-    public async Task<bool> RestartAsync(CancellationToken cancellation)
+    internal async Task<bool> RestartAsync(CancellationToken cancellation)
     {
         if (await RenewAsync(cancellation).ConfigureAwait(false))
         {
@@ -540,7 +540,7 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 
     /// <summary>Does something to several at once. What is wrong with one does not hide what is wrong with
     /// another.</summary>
-    public static async Task ForEachAsync(
+    internal static async Task ForEachAsync(
         DaemonProcess[] processes,
         Func<DaemonProcess, CancellationToken, Task> act,
         CancellationToken cancellation
@@ -576,7 +576,7 @@ internal sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry dae
 }
 
 /// <summary>How a daemon ended.</summary>
-internal enum StopOutcome
+public enum StopOutcome
 {
     WasNotRunning,
     Stopped,

@@ -4,7 +4,7 @@ namespace Storage.Nodes.Processes;
 
 /// <summary>Lets one process at a time change a local cluster, or start one of its daemons. Free again when the process
 /// ends, however it ends.</summary>
-internal static class LocalLock
+public static class LocalLock
 {
     private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(20);
 
@@ -42,7 +42,7 @@ internal static class LocalLock
 
     /// <summary>For the moments in which a daemon's pid file and its process come or go. Blocking.</summary>
     /// <param name="pidFile">The pid file, whose folder exists.</param>
-    public static IDisposable OfDaemon(string pidFile)
+    internal static IDisposable OfDaemon(string pidFile)
     {
         while (true)
         {

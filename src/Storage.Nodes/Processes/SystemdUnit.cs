@@ -8,7 +8,7 @@ namespace Storage.Nodes.Processes;
 /// <summary>A node's daemon as the package's units run it.</summary>
 /// <param name="Name">As in <c>storage-osd@3</c>.</param>
 /// <param name="Folder">The daemon's.</param>
-internal sealed record SystemdUnit(string Name, string Folder)
+public sealed record SystemdUnit(string Name, string Folder)
 {
     private static readonly bool s_isInstalled =
         Directory.Exists("/run/systemd/system")
@@ -21,7 +21,7 @@ internal sealed record SystemdUnit(string Name, string Folder)
 
     /// <summary>The unit of a daemon; null where systemd does not run, or the units know nothing of this
     /// folder.</summary>
-    public static SystemdUnit? Of(ClusterFile cluster, DaemonEntry daemon) =>
+    internal static SystemdUnit? Of(ClusterFile cluster, DaemonEntry daemon) =>
         cluster.Folder == NodeFile.DefaultFolder && s_isInstalled
             ? new SystemdUnit(
                 daemon.Role is "mon" or "osd"
@@ -34,7 +34,7 @@ internal sealed record SystemdUnit(string Name, string Folder)
     /// <summary>Starts it, now and at each boot.</summary>
     /// <param name="waits">Whether to wait until it is ready.</param>
     /// <exception cref="OperatorException">It does not start; the message has its last words.</exception>
-    public void Start(bool waits = true)
+    internal void Start(bool waits = true)
     {
         SystemTool.Run("chown", "-R", "-h", "--reference=" + NodeFile.DefaultFolder, Folder);
         Control("enable", "storage.target");
@@ -54,12 +54,12 @@ internal sealed record SystemdUnit(string Name, string Folder)
         }
     }
 
-    public void Stop() => Control("stop");
+    internal void Stop() => Control("stop");
 
     /// <summary>It is not started again.</summary>
     public void Disable() => Control("disable");
 
-    public string LastWords() =>
+    internal string LastWords() =>
         SystemTool.Run(
             "journalctl",
             "--output=cat",

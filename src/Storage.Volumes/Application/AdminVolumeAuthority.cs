@@ -7,12 +7,13 @@ namespace Storage.Volumes;
 
 /// <summary>Snapshots and fences by the monitors' admin API.</summary>
 /// <param name="admin">Gives the client of the day.</param>
-internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAuthority, ITenantAuthority
+public sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAuthority, ITenantAuthority
 {
     // An entry has to outlast whatever may come back from the dead.
     private static readonly TimeSpan s_fenced = TimeSpan.FromDays(30);
     private static readonly TimeSpan s_retry = TimeSpan.FromMilliseconds(500);
 
+    /// <inheritdoc/>
     public async ValueTask<ulong> CreateAsync(long pool, ulong request, CancellationToken cancellation) =>
         (
             await admin()
@@ -23,9 +24,11 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
                 .ConfigureAwait(false)
         ).Snapshot;
 
+    /// <inheritdoc/>
     public ValueTask<Epoch> PublishAsync(long pool, CancellationToken cancellation) =>
         PublishAsync(pool, [], cancellation);
 
+    /// <inheritdoc/>
     public async ValueTask<Epoch> PublishAsync(
         long pool,
         IReadOnlyCollection<ulong> volumes,
@@ -42,9 +45,11 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
             ).Epoch
         );
 
+    /// <inheritdoc/>
     public ValueTask RemoveAsync(long pool, ulong snapshot, CancellationToken cancellation) =>
         RemoveAsync(pool, snapshot, [], cancellation);
 
+    /// <inheritdoc/>
     public async ValueTask RemoveAsync(
         long pool,
         ulong snapshot,
@@ -57,6 +62,7 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
         await admin().PoolSnapshotRemoveAsync(request, cancellationToken: cancellation).ConfigureAwait(false);
     }
 
+    /// <inheritdoc/>
     public async ValueTask<Epoch> CreateTagAsync(long pool, string name, CancellationToken cancellation)
     {
         var request = new NamespaceTagCreateRequest { PoolId = pool, Namespace = name };
@@ -76,6 +82,7 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
         }
     }
 
+    /// <inheritdoc/>
     public async ValueTask<Epoch> ReleaseAsync(
         long pool,
         ulong volume,
@@ -94,6 +101,7 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
         );
     }
 
+    /// <inheritdoc/>
     public async ValueTask ForgetAsync(long pool, ulong volume, CancellationToken cancellation)
     {
         var request = new VolumeReleaseRequest
@@ -105,6 +113,7 @@ internal sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAut
         await admin().VolumeReleaseAsync(request, cancellationToken: cancellation).ConfigureAwait(false);
     }
 
+    /// <inheritdoc/>
     public async ValueTask<Epoch> FenceAsync(ulong lockOwner, CancellationToken cancellation)
     {
         var request = new BlocklistAddRequest

@@ -7,11 +7,11 @@ namespace Storage.Volumes;
 /// <param name="Volume">The volume afterwards.</param>
 /// <param name="Detached">The names whose attachments it has ended; none if it was a repeat.</param>
 /// <param name="DroppedCache">A fenced gateway may have had writes in its cache that its guest had not flushed.</param>
-internal sealed record DetachOutcome(VolumeInfo Volume, IReadOnlyList<string> Detached, bool DroppedCache = false);
+public sealed record DetachOutcome(VolumeInfo Volume, IReadOnlyList<string> Detached, bool DroppedCache = false);
 
 /// <summary>Attaches volumes to nodes and detaches them. Every call may be repeated, also after it was interrupted.
 /// Names of nodes are those of <see cref="VolumeAttachment.ParseName"/>.</summary>
-internal sealed class VolumeAttacher(VolumeStore store)
+public sealed class VolumeAttacher(VolumeStore store)
 {
     // A living gateway takes up a request with its next sign of life.
     private TimeSpan Reaction => store.LockTimes.Beat * 4;

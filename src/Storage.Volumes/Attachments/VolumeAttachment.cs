@@ -4,7 +4,7 @@ using Storage.Block;
 namespace Storage.Volumes;
 
 /// <summary>Where an attachment stands. The numbers are stored.</summary>
-internal enum AttachmentState : byte
+public enum AttachmentState : byte
 {
     /// <summary>Clients with the attachment's name may open the volume.</summary>
     Attached = 1,
@@ -22,10 +22,10 @@ internal enum AttachmentState : byte
 /// <param name="State">Where the attachment stands.</param>
 /// <param name="IsReadOnly">Its clients may only read.</param>
 /// <param name="SinceUnixMilliseconds">When it came into this state.</param>
-internal sealed record VolumeAttachment(string Name, AttachmentState State, bool IsReadOnly, long SinceUnixMilliseconds)
+public sealed record VolumeAttachment(string Name, AttachmentState State, bool IsReadOnly, long SinceUnixMilliseconds)
 {
     /// <summary>The most characters of a name: those of a host name in DNS.</summary>
-    public const int LongestName = 253;
+    internal const int LongestName = 253;
 
     /// <summary>Checks a name that an operator has given, and writes an IPv6 address in its shortest form.</summary>
     /// <exception cref="VolumeException">The name is empty, too long, or has other characters than letters, digits and
@@ -49,7 +49,7 @@ internal sealed record VolumeAttachment(string Name, AttachmentState State, bool
         (address.IsIPv4MappedToIPv6 ? address.MapToIPv4() : new IPAddress(address.GetAddressBytes())).ToString();
 
     /// <summary>Whether this is its name. Case does not matter, as in host names.</summary>
-    public bool HasName(string name) => string.Equals(Name, name, StringComparison.OrdinalIgnoreCase);
+    internal bool HasName(string name) => string.Equals(Name, name, StringComparison.OrdinalIgnoreCase);
 
     /// <summary>Whether one of a client's names is the attachment's.</summary>
     public bool Matches(IReadOnlyList<string> names) => names.Any(HasName);

@@ -8,16 +8,16 @@ namespace Storage.Volumes;
 /// Who may open a volume. Attribute <c>attachments</c> of the header object, missing if there is no record: version u8,
 /// count i32, and for each record: name (string), state u8, flags u8 (1: read-only), since i64. Immutable.
 /// </summary>
-internal sealed class VolumeAttachments
+public sealed class VolumeAttachments
 {
     /// <summary>The header's attribute.</summary>
-    public const string Attribute = "attachments";
+    internal const string Attribute = "attachments";
 
     /// <summary>The most attachments at once: the source and the target of a live migration.</summary>
-    public const int MostActive = 2;
+    internal const int MostActive = 2;
 
     /// <summary>The most fenced names that a volume remembers; beyond that it forgets the oldest.</summary>
-    public const int MostFenced = 64;
+    internal const int MostFenced = 64;
 
     private const byte FormatVersion = 1;
     private const byte ReadOnlyFlag = 1;
@@ -30,7 +30,7 @@ internal sealed class VolumeAttachments
     }
 
     /// <summary>No record: everybody with the right to the volume may open it.</summary>
-    public static VolumeAttachments None { get; } = new([], []);
+    internal static VolumeAttachments None { get; } = new([], []);
 
     /// <summary>All records, from the one that changed longest ago to the newest.</summary>
     public IReadOnlyList<VolumeAttachment> All { get; }
@@ -39,13 +39,13 @@ internal sealed class VolumeAttachments
     public IReadOnlyList<VolumeAttachment> Active { get; }
 
     /// <summary>Whether there is any record.</summary>
-    public bool Any => Packed.Length > 0;
+    internal bool Any => Packed.Length > 0;
 
     /// <summary>The attribute as it was read, or is to be written.</summary>
-    public byte[] Packed { get; }
+    internal byte[] Packed { get; }
 
     /// <summary>Finds the record with a name; null if there is none.</summary>
-    public VolumeAttachment? Find(string name) => All.FirstOrDefault(record => record.HasName(name));
+    internal VolumeAttachment? Find(string name) => All.FirstOrDefault(record => record.HasName(name));
 
     /// <summary>What a client with these names may do. One fenced name outweighs every attached one.</summary>
     public Access AccessOf(IReadOnlyList<string> names)
@@ -77,14 +77,14 @@ internal sealed class VolumeAttachments
         );
 
     /// <summary>The refusal of what cannot be done to an attached volume.</summary>
-    public VolumeException InUse(VolumeName volume) =>
+    internal VolumeException InUse(VolumeName volume) =>
         new(
             VolumeProblem.InUse,
             $"volume {volume} is attached to {ActiveNames()}: detach it first ('storage volume detach {volume}')"
         );
 
     /// <summary>Adds a record as the newest, in place of one with the same name.</summary>
-    public VolumeAttachments With(VolumeAttachment record)
+    internal VolumeAttachments With(VolumeAttachment record)
     {
         List<VolumeAttachment> all = [.. All.Where(other => !other.HasName(record.Name)), record];
         if (all.Count(other => other.State == AttachmentState.Fenced) > MostFenced)
@@ -96,14 +96,14 @@ internal sealed class VolumeAttachments
     }
 
     /// <summary>Leaves some records out.</summary>
-    public VolumeAttachments Without(IReadOnlyCollection<VolumeAttachment> records) =>
+    internal VolumeAttachments Without(IReadOnlyCollection<VolumeAttachment> records) =>
         Pack([.. All.Where(record => !records.Contains(record))]);
 
     /// <summary>Reads the attribute.</summary>
     /// <param name="volume">For messages.</param>
     /// <param name="packed">Its value; null or empty if it is missing.</param>
     /// <exception cref="MalformedDataException">It is damaged, or of a later version.</exception>
-    public static VolumeAttachments Decode(VolumeName volume, byte[]? packed)
+    internal static VolumeAttachments Decode(VolumeName volume, byte[]? packed)
     {
         if (packed is null or [])
         {

@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 /// Reads ahead of a client that reads in order with small requests, if the volume's header asks for a cache. It does so
 /// only where nobody else can write: in a snapshot, or while this gateway holds the lock.
 /// </summary>
-internal sealed class ReadAheadVolume : VolumeLayer
+public sealed class ReadAheadVolume : VolumeLayer
 {
     private const int WindowBytes = 512 << 10;
     private const int LongestRequest = WindowBytes / 4;

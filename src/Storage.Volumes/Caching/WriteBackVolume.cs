@@ -9,7 +9,7 @@ namespace Storage.Volumes;
 /// for that. Writes are sent at once, so a flush waits for one round trip; what touches one that is on its way waits
 /// for it. A guest that has never flushed may not know of caches, and gets none.
 /// </summary>
-internal sealed class WriteBackVolume : VolumeLayer
+public sealed class WriteBackVolume : VolumeLayer
 {
     private readonly UnflushedWrites _unflushed;
     private readonly UnflushedMark _mark;

@@ -4,7 +4,7 @@ namespace Storage.Volumes;
 
 /// <summary>The content of a volume that is to be made, which can be read again from any place: a backup, or an image
 /// in a bucket. Its methods are called on the volume's loop.</summary>
-internal interface IImportSource
+public interface IImportSource
 {
     /// <summary>A short text that only sources with the same content have.</summary>
     string Identity { get; }

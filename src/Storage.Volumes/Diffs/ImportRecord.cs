@@ -16,7 +16,7 @@ namespace Storage.Volumes;
 /// <param name="Source">That snapshot's identity (<see cref="DiffNote.To"/>); empty if the stream tells none.
 /// For an image it is the <see cref="IImportSource.Identity"/>, if there is one.</param>
 /// <param name="Size">Bytes of the stream's volume; -1 for an image.</param>
-internal sealed record ImportRecord(string From, string To, string Source, long Size)
+public sealed record ImportRecord(string From, string To, string Source, long Size)
 {
     private const string Attribute = "import";
     private const string OriginAttribute = "made_of";
@@ -53,16 +53,16 @@ internal sealed record ImportRecord(string From, string To, string Source, long 
         && Encoding.UTF8.GetString(bytes) == identity;
 
     /// <summary>Removes the record of a locked volume.</summary>
-    public static ValueTask RemoveAsync(VolumeStore store, Volume volume, CancellationToken cancellation) =>
+    internal static ValueTask RemoveAsync(VolumeStore store, Volume volume, CancellationToken cancellation) =>
         PutAsync(store, volume, [(Attribute, [])], cancellation);
 
     /// <summary>Notes in the attribute <c>made_of</c> that a locked volume now has all of <see cref="Source"/>. That
     /// stays until another import begins.</summary>
-    public ValueTask WriteOriginAsync(VolumeStore store, Volume volume, CancellationToken cancellation) =>
+    internal ValueTask WriteOriginAsync(VolumeStore store, Volume volume, CancellationToken cancellation) =>
         PutAsync(store, volume, [(OriginAttribute, Encoding.UTF8.GetBytes(Source))], cancellation);
 
     /// <summary>Makes this the record of a locked volume.</summary>
-    public ValueTask WriteAsync(VolumeStore store, Volume volume, CancellationToken cancellation)
+    internal ValueTask WriteAsync(VolumeStore store, Volume volume, CancellationToken cancellation)
     {
         var writer = new WireWriter(64);
         writer.WriteByte(FormatVersion);

@@ -8,4 +8,4 @@ namespace Storage.Volumes;
 /// <param name="volume">The volume.</param>
 /// <param name="cancellation">Gives up.</param>
 /// <returns>False only if the machine there says that nobody listens: the gateway has ended, then.</returns>
-internal delegate ValueTask<bool> GatewayCall(string address, VolumeName volume, CancellationToken cancellation);
+public delegate ValueTask<bool> GatewayCall(string address, VolumeName volume, CancellationToken cancellation);

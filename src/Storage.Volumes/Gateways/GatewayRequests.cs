@@ -6,7 +6,7 @@ using Storage.Wire;
 namespace Storage.Volumes;
 
 /// <summary>What a gateway is asked to do with a volume.</summary>
-internal enum GatewayRequest : byte
+public enum GatewayRequest : byte
 {
     /// <summary>End its clients' connections in good order, so that they come back and see the volume's new
     /// size.</summary>

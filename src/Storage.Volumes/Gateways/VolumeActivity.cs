@@ -20,7 +20,7 @@ namespace Storage.Volumes;
 /// <param name="Reports">Goes up with each report.</param>
 /// <param name="Period">What the counts are about.</param>
 /// <param name="Counts">The counts.</param>
-internal sealed record VolumeActivity(
+public sealed record VolumeActivity(
     ulong Session,
     string Gateway,
     string Volume,
@@ -29,13 +29,13 @@ internal sealed record VolumeActivity(
     LoadCounts Counts
 )
 {
-    public const string ObjectName = "volume_activity";
+    internal const string ObjectName = "volume_activity";
     private const byte FormatVersion = 1;
 
-    public static byte[] KeyOf(ulong session) =>
+    internal static byte[] KeyOf(ulong session) =>
         Encoding.ASCII.GetBytes(session.ToString("x16", CultureInfo.InvariantCulture));
 
-    public byte[] Encode()
+    internal byte[] Encode()
     {
         var writer = new WireWriter();
         writer.WriteByte(FormatVersion);
@@ -56,7 +56,7 @@ internal sealed record VolumeActivity(
     }
 
     /// <summary>Reads what gateways have reported of a pool's volumes.</summary>
-    public static async ValueTask<IReadOnlyList<VolumeActivity>> ListAsync(
+    internal static async ValueTask<IReadOnlyList<VolumeActivity>> ListAsync(
         IObjectClient client,
         long pool,
         CancellationToken cancellation

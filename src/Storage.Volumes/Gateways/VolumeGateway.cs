@@ -9,7 +9,7 @@ namespace Storage.Volumes;
 /// Lives on the client's loop; made by
 /// <see cref="OpenerCalls.CreateGateway"/>.
 /// </summary>
-internal sealed class VolumeGateway
+public sealed class VolumeGateway
 {
     private readonly Dictionary<long, GatewayPresence> _presences = [];
     private readonly Dictionary<long, ActivityReport> _reports = [];
@@ -66,7 +66,8 @@ internal sealed class VolumeGateway
 
     internal IObjectClient Client => _client;
 
-    internal VolumeStore Store => _store;
+    /// <summary>The volumes that it serves.</summary>
+    public VolumeStore Store => _store;
 
     /// <summary>Enters a volume that was opened, or a snapshot, before anybody is served with it.</summary>
     /// <param name="volume">The volume; knows its newest header afterwards.</param>
@@ -147,7 +148,7 @@ internal sealed class VolumeGateway
     }
 
     /// <summary>Who keeps the guarantees of a pool in which a volume was entered.</summary>
-    internal GuaranteeKeeper KeeperOf(long pool) => _keepers[pool];
+    public GuaranteeKeeper KeeperOf(long pool) => _keepers[pool];
 
     /// <summary>The list of what this gateway has open in a pool.</summary>
     internal OpenedVolumes OpenedIn(long pool) => new(_store, pool, Name, Instance);

@@ -2,14 +2,14 @@ namespace Storage.Volumes;
 
 /// <summary>Counts what clients do with an open volume. Lives on the client's loop.</summary>
 /// <param name="time">The loop's clock.</param>
-internal sealed class VolumeLoad(TimeProvider time)
+public sealed class VolumeLoad(TimeProvider time)
 {
     private LoadCounts _now;
     private LoadCounts _taken;
     private long _last = time.GetTimestamp();
 
     /// <summary>All that was counted.</summary>
-    public LoadCounts Total => _now;
+    internal LoadCounts Total => _now;
 
     /// <summary>A read was answered.</summary>
     /// <param name="bytes">Its length.</param>
@@ -33,11 +33,11 @@ internal sealed class VolumeLoad(TimeProvider time)
 
     /// <summary>A request was held back by the volume's limits.</summary>
     /// <param name="waited">For how long.</param>
-    public void NoteHeldBack(TimeSpan waited) => _now.HeldBack += waited;
+    internal void NoteHeldBack(TimeSpan waited) => _now.HeldBack += waited;
 
     /// <summary>What was counted since the last call.</summary>
     /// <returns>The counts, and the time since then.</returns>
-    public (LoadCounts Counts, TimeSpan Period) Take()
+    internal (LoadCounts Counts, TimeSpan Period) Take()
     {
         (LoadCounts, TimeSpan) since = (_now.Since(_taken), time.GetElapsedTime(_last));
         _taken = _now;
@@ -47,7 +47,7 @@ internal sealed class VolumeLoad(TimeProvider time)
 }
 
 /// <summary>What clients did with a volume.</summary>
-internal record struct LoadCounts
+public record struct LoadCounts
 {
     /// <summary>Reads answered.</summary>
     public long Reads { get; set; }
@@ -55,8 +55,10 @@ internal record struct LoadCounts
     /// <summary>Writes, zeroes and discards answered.</summary>
     public long Writes { get; set; }
 
+    /// <summary>Bytes that clients have read.</summary>
     public long ReadBytes { get; set; }
 
+    /// <summary>Bytes that clients have written.</summary>
     public long WriteBytes { get; set; }
 
     /// <summary>What the reads took, all together.</summary>
@@ -69,7 +71,7 @@ internal record struct LoadCounts
     public TimeSpan HeldBack { get; set; }
 
     /// <summary>What came since an earlier count.</summary>
-    public readonly LoadCounts Since(LoadCounts earlier) =>
+    internal readonly LoadCounts Since(LoadCounts earlier) =>
         new()
         {
             Reads = Reads - earlier.Reads,

@@ -6,7 +6,7 @@ using Storage.Wire;
 namespace Storage.Volumes;
 
 /// <summary>A gateway's entry in the header of a volume that it has open.</summary>
-internal sealed class VolumeRegistration
+public sealed class VolumeRegistration
 {
     private static readonly TimeSpan s_pauseAfterFailure = TimeSpan.FromSeconds(1);
 
@@ -35,7 +35,7 @@ internal sealed class VolumeRegistration
     public Volume Volume { get; }
 
     /// <summary>Drawn for this entry.</summary>
-    public ulong Session { get; }
+    internal ulong Session { get; }
 
     /// <summary>What its clients do.</summary>
     public required VolumeLoad Load { get; init; }

@@ -6,7 +6,7 @@ namespace Storage.Volumes;
 /// Keeps the guarantees of one pool's volumes at a gateway: while a volume falls short, here or at another gateway,
 /// each is held to its own guarantee and a <see cref="SurplusRate"/>. Loop only.
 /// </summary>
-internal sealed class GuaranteeKeeper(VolumeGateway gateway, long pool)
+public sealed class GuaranteeKeeper(VolumeGateway gateway, long pool)
 {
     private static readonly TimeSpan s_step = TimeSpan.FromMilliseconds(250);
 

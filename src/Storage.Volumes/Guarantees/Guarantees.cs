@@ -12,10 +12,10 @@ namespace Storage.Volumes;
 /// </summary>
 /// <param name="store">The volumes.</param>
 /// <param name="pool">The pool's id.</param>
-internal sealed class Guarantees(VolumeStore store, long pool)
+public sealed class Guarantees(VolumeStore store, long pool)
 {
     /// <summary>A longer request counts as several operations.</summary>
-    public const int OperationBytes = 16 << 10;
+    internal const int OperationBytes = 16 << 10;
 
     private const string ObjectName = "volume_guarantees";
     private const string Capacity = "capacity";

@@ -6,7 +6,7 @@ namespace Storage.Volumes;
 
 /// <summary>Measures what a pool does of the dearest operation that a guarantee covers: random writes of 16
 /// KiB.</summary>
-internal static class PoolProbe
+public static class PoolProbe
 {
     private const int Writers = 64;
     private const int PlacesPerObject = 64;

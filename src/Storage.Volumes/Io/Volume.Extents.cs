@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Client;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Volumes;
 using Storage.Wire;
@@ -58,7 +60,8 @@ public sealed partial class Volume
     /// "allocated" where something may have changed. Empty before.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The outcome; Invalid if the snapshot is gone.</returns>
-    internal async ValueTask<ResultCode> ListChangesAsync(
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<ResultCode> ListChangesAsync(
         long offset,
         long length,
         VolumeSnapshot since,

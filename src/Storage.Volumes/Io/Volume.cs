@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Invariants;
@@ -96,16 +97,19 @@ public sealed partial class Volume : IVolume
     /// <summary>It was removed while it was open, or this gateway was taken for dead and shut out: every request ends
     /// with
     /// <see cref="ResultCode.IoError"/>. Final; who opens it again may have it.</summary>
-    internal bool IsLost { get; private set; }
+    [Experimental(NoPromise.Id)]
+    public bool IsLost { get; private set; }
 
     /// <summary>Takes the unexpected exceptions of its callbacks.</summary>
-    internal VolumeFailures Failures { get; }
+    [Experimental(NoPromise.Id)]
+    public VolumeFailures Failures { get; }
 
     /// <summary>The gateway's entry among those who have it open; 0 without one.</summary>
     internal ulong Session { get; set; }
 
     /// <summary>Called whenever <see cref="Info"/> was read again; may be null.</summary>
-    internal Action? HeaderRead { get; set; }
+    [Experimental(NoPromise.Id)]
+    public Action? HeaderRead { get; set; }
 
     /// <summary>A snapshot of several volumes is being taken: nothing is written until it is.</summary>
     internal bool IsGathering { get; private set; }
@@ -297,10 +301,12 @@ public sealed partial class Volume : IVolume
 
     /// <summary>The volume is gone, or somebody changed it as a whole, having taken this gateway for dead: what clients
     /// know of it is not true any more.</summary>
-    internal void Lose() => IsLost = true;
+    [Experimental(NoPromise.Id)]
+    public void Lose() => IsLost = true;
 
     /// <summary>Whether it is that volume, or a clone that has read from it.</summary>
-    internal bool RestsOn(Volume other) => other == this || _parent?.Opened?.RestsOn(other) == true;
+    [Experimental(NoPromise.Id)]
+    public bool RestsOn(Volume other) => other == this || _parent?.Opened?.RestsOn(other) == true;
 
     /// <summary>What shows where a data object has nothing of its own.</summary>
     /// <param name="offset">A byte of the object.</param>

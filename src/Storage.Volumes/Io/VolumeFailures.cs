@@ -9,7 +9,7 @@ namespace Storage.Volumes;
 /// </summary>
 /// <param name="volume">The volume.</param>
 /// <param name="store">The store that opened it; null if none did.</param>
-internal sealed class VolumeFailures(Volume volume, VolumeStore? store)
+public sealed class VolumeFailures(Volume volume, VolumeStore? store)
 {
     /// <summary>Whether somebody takes <see cref="Report"/>; if not, callbacks let their exceptions pass.</summary>
     public bool AreContained => store?.VolumeFailed is not null;
@@ -25,7 +25,7 @@ internal sealed class VolumeFailures(Volume volume, VolumeStore? store)
     /// <summary>Watches work that nobody awaits. Its exception would otherwise be lost, and a request would wait for
     /// ever.</summary>
     /// <param name="work">The work.</param>
-    public async void Watch(Task work)
+    internal async void Watch(Task work)
     {
         try
         {

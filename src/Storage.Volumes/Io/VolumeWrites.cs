@@ -10,7 +10,7 @@ namespace Storage.Volumes;
 /// end.</summary>
 /// <param name="volume">The volume.</param>
 /// <param name="most">Writes under way.</param>
-internal sealed class VolumeWrites(Volume volume, int most)
+public sealed class VolumeWrites(Volume volume, int most)
 {
     private static readonly byte[] s_zeroes = new byte[OwnBlocks.BlockSize];
 
@@ -20,7 +20,7 @@ internal sealed class VolumeWrites(Volume volume, int most)
 
     /// <summary>Writes a buffer's beginning; takes over the caller's reference on it. Blocks of zeroes are made
     /// holes.</summary>
-    public async ValueTask AddAsync(long offset, PageBuffer buffer, int length)
+    internal async ValueTask AddAsync(long offset, PageBuffer buffer, int length)
     {
         try
         {

@@ -6,7 +6,7 @@ using Storage.Messaging;
 namespace Storage.Volumes;
 
 /// <summary>Copies a volume's data into a new LUKS2 container: the way to another key for the data itself.</summary>
-internal static class EncryptedCopy
+public static class EncryptedCopy
 {
     private const int Piece = 4 << 20;
     private const int ExtentsAtOnce = 4096;

@@ -13,10 +13,10 @@ namespace Storage.Volumes;
 /// sector looks like that. Zeroes that a client writes are encrypted as data is: whoever opens a copy of the container
 /// with another program finds them.
 /// </summary>
-internal sealed class EncryptedVolume : IVolume, IDisposable
+public sealed class EncryptedVolume : IVolume, IDisposable
 {
     /// <summary>Sectors' numbers count pieces of so many bytes.</summary>
-    public const int NumberedBytes = 512;
+    internal const int NumberedBytes = 512;
 
     private const int ZeroesAtOnce = 16;
     private const int CipherBlock = 16;

@@ -2,15 +2,15 @@ namespace Storage.Volumes;
 
 /// <summary>Limits that several volumes of a gateway share: those of their namespace. They take turns. Loop
 /// only.</summary>
-internal sealed class GroupLimits
+public sealed class GroupLimits
 {
     private readonly RateBucket?[] _buckets = new RateBucket?[VolumeLimits.Kinds];
 
     /// <summary>The limits as one of the volumes has brought them last.</summary>
-    public VolumeLimits Limits { get; private set; } = VolumeLimits.None;
+    internal VolumeLimits Limits { get; private set; } = VolumeLimits.None;
 
     /// <summary>Rises when the limits change.</summary>
-    public int Version { get; private set; }
+    internal int Version { get; private set; }
 
     /// <summary>Volumes with requests that wait.</summary>
     public int Waiting { get; set; }
@@ -21,7 +21,7 @@ internal sealed class GroupLimits
     /// <summary>A volume has read the limits.</summary>
     /// <param name="limits">The limits.</param>
     /// <param name="now">The time.</param>
-    public void Learn(VolumeLimits limits, TimeSpan now)
+    internal void Learn(VolumeLimits limits, TimeSpan now)
     {
         if (limits.Packed.AsSpan().SequenceEqual(Limits.Packed))
         {

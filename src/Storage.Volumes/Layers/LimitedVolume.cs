@@ -16,7 +16,7 @@ namespace Storage.Volumes;
 /// <param name="time">The loop's clock.</param>
 /// <param name="load">Where waiting is counted.</param>
 /// <param name="group">Limits that it shares with others; null for none.</param>
-internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad load, GroupLimits? group = null)
+public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad load, GroupLimits? group = null)
     : VolumeLayer(below)
 {
     private static readonly TimeSpan s_shortestPause = TimeSpan.FromMilliseconds(1); // the loop's resolution
@@ -88,7 +88,7 @@ internal sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad
 
     /// <summary>Holds the volume to a rate for the sake of others' guarantees, beside its limits.</summary>
     /// <param name="perSecond">Operations of up to <see cref="Guarantees.OperationBytes"/>; 0 lets it go.</param>
-    public void GiveWay(double perSecond)
+    internal void GiveWay(double perSecond)
     {
         if (perSecond > 0 && _share is not null)
         {

@@ -4,7 +4,7 @@ namespace Storage.Volumes;
 /// Holds a stream of requests to a rate. A request may go as long as the bucket is not above its brim, and then fills
 /// it, maybe far above: so large requests pass as well, and over time the rate is exact whatever their size.
 /// </summary>
-internal sealed class RateBucket
+public sealed class RateBucket
 {
     // What may pass at once after a pause. It also makes up for a loop that is late by less than this.
     private const double SecondsSavedUp = 0.05;
@@ -32,7 +32,7 @@ internal sealed class RateBucket
     /// <summary>Gives a bucket without bursts another rate; what requests owe stays.</summary>
     /// <param name="perSecond">Above 0.</param>
     /// <param name="now">The time.</param>
-    public void Change(double perSecond, TimeSpan now)
+    internal void Change(double perSecond, TimeSpan now)
     {
         _ = WaitAt(now);
         _level = Math.Max(0, _level - _brim + (SecondsSavedUp * perSecond));
@@ -43,7 +43,7 @@ internal sealed class RateBucket
     /// <summary>How long until the next request may go; zero if it may now.</summary>
     /// <param name="now">The time; never goes back.</param>
     /// <returns>The time to wait.</returns>
-    public TimeSpan WaitAt(TimeSpan now)
+    internal TimeSpan WaitAt(TimeSpan now)
     {
         double passed = (now - _at).TotalSeconds;
         _at = now;
@@ -60,7 +60,7 @@ internal sealed class RateBucket
 
     /// <summary>A request goes.</summary>
     /// <param name="cost">What it counts for.</param>
-    public void Take(double cost)
+    internal void Take(double cost)
     {
         _level += cost;
         _burstLevel += cost;

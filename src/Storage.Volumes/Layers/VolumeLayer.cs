@@ -7,13 +7,13 @@ namespace Storage.Volumes;
 /// <summary>A layer that leaves addresses and content as they are: what it does not override goes to the volume
 /// below.</summary>
 /// <param name="below">The volume that it stands before.</param>
-internal abstract class VolumeLayer(IVolume below) : IVolume
+public abstract class VolumeLayer(IVolume below) : IVolume
 {
     // What each request asks about is asked there at once, not from layer to layer.
     private readonly IVolume _base = below is VolumeLayer layer ? layer._base : below;
 
     /// <summary>The volume that it stands before.</summary>
-    public IVolume Below => below;
+    internal IVolume Below => below;
 
     /// <inheritdoc/>
     public VolumeInfo Info => _base.Info;

@@ -4,7 +4,7 @@ using Storage.Wire;
 namespace Storage.Volumes;
 
 /// <summary>What a limit counts.</summary>
-internal enum LimitKind : byte
+public enum LimitKind : byte
 {
     /// <summary>Reads and writes.</summary>
     Operations = 0,
@@ -30,7 +30,7 @@ internal enum LimitKind : byte
 /// <param name="Burst">What is allowed for <paramref name="BurstLength"/> after a quiet time; 0 for no burst.</param>
 /// <param name="BurstLength">How long a burst at its full rate lasts. What was used of it comes back at the rate that
 /// is left unused.</param>
-internal readonly record struct RateLimit(long PerSecond, long Burst = 0, TimeSpan BurstLength = default)
+public readonly record struct RateLimit(long PerSecond, long Burst = 0, TimeSpan BurstLength = default)
 {
     /// <summary>The highest rate.</summary>
     public const long Highest = 1L << 50;
@@ -53,12 +53,12 @@ internal readonly record struct RateLimit(long PerSecond, long Burst = 0, TimeSp
 /// operation i64, count i32, and that many length-prefixed records: kind u8, rate i64, burst i64, its length i64
 /// (milliseconds). Immutable.
 /// </summary>
-internal sealed class VolumeLimits
+public sealed class VolumeLimits
 {
-    public const string Attribute = "limits";
+    internal const string Attribute = "limits";
 
     /// <summary>How many values <see cref="LimitKind"/> has.</summary>
-    public const int Kinds = 6;
+    internal const int Kinds = 6;
     private const byte FormatVersion = 1;
 
     private readonly RateLimit[] _limits;
@@ -77,7 +77,7 @@ internal sealed class VolumeLimits
     public long OperationBytes { get; }
 
     /// <summary>The attribute as it was read, or is to be written; empty if there is nothing to say.</summary>
-    public byte[] Packed { get; }
+    internal byte[] Packed { get; }
 
     /// <summary>The limit of a kind.</summary>
     public RateLimit this[LimitKind kind] => _limits[(int)kind];
@@ -117,7 +117,7 @@ internal sealed class VolumeLimits
     /// <param name="buckets">One for each kind; null where there was no limit.</param>
     /// <param name="before">The limits that they were made for.</param>
     /// <param name="now">The time.</param>
-    public void Renew(RateBucket?[] buckets, VolumeLimits before, TimeSpan now)
+    internal void Renew(RateBucket?[] buckets, VolumeLimits before, TimeSpan now)
     {
         for (int kind = 0; kind < Kinds; kind++)
         {
@@ -133,7 +133,7 @@ internal sealed class VolumeLimits
     /// <param name="packed">Its value; null or empty for no limits.</param>
     /// <returns>The limits.</returns>
     /// <exception cref="MalformedDataException">They are damaged, or of a later version.</exception>
-    public static VolumeLimits Decode(VolumeName volume, byte[]? packed)
+    internal static VolumeLimits Decode(VolumeName volume, byte[]? packed)
     {
         if (packed is null or [])
         {

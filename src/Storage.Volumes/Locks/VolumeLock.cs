@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Client;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Volumes;
 
@@ -129,7 +131,8 @@ public sealed class VolumeLock
     }
 
     /// <summary>Somebody else wants it: looks at once, and not with the next sign of life.</summary>
-    internal void Look()
+    [Experimental(NoPromise.Id)]
+    public void Look()
     {
         if (State == VolumeLockState.Held)
         {

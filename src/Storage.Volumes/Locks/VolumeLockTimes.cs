@@ -1,3 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
+using Storage.Invariants;
+
 namespace Storage.Block;
 
 /// <summary>The pace of exclusive locks, and of gateways' signs of life. Safety does not rest on it: who is too slow is
@@ -17,7 +20,8 @@ public sealed record VolumeLockTimes
 
     /// <summary>A guest that does not use its disk connects again only when it does, maybe with tonight's backup: for
     /// this long after its gateway has restarted the volume counts as open for it.</summary>
-    internal TimeSpan Absence { get; init; } = TimeSpan.FromHours(36);
+    [Experimental(NoPromise.Id)]
+    public TimeSpan Absence { get; init; } = TimeSpan.FromHours(36);
 
     /// <summary>How long an owner that let go for somebody else waits at most for that one to take the lock.</summary>
     public TimeSpan Courtesy { get; init; } = TimeSpan.FromSeconds(1.5);
@@ -31,11 +35,13 @@ public sealed record VolumeLockTimes
 
     /// <summary>How often the owner of a contended lock, and who waits for it, look. Both read a few bytes each
     /// time.</summary>
-    internal TimeSpan ContendedPoll { get; init; } = TimeSpan.FromMilliseconds(20);
+    [Experimental(NoPromise.Id)]
+    public TimeSpan ContendedPoll { get; init; } = TimeSpan.FromMilliseconds(20);
 
     /// <summary>How often a gateway shows that it is alive, once for all volumes that it has open in a pool, and looks
     /// what it is asked.</summary>
-    internal TimeSpan Beat { get; init; } = TimeSpan.FromMilliseconds(500);
+    [Experimental(NoPromise.Id)]
+    public TimeSpan Beat { get; init; } = TimeSpan.FromMilliseconds(500);
 
     /// <summary>A gateway whose port refuses connections, and that has shown no sign of life for this long, has ended:
     /// its lock need not wait for
@@ -44,5 +50,6 @@ public sealed record VolumeLockTimes
 
     /// <summary>How long writes wait at most until a snapshot of several volumes is taken. After that the snapshot has
     /// failed.</summary>
-    internal TimeSpan LongestGathering { get; init; } = TimeSpan.FromSeconds(5);
+    [Experimental(NoPromise.Id)]
+    public TimeSpan LongestGathering { get; init; } = TimeSpan.FromSeconds(5);
 }

@@ -20,17 +20,18 @@ internal enum ObjectMapState
 }
 
 /// <summary>Reads volumes' object maps, which <see cref="ObjectMarks"/> describes.</summary>
-internal static class ObjectMap
+public static class ObjectMap
 {
-    public const int BlockSize = 4096;
-    public const int MarksPerBlock = BlockSize / sizeof(ulong);
+    internal const int BlockSize = 4096;
+    internal const int MarksPerBlock = BlockSize / sizeof(ulong);
 
     /// <summary>Data objects of the largest volume that has a map: 512 TiB by default.</summary>
-    public const long MostObjects = (1L << 30) / sizeof(ulong);
+    internal const long MostObjects = (1L << 30) / sizeof(ulong);
 
     private const int LongestRead = 1 << 20;
     private const int ReadsUnderWay = 8;
 
+    /// <summary>The name of the object that holds a volume's map.</summary>
     public static string NameOf(string volumeId) => Cluster.VolumeObjects.MapPrefix + volumeId;
 
     /// <summary>Finds the data objects that may exist, or may have changed.</summary>
@@ -43,7 +44,7 @@ internal static class ObjectMap
     /// <param name="into">Takes the objects if the outcome is Ok.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The outcome.</returns>
-    public static async ValueTask<ResultCode> ReadAsync(
+    internal static async ValueTask<ResultCode> ReadAsync(
         IObjectClient client,
         VolumeInfo volume,
         long first,
@@ -117,7 +118,7 @@ internal static class ObjectMap
     /// <param name="first">Its first object.</param>
     /// <param name="since">The snapshot; 0 for all that may exist.</param>
     /// <param name="into">Takes the objects.</param>
-    public static void Collect(ReadOnlySpan<byte> marks, long first, ulong since, ObjectIndexes into)
+    internal static void Collect(ReadOnlySpan<byte> marks, long first, ulong since, ObjectIndexes into)
     {
         for (; marks.Length >= sizeof(ulong); marks = marks[sizeof(ulong)..], first++)
         {

@@ -12,10 +12,10 @@ namespace Storage.Volumes;
 /// <param name="Id">Its id.</param>
 /// <param name="Removed">When it was removed.</param>
 /// <param name="Expires">From when on it may be removed for good.</param>
-internal sealed record TrashedVolume(VolumeName Name, string Id, DateTimeOffset Removed, DateTimeOffset Expires)
+public sealed record TrashedVolume(VolumeName Name, string Id, DateTimeOffset Removed, DateTimeOffset Expires)
 {
     /// <summary>How the keys of all in the trash begin.</summary>
-    public const string Keys = ".trash/";
+    internal const string Keys = ".trash/";
 
     private const byte FormatVersion = 1;
     private const int IdLength = 16;
@@ -23,7 +23,7 @@ internal sealed record TrashedVolume(VolumeName Name, string Id, DateTimeOffset 
     /// <summary>The key in place of its name, for those who deal with a volume by its name.</summary>
     public VolumeName Key => Name with { Name = Keys + Id };
 
-    public byte[] Encode()
+    internal byte[] Encode()
     {
         var writer = new WireWriter(64);
         writer.WriteByte(FormatVersion);
@@ -38,7 +38,7 @@ internal sealed record TrashedVolume(VolumeName Name, string Id, DateTimeOffset 
     /// <param name="key">Its pool and key.</param>
     /// <param name="entry">The entry.</param>
     /// <returns>Null if it is of a volume that has its name.</returns>
-    public static TrashedVolume? Decode(VolumeName key, ReadOnlySpan<byte> entry)
+    internal static TrashedVolume? Decode(VolumeName key, ReadOnlySpan<byte> entry)
     {
         if (!key.Name.StartsWith(Keys, StringComparison.Ordinal))
         {

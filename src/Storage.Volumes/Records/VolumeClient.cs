@@ -3,7 +3,7 @@ namespace Storage.Volumes;
 /// <summary>A client of a gateway, as a volume's header lists it.</summary>
 /// <param name="Address">Where it connects from, HOST:PORT; people read this.</param>
 /// <param name="Names">The names by which it matches attachments; none if they are not known.</param>
-internal sealed record VolumeClient(string Address, IReadOnlyList<string> Names)
+public sealed record VolumeClient(string Address, IReadOnlyList<string> Names)
 {
     /// <summary>The machine of <see cref="Address"/>.</summary>
     public string Host => VolumeOpener.HostOf(Address);

@@ -7,7 +7,7 @@ namespace Storage.Volumes;
 /// <summary>A volume as a group knows it: it may be renamed.</summary>
 /// <param name="PoolId">Its pool.</param>
 /// <param name="VolumeId">Its id.</param>
-internal readonly record struct VolumeGroupMember(long PoolId, string VolumeId);
+public readonly record struct VolumeGroupMember(long PoolId, string VolumeId);
 
 /// <summary>A snapshot of a group: one of each volume that was in it, all of the same name and the same
 /// instant.</summary>
@@ -15,14 +15,14 @@ internal readonly record struct VolumeGroupMember(long PoolId, string VolumeId);
 /// <param name="CreatedUnixMilliseconds">When it was taken.</param>
 /// <param name="IsWhole">False while it is being taken, or if that was interrupted.</param>
 /// <param name="Parts">The volumes' snapshots by their ids.</param>
-internal sealed record VolumeGroupSnapshot(
+public sealed record VolumeGroupSnapshot(
     string Name,
     long CreatedUnixMilliseconds,
     bool IsWhole,
     IReadOnlyList<(VolumeGroupMember Volume, ulong SnapshotId)> Parts
 )
 {
-    public bool SaysTheSameAs(VolumeGroupSnapshot? other) =>
+    internal bool SaysTheSameAs(VolumeGroupSnapshot? other) =>
         other is not null && this == other with { Parts = Parts } && Parts.SequenceEqual(other.Parts);
 }
 
@@ -34,7 +34,7 @@ internal sealed record VolumeGroupSnapshot(
 /// <param name="Name">Its name.</param>
 /// <param name="Members">Its volumes, which may be in several pools.</param>
 /// <param name="Snapshots">Its snapshots, oldest first.</param>
-internal sealed record VolumeGroup(
+public sealed record VolumeGroup(
     VolumeName Name,
     IReadOnlyList<VolumeGroupMember> Members,
     IReadOnlyList<VolumeGroupSnapshot> Snapshots
@@ -45,24 +45,25 @@ internal sealed record VolumeGroup(
 
     private const byte FormatVersion = 1;
 
-    public static byte[] KeyOf(VolumeName group) => Encoding.UTF8.GetBytes(Keys + group.Name);
+    internal static byte[] KeyOf(VolumeName group) => Encoding.UTF8.GetBytes(Keys + group.Name);
 
+    /// <summary>Its snapshot of this name; null if there is none.</summary>
     public VolumeGroupSnapshot? Find(string snapshot) => Snapshots.FirstOrDefault(one => one.Name == snapshot);
 
     /// <summary>With a snapshot, in the place of one of that name.</summary>
-    public VolumeGroup With(VolumeGroupSnapshot snapshot) =>
+    internal VolumeGroup With(VolumeGroupSnapshot snapshot) =>
         this with
         {
             Snapshots = [.. Snapshots.Where(one => one.Name != snapshot.Name), snapshot],
         };
 
-    public VolumeGroup Without(string snapshot) =>
+    internal VolumeGroup Without(string snapshot) =>
         this with
         {
             Snapshots = [.. Snapshots.Where(one => one.Name != snapshot)],
         };
 
-    public byte[] Encode()
+    internal byte[] Encode()
     {
         var writer = new WireWriter(256);
         writer.WriteByte(FormatVersion);
@@ -89,6 +90,7 @@ internal sealed record VolumeGroup(
         return writer.ToArray();
     }
 
+    /// <summary>Reads a group from its entry in the directory.</summary>
     public static VolumeGroup Decode(VolumeName name, ReadOnlySpan<byte> packed)
     {
         const int SmallestMember = 12;

@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
+using Storage.Invariants;
 using Storage.Volumes;
 using Storage.Wire;
 
@@ -40,52 +42,66 @@ public sealed record VolumeInfo(
     public VolumeSnapshots Snapshots { get; init; } = VolumeSnapshots.None;
 
     /// <summary>The gateways that have it open.</summary>
-    internal VolumeOpeners Openers { get; init; } = VolumeOpeners.None;
+    [Experimental(NoPromise.Id)]
+    public VolumeOpeners Openers { get; init; } = VolumeOpeners.None;
 
     /// <summary>The nodes that it is attached to, and those that it was detached from by force.</summary>
-    internal VolumeAttachments Attachments { get; init; } = VolumeAttachments.None;
+    [Experimental(NoPromise.Id)]
+    public VolumeAttachments Attachments { get; init; } = VolumeAttachments.None;
 
     /// <summary>Where its data begins if it holds a LUKS2 container, whose header stands before it; 0 if it is not
     /// encrypted.</summary>
-    internal long DataOffset { get; init; }
+    [Experimental(NoPromise.Id)]
+    public long DataOffset { get; init; }
 
     /// <summary>Bytes that clients can use.</summary>
-    internal long UsableSize => Size - DataOffset;
+    [Experimental(NoPromise.Id)]
+    public long UsableSize => Size - DataOffset;
 
     /// <summary>The <see cref="Size"/> with which clients can use at least so many bytes.</summary>
-    internal long SizeFor(long usable) => DataOffset == 0 ? usable : DataOffset + LuksContainers.WholeSectors(usable);
+    [Experimental(NoPromise.Id)]
+    public long SizeFor(long usable) => DataOffset == 0 ? usable : DataOffset + LuksContainers.WholeSectors(usable);
 
     /// <summary>How fast its clients may be.</summary>
-    internal VolumeLimits Limits { get; init; } = VolumeLimits.None;
+    [Experimental(NoPromise.Id)]
+    public VolumeLimits Limits { get; init; } = VolumeLimits.None;
 
     /// <summary>Operations a second that it is promised (<see cref="GuaranteeAttribute"/>); 0 for none.</summary>
-    internal long GuaranteedOperations { get; init; }
+    [Experimental(NoPromise.Id)]
+    public long GuaranteedOperations { get; init; }
 
     /// <summary>Bytes that a gateway may acknowledge before they are durable (<see cref="CacheAttribute"/>); 0 for no
     /// cache.</summary>
-    internal long CacheBytes { get; init; }
+    [Experimental(NoPromise.Id)]
+    public long CacheBytes { get; init; }
 
     /// <summary>The session that has set an <see cref="UnflushedMark"/>; 0 if none has.</summary>
-    internal ulong UnflushedBy { get; init; }
+    [Experimental(NoPromise.Id)]
+    public ulong UnflushedBy { get; init; }
 
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
 
     /// <summary>The operation that has it to itself, or had when that was interrupted.</summary>
-    internal VolumeState State { get; init; } = VolumeState.Idle;
+    [Experimental(NoPromise.Id)]
+    public VolumeState State { get; init; } = VolumeState.Idle;
 
     /// <summary>No operation has it (<see cref="State"/>). It may still be <see cref="IsRemoving"/>.</summary>
-    internal bool IsIdle => State == VolumeState.Idle;
+    [Experimental(NoPromise.Id)]
+    public bool IsIdle => State == VolumeState.Idle;
 
     /// <summary>It is being filled with data (<see cref="State"/>).</summary>
-    internal bool IsImporting => State is VolumeState.Importing;
+    [Experimental(NoPromise.Id)]
+    public bool IsImporting => State is VolumeState.Importing;
 
     /// <summary>The copy or creation that is filling it (<see cref="State"/>); null otherwise.</summary>
-    internal VolumeMaker? Maker => (State as VolumeState.Importing)?.Maker;
+    [Experimental(NoPromise.Id)]
+    public VolumeMaker? Maker => (State as VolumeState.Importing)?.Maker;
 
     /// <summary>The size for which it has reserved room in its namespace (<see cref="GrowthAttribute"/>); 0 unless it
     /// is about to grow.</summary>
-    internal long GrowingTo { get; init; }
+    [Experimental(NoPromise.Id)]
+    public long GrowingTo { get; init; }
 
     /// <summary>What is left of it in the pool that it was moved from, which may be gone by now
     /// (<see cref="MovedFromAttribute"/>); null if it was never moved.</summary>
@@ -100,23 +116,27 @@ public sealed record VolumeInfo(
     public Guid Uuid => VolumeUuid.Of(FormerPlaces is [var first, ..] ? first : Place, CreatedUnixMilliseconds);
 
     /// <summary>Its pool and id.</summary>
-    internal VolumePlace Place => new(PoolId, Id);
+    [Experimental(NoPromise.Id)]
+    public VolumePlace Place => new(PoolId, Id);
 
     /// <summary>Where it was moved (<see cref="State"/>); null if it is here.</summary>
-    internal VolumePlace? MovedTo => (State as VolumeState.Moved)?.To;
+    [Experimental(NoPromise.Id)]
+    public VolumePlace? MovedTo => (State as VolumeState.Moved)?.To;
 
     /// <summary>The snapshot that this is about, whose size <see cref="Size"/> then is; null for the volume
     /// itself.</summary>
     public VolumeSnapshot? Snapshot { get; init; }
 
     /// <summary>What a clone was made of; null for a volume that has all of its data itself.</summary>
-    internal VolumeParent? Parent { get; init; }
+    [Experimental(NoPromise.Id)]
+    public VolumeParent? Parent { get; init; }
 
     /// <summary>What it was a clone of until it was flattened, and which has yet to be told.</summary>
     internal VolumeParent? FormerParent { get; init; }
 
     /// <summary>The mirror that it belongs to.</summary>
-    internal MirrorMark Mirror { get; init; }
+    [Experimental(NoPromise.Id)]
+    public MirrorMark Mirror { get; init; }
 
     /// <summary>Clones were made of its snapshots, and may still be there.</summary>
     internal bool HasClones { get; init; }

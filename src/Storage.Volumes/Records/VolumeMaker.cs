@@ -9,24 +9,24 @@ namespace Storage.Volumes;
 /// the source's <see cref="VolumePlace"/>. It counts only while the volume is marked as being imported.
 /// </summary>
 /// <param name="CopyOf">The volume that is being copied; null if an encrypted volume is being created.</param>
-internal sealed record VolumeMaker(VolumePlace? CopyOf)
+public sealed record VolumeMaker(VolumePlace? CopyOf)
 {
-    public const string Attribute = "made_by";
+    internal const string Attribute = "made_by";
 
     private const string SnapshotPrefix = "copy-";
 
     /// <summary>The snapshot that a copy takes of a source in use. It exists only while the copy is
     /// unfinished.</summary>
-    public static string SnapshotFor(VolumeInfo copy) => SnapshotPrefix + copy.Id;
+    internal static string SnapshotFor(VolumeInfo copy) => SnapshotPrefix + copy.Id;
 
     /// <summary>Whether a snapshot's name is that of some copy's.</summary>
-    public static bool IsSnapshotOfCopy(string name) =>
+    internal static bool IsSnapshotOfCopy(string name) =>
         name.Length == SnapshotPrefix.Length + VolumeStore.IdLength
         && name.StartsWith(SnapshotPrefix, StringComparison.Ordinal)
         && name[SnapshotPrefix.Length..].All(char.IsAsciiHexDigitLower);
 
-    public static VolumeMaker? Decode(byte[]? value) =>
+    internal static VolumeMaker? Decode(byte[]? value) =>
         value is null ? null : new VolumeMaker(VolumePlace.Parse(Encoding.UTF8.GetString(value)));
 
-    public byte[] Encode() => Encoding.UTF8.GetBytes(CopyOf?.ToString() ?? "create");
+    internal byte[] Encode() => Encoding.UTF8.GetBytes(CopyOf?.ToString() ?? "create");
 }

@@ -13,10 +13,10 @@ namespace Storage.Volumes;
 /// does not, the pool's whole directory is read, once, and the hint is corrected.
 /// </summary>
 /// <param name="store">The volumes.</param>
-internal sealed class VolumeNames(VolumeStore store)
+public sealed class VolumeNames(VolumeStore store)
 {
     /// <summary>The attribute with the hint, in UTF-8.</summary>
-    public const string Attribute = "name";
+    internal const string Attribute = "name";
 
     private readonly Dictionary<long, Dictionary<string, (VolumeName, bool)>> _pools = [];
 
@@ -85,7 +85,7 @@ internal sealed class VolumeNames(VolumeStore store)
 
     /// <summary>Writes the hint. If that is refused, as for an identity that may only read, the next search is slow
     /// and no less right.</summary>
-    public async ValueTask NoteAsync(long pool, string id, VolumeName name, CancellationToken cancellation)
+    internal async ValueTask NoteAsync(long pool, string id, VolumeName name, CancellationToken cancellation)
     {
         ObjectOperation note = new ObjectOperation()
             .Add(OperationCode.AssertExists)

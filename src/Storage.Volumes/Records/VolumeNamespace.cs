@@ -12,7 +12,7 @@ namespace Storage.Volumes;
 /// <param name="Name">Its name.</param>
 /// <param name="MostBytes">What its volumes may have together, by their sizes; null for no limit.</param>
 /// <param name="MostVolumes">How many volumes it may have; null for no limit.</param>
-internal sealed record VolumeNamespace(string Pool, string Name, long? MostBytes, long? MostVolumes)
+public sealed record VolumeNamespace(string Pool, string Name, long? MostBytes, long? MostVolumes)
 {
     /// <summary>How the keys of all namespaces begin.</summary>
     public const string Keys = ".namespace/";
@@ -25,11 +25,13 @@ internal sealed record VolumeNamespace(string Pool, string Name, long? MostBytes
     /// <summary>How fast clients of all its volumes together may be.</summary>
     public VolumeLimits Limits { get; init; } = VolumeLimits.None;
 
+    /// <summary>Its key in the pool's directory.</summary>
     public string Key => Keys + Name;
 
+    /// <summary>As users write it: POOL/NAMESPACE.</summary>
     public override string ToString() => $"{Pool}/{Name}";
 
-    public byte[] Encode()
+    internal byte[] Encode()
     {
         var writer = new WireWriter(32);
         writer.WriteByte(FormatVersion);
@@ -62,4 +64,4 @@ internal sealed record VolumeNamespace(string Pool, string Name, long? MostBytes
 /// <param name="Namespace">The namespace.</param>
 /// <param name="Volumes">Its volumes.</param>
 /// <param name="Bytes">Their sizes together; what they take may be less.</param>
-internal sealed record NamespaceUsage(VolumeNamespace Namespace, int Volumes, long Bytes);
+public sealed record NamespaceUsage(VolumeNamespace Namespace, int Volumes, long Bytes);

@@ -12,7 +12,7 @@ namespace Storage.Volumes;
 /// <param name="Writes">Whether it has written since.</param>
 /// <param name="ClientCount">Connections to the gateway; 0 while it waits for a client that was cut off.</param>
 /// <param name="Clients">Where the first of them came from; at most <see cref="MostClients"/>.</param>
-internal sealed record VolumeOpener(
+public sealed record VolumeOpener(
     string Gateway,
     ulong Instance,
     ulong Session,
@@ -24,7 +24,7 @@ internal sealed record VolumeOpener(
 )
 {
     /// <summary>Addresses of clients that are kept.</summary>
-    public const int MostClients = 8;
+    internal const int MostClients = 8;
 
     /// <summary>How many of the clients are not connected at the moment: their guests do not use the disk, and come
     /// back when they do.</summary>
@@ -47,7 +47,7 @@ internal sealed record VolumeOpener(
     /// <summary>The machine of a client's address.</summary>
     /// <param name="client">HOST:PORT.</param>
     /// <returns>HOST.</returns>
-    public static string HostOf(string client) =>
+    internal static string HostOf(string client) =>
         client.LastIndexOf(':') is >= 0 and var colon ? client[..colon] : client;
 
     /// <summary>Who has it open, and where: <c>client 10.0.0.7:50112 through gateway nbd.0</c>.</summary>

@@ -11,10 +11,10 @@ namespace Storage.Volumes;
 /// clients i32. Records of release 1.3 end there. Newer ones go on: lock owner u64, unlisted names u8, and for each
 /// address a count i32 and that many names (strings). What a later build adds to a record is kept. Immutable.
 /// </summary>
-internal sealed class VolumeOpeners
+public sealed class VolumeOpeners
 {
     /// <summary>The most gateways that may have one volume open, its snapshots included.</summary>
-    public const int Most = 256;
+    internal const int Most = 256;
 
     internal const string Attribute = "openers";
     private const byte FormatVersion = 1;
@@ -30,7 +30,7 @@ internal sealed class VolumeOpeners
     }
 
     /// <summary>Nobody.</summary>
-    public static VolumeOpeners None { get; } = new([], [], []);
+    internal static VolumeOpeners None { get; } = new([], [], []);
 
     /// <summary>The gateways, in the order in which they came.</summary>
     public IReadOnlyList<VolumeOpener> All { get; }
@@ -44,15 +44,15 @@ internal sealed class VolumeOpeners
             .Any();
 
     /// <summary>The attribute as it was read, or is to be written.</summary>
-    public byte[] Packed { get; }
+    internal byte[] Packed { get; }
 
     /// <summary>Whether the gateway's session is among them.</summary>
-    internal bool Contains(ulong session) => All.Any(opener => opener.Session == session);
+    public bool Contains(ulong session) => All.Any(opener => opener.Session == session);
 
     /// <summary>Puts an opener in place of the one with the same session, or behind the others.</summary>
     /// <param name="opener">The opener.</param>
     /// <returns>The new list.</returns>
-    public VolumeOpeners With(VolumeOpener opener)
+    internal VolumeOpeners With(VolumeOpener opener)
     {
         VolumeOpener[] all = [.. All];
         byte[][] records = [.. _records];
@@ -69,7 +69,7 @@ internal sealed class VolumeOpeners
     /// <summary>Leaves some out.</summary>
     /// <param name="leaves">Whom.</param>
     /// <returns>The new list, or this one if nobody is left out.</returns>
-    public VolumeOpeners Without(Func<VolumeOpener, bool> leaves)
+    internal VolumeOpeners Without(Func<VolumeOpener, bool> leaves)
     {
         int[] stay = [.. Enumerable.Range(0, All.Count).Where(index => !leaves(All[index]))];
         return stay.Length == All.Count
@@ -82,7 +82,7 @@ internal sealed class VolumeOpeners
     /// <param name="packed">Its value; null or empty for nobody.</param>
     /// <returns>The list.</returns>
     /// <exception cref="MalformedDataException">It is damaged, or of a later version.</exception>
-    public static VolumeOpeners Decode(VolumeName volume, byte[]? packed)
+    internal static VolumeOpeners Decode(VolumeName volume, byte[]? packed)
     {
         if (packed is null or [])
         {

@@ -13,19 +13,19 @@ namespace Storage.Volumes;
 /// what its parent was.</param>
 /// <param name="Overlap">Bytes from the clone's beginning that the parent shows. Never grows, but by a rollback: what
 /// was cut off once comes back as zeroes.</param>
-internal sealed record VolumeParent(long PoolId, string VolumeId, ulong SnapshotId, long Overlap)
+public sealed record VolumeParent(long PoolId, string VolumeId, ulong SnapshotId, long Overlap)
 {
-    public const string Attribute = "parent";
+    internal const string Attribute = "parent";
 
     /// <summary>Attribute with a parent that a clone has left, and that does not know it yet.</summary>
-    public const string FormerAttribute = "former_parent";
+    internal const string FormerAttribute = "former_parent";
 
     private const byte FormatVersion = 1;
 
     /// <summary>It belongs to the clone alone: nobody else's snapshot is needed.</summary>
     public bool IsOwnCopy => SnapshotId == 0;
 
-    public static byte[] Encode(VolumeParent? parent)
+    internal static byte[] Encode(VolumeParent? parent)
     {
         if (parent is null)
         {
@@ -41,7 +41,7 @@ internal sealed record VolumeParent(long PoolId, string VolumeId, ulong Snapshot
         return writer.ToArray();
     }
 
-    public static VolumeParent? Decode(VolumeName volume, ReadOnlySpan<byte> packed)
+    internal static VolumeParent? Decode(VolumeName volume, ReadOnlySpan<byte> packed)
     {
         if (packed.IsEmpty)
         {

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using Storage.Invariants;
 using Storage.Wire;
@@ -34,10 +35,12 @@ public sealed record VolumeSnapshot(ulong Id, string Name, long Size, long Creat
     internal bool IsGathering { get; init; }
 
     /// <summary>It was removed, and stays for the clones that were made of it.</summary>
-    internal bool IsKept => Name.StartsWith('.');
+    [Experimental(NoPromise.Id)]
+    public bool IsKept => Name.StartsWith('.');
 
     /// <summary>What it was called when it could be asked for.</summary>
-    internal string FormerName => IsKept ? Name[(Name.IndexOf('.', 1) + 1)..] : Name;
+    [Experimental(NoPromise.Id)]
+    public string FormerName => IsKept ? Name[(Name.IndexOf('.', 1) + 1)..] : Name;
 
     /// <summary>Gives its name free, but keeps it.</summary>
     internal VolumeSnapshot Keep() =>
@@ -76,7 +79,8 @@ public sealed record VolumeSnapshots(ulong Newest, IReadOnlyList<VolumeSnapshot>
         All.FirstOrDefault(snapshot => string.Equals(snapshot.Name, name, StringComparison.Ordinal));
 
     /// <summary>Those that can be asked for.</summary>
-    internal IReadOnlyList<VolumeSnapshot> Visible => [.. All.Where(snapshot => !snapshot.IsKept)];
+    [Experimental(NoPromise.Id)]
+    public IReadOnlyList<VolumeSnapshot> Visible => [.. All.Where(snapshot => !snapshot.IsKept)];
 
     /// <summary>Ids that writes have to name, newest first.</summary>
     /// <returns>The ids.</returns>

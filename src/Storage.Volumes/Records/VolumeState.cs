@@ -18,10 +18,10 @@ namespace Storage.Volumes;
 /// .moved/POOL/ID                       Moved
 /// </code>
 /// </remarks>
-internal abstract record VolumeState
+public abstract record VolumeState
 {
     /// <summary>The header's attribute that holds <see cref="Encode"/>.</summary>
-    public const string Attribute = "rollback";
+    internal const string Attribute = "rollback";
 
     private const string ImportMark = ".import";
 
@@ -31,7 +31,7 @@ internal abstract record VolumeState
     public static VolumeState Idle { get; } = new NoOperation();
 
     /// <summary>Reads the state from a header's attributes.</summary>
-    public static VolumeState Decode(IReadOnlyDictionary<string, byte[]> attributes) =>
+    internal static VolumeState Decode(IReadOnlyDictionary<string, byte[]> attributes) =>
         Encoding.UTF8.GetString(attributes.GetValueOrDefault(Attribute) ?? []) switch
         {
             "" => Idle,
@@ -41,7 +41,7 @@ internal abstract record VolumeState
         };
 
     /// <summary>The value of <see cref="Attribute"/>; empty if the attribute is to be missing.</summary>
-    public byte[] Encode() =>
+    internal byte[] Encode() =>
         Encoding.UTF8.GetBytes(
             this switch
             {
@@ -59,12 +59,12 @@ internal abstract record VolumeState
 
     /// <summary>The volume is being filled with data.</summary>
     /// <param name="Maker">The copy or creation that fills it; null for an import or a restore.</param>
-    public sealed record Importing(VolumeMaker? Maker = null) : VolumeState;
+    internal sealed record Importing(VolumeMaker? Maker = null) : VolumeState;
 
     /// <summary>The volume was moved to another pool. What is left here is its name, for guests that know it, and its
     /// data until the new place has all of it.</summary>
     /// <param name="To">The new place.</param>
-    public sealed record Moved(VolumePlace To) : VolumeState;
+    internal sealed record Moved(VolumePlace To) : VolumeState;
 
     private sealed record NoOperation : VolumeState;
 }

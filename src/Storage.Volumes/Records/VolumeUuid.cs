@@ -13,13 +13,13 @@ namespace Storage.Volumes;
 /// bytes 12 to 15   the first pool's id
 /// </code>
 /// </summary>
-internal static class VolumeUuid
+public static class VolumeUuid
 {
     private const uint VersionAndVariant = 0x8000_8000;
     private const uint VersionAndVariantMask = 0xF000_C000;
 
     /// <summary>Makes the identifier; <see cref="Guid.Empty"/> if a damaged directory has given no id.</summary>
-    public static Guid Of(VolumePlace origin, long createdUnixMilliseconds)
+    internal static Guid Of(VolumePlace origin, long createdUnixMilliseconds)
     {
         if (!VolumeObjects.TryParseId(origin.Id, out ulong id))
         {

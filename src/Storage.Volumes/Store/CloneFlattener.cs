@@ -11,7 +11,7 @@ namespace Storage.Volumes;
 /// has nothing, which changes nothing for who reads. The clone's own snapshots cannot be filled in: for their sake the
 /// clone gets a copy of its parent, as a volume without a name, and shares it with them.
 /// </summary>
-internal sealed class CloneFlattener(VolumeStore store)
+public sealed class CloneFlattener(VolumeStore store)
 {
     private const int CopiesUnderWay = 8;
 
@@ -22,7 +22,7 @@ internal sealed class CloneFlattener(VolumeStore store)
     /// <param name="cancellation">Stops; the clone is as before, but for what it has copied.</param>
     /// <returns>The volume, which needs no other.</returns>
     /// <exception cref="VolumeException">No such volume.</exception>
-    internal async ValueTask<VolumeInfo> FlattenAsync(
+    public async ValueTask<VolumeInfo> FlattenAsync(
         VolumeName name,
         Action<double>? progress = null,
         CancellationToken cancellation = default
@@ -34,7 +34,7 @@ internal sealed class CloneFlattener(VolumeStore store)
 
     /// <summary>The same for a volume that was found. It follows the id, because no lock keeps the name from going to
     /// another clone of the same parent meanwhile.</summary>
-    internal async ValueTask<VolumeInfo> FlattenAsync(
+    public async ValueTask<VolumeInfo> FlattenAsync(
         VolumeInfo clone,
         Action<double>? progress,
         CancellationToken cancellation

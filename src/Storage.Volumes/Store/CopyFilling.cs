@@ -7,13 +7,13 @@ namespace Storage.Volumes;
 /// <param name="StageId">The snapshot that is being copied; 0 if nothing was written yet.</param>
 /// <param name="Offset">Bytes from the volume's start.</param>
 /// <param name="IsFilled">The copy has all data and snapshots.</param>
-internal readonly record struct CopyPosition(ulong SinceId, ulong StageId, long Offset, bool IsFilled = false);
+public readonly record struct CopyPosition(ulong SinceId, ulong StageId, long Offset, bool IsFilled = false);
 
 /// <summary>Lets a copy go on where an earlier attempt has stopped.</summary>
 /// <param name="Last">What the earlier attempt has saved last.</param>
 /// <param name="Interval">The time between two positions within one snapshot.</param>
 /// <param name="Save">Stores a position.</param>
-internal sealed record CopyCheckpoints(CopyPosition Last, TimeSpan Interval, Func<CopyPosition, ValueTask> Save);
+public sealed record CopyCheckpoints(CopyPosition Last, TimeSpan Interval, Func<CopyPosition, ValueTask> Save);
 
 /// <summary>Writes a source's data into a copy whose lock is held: stage by stage, from one snapshot of the source to
 /// the next. A snapshot never changes, so writing a part of a stage again does no harm.</summary>

@@ -9,7 +9,7 @@ namespace Storage.Volumes;
 /// nothing, because the old name may be mistyped. So the header's attribute <c>former_name</c> is written first: the
 /// name that the volume is about to lose, behind <c>.trash/</c> if it is about to leave the trash.
 /// </summary>
-internal static class FormerNames
+public static class FormerNames
 {
     private const string Attribute = "former_name";
 

@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 /// on passphrases. They need no lock and do no I/O, so they may run on any thread.</summary>
 /// <param name="volume">The volume.</param>
 /// <param name="area">What stands before its data.</param>
-internal sealed class KeySlots(VolumeInfo volume, byte[] area)
+public sealed class KeySlots(VolumeInfo volume, byte[] area)
 {
     /// <summary>The volume's name.</summary>
     public VolumeName Name => volume.Name;
@@ -71,7 +71,7 @@ internal sealed class KeySlots(VolumeInfo volume, byte[] area)
 /// <param name="Known">The slots that the change rests on. It is refused if none of them is there any more.</param>
 /// <param name="Added">The new slot's content; null to add none.</param>
 /// <param name="RemovesKnown">The known slots go.</param>
-internal sealed record KeySlotChange(
+public sealed record KeySlotChange(
     VolumeInfo Volume,
     IReadOnlyList<LuksSlot> Known,
     LuksSealedKey? Added,

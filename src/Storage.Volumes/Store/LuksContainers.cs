@@ -10,7 +10,7 @@ namespace Storage.Volumes;
 /// Encrypted volumes: their objects hold a LUKS2 container as it is, header included. So whatever copies a volume as a
 /// whole needs no key, and what it copied opens anywhere.
 /// </summary>
-internal sealed class LuksContainers(VolumeStore store)
+public sealed class LuksContainers(VolumeStore store)
 {
     /// <summary>Creates an encrypted volume.</summary>
     /// <param name="name">Its name, without a snapshot.</param>
@@ -21,7 +21,7 @@ internal sealed class LuksContainers(VolumeStore store)
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">As for an ordinary one. If it is interrupted, nobody can open the volume until
     /// this was repeated.</exception>
-    internal ValueTask<VolumeInfo> CreateEncryptedAsync(
+    public ValueTask<VolumeInfo> CreateEncryptedAsync(
         VolumeName name,
         long size,
         int objectOrder,
@@ -30,7 +30,7 @@ internal sealed class LuksContainers(VolumeStore store)
     ) => CreateEncryptedAsync(name, size, objectOrder, container, null, cancellation);
 
     /// <summary>The same, with notes that are written in one step with the header.</summary>
-    internal async ValueTask<VolumeInfo> CreateEncryptedAsync(
+    public async ValueTask<VolumeInfo> CreateEncryptedAsync(
         VolumeName name,
         long size,
         int objectOrder,
@@ -82,7 +82,7 @@ internal sealed class LuksContainers(VolumeStore store)
     /// <exception cref="VolumeException">No such volume, or somebody has it open, or it is known as encrypted
     /// already.</exception>
     /// <exception cref="LuksException">It holds no container that can be used.</exception>
-    internal async ValueTask<VolumeInfo> AdoptContainerAsync(
+    public async ValueTask<VolumeInfo> AdoptContainerAsync(
         VolumeName name,
         Func<VolumeInfo, LuksHeader, ValueTask>? check = null,
         CancellationToken cancellation = default
@@ -162,7 +162,7 @@ internal sealed class LuksContainers(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>Bytes for <see cref="LuksHeader.Read"/>.</returns>
     /// <exception cref="VolumeException">They cannot be read.</exception>
-    internal static async ValueTask<byte[]> ReadContainerAsync(Volume volume, CancellationToken cancellation = default)
+    public static async ValueTask<byte[]> ReadContainerAsync(Volume volume, CancellationToken cancellation = default)
     {
         var area = new byte[Math.Min(volume.Size, LuksHeader.LongestArea)];
         ResultCode result = await volume.ReadAsync(0, area, cancellation);

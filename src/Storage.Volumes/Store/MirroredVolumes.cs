@@ -4,12 +4,12 @@ using Storage.Cluster;
 namespace Storage.Volumes;
 
 /// <summary>What mirrors do to their volumes, and what others may not. Each step can be repeated.</summary>
-internal sealed class MirroredVolumes(VolumeStore store)
+public sealed class MirroredVolumes(VolumeStore store)
 {
     /// <summary>Gives a volume to a mirror, makes it a copy or usable again, or gives it free.</summary>
     /// <exception cref="VolumeException">It is another mirror's, or not finished, or is to be a copy and is in
     /// use.</exception>
-    internal async ValueTask MarkAsync(VolumeInfo info, MirrorMark mark, CancellationToken cancellation)
+    public async ValueTask MarkAsync(VolumeInfo info, MirrorMark mark, CancellationToken cancellation)
     {
         if (info.Mirror.IsSome && mark.IsSome && info.Mirror.Id != mark.Id)
         {
@@ -53,7 +53,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
     }
 
     /// <summary>Makes an empty copy, and its namespace if there is none.</summary>
-    internal async ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation)
+    public async ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation)
     {
         PoolInfo pool = await store.FindPoolAsync(wanted.Name, cancellation);
         if (!VolumeName.MayHoldVolumes(pool))
@@ -90,7 +90,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
     }
 
     /// <summary>Removes a copy with its snapshots.</summary>
-    internal async ValueTask PurgeCopyAsync(VolumeInfo copy, CancellationToken cancellation)
+    public async ValueTask PurgeCopyAsync(VolumeInfo copy, CancellationToken cancellation)
     {
         foreach (VolumeSnapshot snapshot in copy.Snapshots.Visible)
         {
@@ -101,7 +101,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
     }
 
     /// <summary>Removes a name that an interrupted removal has left without a volume.</summary>
-    internal async ValueTask EndRemovalAsync(VolumeName name, CancellationToken cancellation)
+    public async ValueTask EndRemovalAsync(VolumeName name, CancellationToken cancellation)
     {
         if (
             store.Client.Map!.FindPool(name.Pool) is { } pool
@@ -114,7 +114,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
     }
 
     /// <summary>Opens a copy for writing, with the size of the moment that it is to become.</summary>
-    internal async ValueTask<Volume> OpenCopyAsync(VolumeName name, long size, CancellationToken cancellation)
+    public async ValueTask<Volume> OpenCopyAsync(VolumeName name, long size, CancellationToken cancellation)
     {
         Volume volume = await store.OpenAsync(name, null, cancellation);
         await store.Import.SetSizeAsync(volume, size, cancellation);
@@ -123,7 +123,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
 
     /// <summary>Takes a snapshot of each volume, all at one instant.</summary>
     /// <exception cref="VolumeException">It has failed; the caller removes what there is of it.</exception>
-    internal async ValueTask CreateSnapshotsAsync(
+    public async ValueTask CreateSnapshotsAsync(
         IReadOnlyList<VolumeName> names,
         string snapshot,
         CancellationToken cancellation
@@ -171,7 +171,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
     }
 
     /// <summary>Gives a snapshot another name, if it has the old one.</summary>
-    internal async ValueTask RenameSnapshotAsync(
+    public async ValueTask RenameSnapshotAsync(
         VolumeName volume,
         string from,
         string to,
@@ -190,7 +190,7 @@ internal sealed class MirroredVolumes(VolumeStore store)
         );
 
     /// <summary>Refuses what would take a volume away from under its mirror.</summary>
-    internal void RefuseMirrored(VolumeInfo info)
+    public void RefuseMirrored(VolumeInfo info)
     {
         if (info.Mirror.IsSome && store.MirrorOwner == 0)
         {

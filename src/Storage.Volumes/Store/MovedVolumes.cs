@@ -6,7 +6,7 @@ using Storage.Messaging;
 namespace Storage.Volumes;
 
 /// <summary>What is left of volumes that were moved: an old name and a header, which lead to the new place.</summary>
-internal sealed class MovedVolumes(VolumeStore store)
+public sealed class MovedVolumes(VolumeStore store)
 {
     /// <summary>The refusal of an old name that leads nowhere.</summary>
     internal static VolumeException Gone(VolumeName name) =>
@@ -14,7 +14,7 @@ internal sealed class MovedVolumes(VolumeStore store)
 
     /// <summary>Finds the present name of a volume that was moved.</summary>
     /// <exception cref="VolumeException">It is gone, or in the trash, or has no name yet.</exception>
-    internal async ValueTask<VolumeName> FindNameAsync(
+    public async ValueTask<VolumeName> FindNameAsync(
         VolumeInfo old,
         VolumePlace place,
         CancellationToken cancellation = default
@@ -43,7 +43,7 @@ internal sealed class MovedVolumes(VolumeStore store)
     /// <summary>Opens a volume only in the pool that its name says, for a caller who has checked the rights to that
     /// pool.</summary>
     /// <exception cref="VolumeException">It cannot be opened, or the name is the old one of a moved volume.</exception>
-    internal async ValueTask<Volume> OpenInPlaceAsync(VolumeName name, CancellationToken cancellation)
+    public async ValueTask<Volume> OpenInPlaceAsync(VolumeName name, CancellationToken cancellation)
     {
         Volume volume = await store.OpenAsync(name, null, cancellation);
         return volume.Info.Name.Pool == name.Pool
@@ -97,6 +97,6 @@ internal sealed class MovedVolumes(VolumeStore store)
     }
 
     /// <summary>Reads a header by its place; null if it is gone, or its pool is.</summary>
-    internal ValueTask<VolumeInfo?> ReadAsync(VolumePlace place, CancellationToken cancellation) =>
+    public ValueTask<VolumeInfo?> ReadAsync(VolumePlace place, CancellationToken cancellation) =>
         store.ReadHeaderAsync(place.PoolId, store.Clones.NameWithout(place.PoolId, place.Id), place.Id, cancellation);
 }

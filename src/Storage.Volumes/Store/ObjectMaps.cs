@@ -6,14 +6,14 @@ using Storage.Messaging;
 namespace Storage.Volumes;
 
 /// <summary>Object maps: new volumes have one from the beginning, others get one while they are in use.</summary>
-internal sealed class ObjectMaps(VolumeStore store)
+public sealed class ObjectMaps(VolumeStore store)
 {
     /// <summary>Gives the volumes of all pools their object maps that have none yet. Guests go on meanwhile.</summary>
     /// <param name="failed">Told what has failed, and why; that does not stop the other volumes and pools. If null, it
     /// is thrown in the end.</param>
     /// <param name="cancellation">Gives up; the next call goes on.</param>
     /// <returns>The volumes that have a map now.</returns>
-    internal async ValueTask<IReadOnlyList<VolumeName>> CompleteMapsAsync(
+    public async ValueTask<IReadOnlyList<VolumeName>> CompleteMapsAsync(
         Action<string>? failed = null,
         CancellationToken cancellation = default
     )

@@ -5,7 +5,7 @@ using Storage.Messaging;
 namespace Storage.Volumes;
 
 /// <summary>Who has volumes open.</summary>
-internal sealed class OpenerCalls(VolumeStore store)
+public sealed class OpenerCalls(VolumeStore store)
 {
     internal static readonly TimeSpan s_glance = TimeSpan.FromMilliseconds(100);
 
@@ -15,7 +15,7 @@ internal sealed class OpenerCalls(VolumeStore store)
     /// <param name="address">Where it listens, HOST:PORT, as other machines reach it: who is refused there knows that
     /// it has ended. Empty if there is no such address.</param>
     /// <returns>The process, to be used on the client's loop.</returns>
-    internal VolumeGateway CreateGateway(string name, string address = "")
+    public VolumeGateway CreateGateway(string name, string address = "")
     {
         (name, address) = store.Tenant.NameGateway(name, address);
         return new(store, store.Client, store.Time, store.NewNumber(), name, address);
@@ -28,7 +28,7 @@ internal sealed class OpenerCalls(VolumeStore store)
     /// <returns>Those who had it open and were asked; dead gateways' clients have to come back anyway.</returns>
     /// <exception cref="VolumeException">No such volume, or a gateway that is alive does not do what it is
     /// asked.</exception>
-    internal ValueTask<IReadOnlyList<VolumeOpener>> ReconnectAsync(
+    public ValueTask<IReadOnlyList<VolumeOpener>> ReconnectAsync(
         VolumeName name,
         CancellationToken cancellation = default
     ) => AskAsync(name, GatewayRequest.Reconnect, cancellation);
@@ -40,7 +40,7 @@ internal sealed class OpenerCalls(VolumeStore store)
     /// <returns>Those who had it open and were asked.</returns>
     /// <exception cref="VolumeException">No such volume, or a gateway that is alive does not do what it is
     /// asked.</exception>
-    internal ValueTask<IReadOnlyList<VolumeOpener>> ForgetAbsentAsync(
+    public ValueTask<IReadOnlyList<VolumeOpener>> ForgetAbsentAsync(
         VolumeName name,
         CancellationToken cancellation = default
     ) => AskAsync(name, GatewayRequest.Forget, cancellation);
@@ -144,7 +144,7 @@ internal sealed class OpenerCalls(VolumeStore store)
     /// <param name="opener">One of those who have it open.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The time; null if it is known to have ended.</returns>
-    internal async ValueTask<DateTimeOffset?> GetLastSeenAsync(
+    public async ValueTask<DateTimeOffset?> GetLastSeenAsync(
         VolumeInfo info,
         VolumeOpener opener,
         CancellationToken cancellation = default

@@ -7,7 +7,7 @@ using Storage.Wire;
 namespace Storage.Volumes;
 
 /// <summary>What volumes take.</summary>
-internal sealed class UsageSurvey(VolumeStore store)
+public sealed class UsageSurvey(VolumeStore store)
 {
     private const int ObjectsAskedAtOnce = 64;
     private const int VolumesAskedAlone = 8; // each costs an operation in every PG
@@ -19,7 +19,7 @@ internal sealed class UsageSurvey(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>One for each volume, in the order of the names; data without a volume comes last.</returns>
     /// <exception cref="VolumeException">No such pool or volume.</exception>
-    internal async ValueTask<IReadOnlyList<VolumeUsage>> MeasureAsync(
+    public async ValueTask<IReadOnlyList<VolumeUsage>> MeasureAsync(
         string pool,
         IReadOnlyList<VolumeName>? names = null,
         CancellationToken cancellation = default
@@ -40,7 +40,7 @@ internal sealed class UsageSurvey(VolumeStore store)
     /// <param name="areAll">They are all of the pool, and data that belongs to none of them is to be shown too.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>One for each volume, in their order; data without a volume comes last.</returns>
-    internal async ValueTask<IReadOnlyList<VolumeUsage>> MeasureAsync(
+    public async ValueTask<IReadOnlyList<VolumeUsage>> MeasureAsync(
         string pool,
         List<VolumeInfo> volumes,
         bool areAll,
@@ -289,7 +289,7 @@ internal sealed class UsageSurvey(VolumeStore store)
 /// <param name="Bytes">Bytes that the volume holds at present, holes left out.</param>
 /// <param name="Snapshots">What its snapshots take beside that, oldest first.</param>
 /// <param name="RemovedBytes">What is left of removed snapshots, and goes in the background.</param>
-internal sealed record VolumeUsage(
+public sealed record VolumeUsage(
     string Id,
     VolumeInfo? Volume,
     long Objects,
@@ -309,4 +309,4 @@ internal sealed record VolumeUsage(
 /// <summary>What a snapshot takes.</summary>
 /// <param name="Snapshot">The snapshot.</param>
 /// <param name="Bytes">Bytes that changed after it, kept for it and perhaps for older ones.</param>
-internal sealed record SnapshotUsage(VolumeSnapshot Snapshot, long Bytes);
+public sealed record SnapshotUsage(VolumeSnapshot Snapshot, long Bytes);

@@ -13,7 +13,7 @@ namespace Storage.Volumes;
 /// written to. The parent's header names its clones, and neither the snapshot nor the volume goes before them: what is
 /// removed loses its name only, and its data goes with the last clone.
 /// </summary>
-internal sealed class VolumeClones(VolumeStore store)
+public sealed class VolumeClones(VolumeStore store)
 {
     // Volumes that were removed and whose snapshots clones still need: key .kept/ID in the directory, with the name.
     internal const string KeptKeys = ".kept/";
@@ -33,14 +33,14 @@ internal sealed class VolumeClones(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The clone.</returns>
     /// <exception cref="VolumeException">There is no such snapshot, or the clone's name is taken.</exception>
-    internal ValueTask<VolumeInfo> CloneAsync(
+    public ValueTask<VolumeInfo> CloneAsync(
         VolumeName parent,
         VolumeName name,
         CancellationToken cancellation = default
     ) => CloneAsync(parent, name, null, cancellation);
 
     /// <summary>The same, with notes that are written in one step with the header.</summary>
-    internal async ValueTask<VolumeInfo> CloneAsync(
+    public async ValueTask<VolumeInfo> CloneAsync(
         VolumeName parent,
         VolumeName name,
         IReadOnlyDictionary<string, string>? metadata,
@@ -140,7 +140,7 @@ internal sealed class VolumeClones(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The clones, and the key at which they end if more may follow.</returns>
     /// <exception cref="VolumeException">No such volume or snapshot.</exception>
-    internal async ValueTask<(List<(VolumeSnapshot Snapshot, VolumeName? Clone)> Clones, string? Last)> ListClonesAsync(
+    public async ValueTask<(List<(VolumeSnapshot Snapshot, VolumeName? Clone)> Clones, string? Last)> ListClonesAsync(
         VolumeName name,
         string after,
         int most,
@@ -174,7 +174,7 @@ internal sealed class VolumeClones(VolumeStore store)
     }
 
     /// <summary>Counts the clones that are entered in a volume's header, but no more than a number.</summary>
-    internal async ValueTask<int> CountAsync(VolumeInfo info, int most, CancellationToken cancellation) =>
+    public async ValueTask<int> CountAsync(VolumeInfo info, int most, CancellationToken cancellation) =>
         (
             await store.Client.ReadOmapPageAsync(
                 info.PoolId,
@@ -194,7 +194,7 @@ internal sealed class VolumeClones(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The snapshot's name, and whether it was removed since and only kept for its clones. Null if the volume
     /// needs nobody's snapshot.</returns>
-    internal async ValueTask<(VolumeName Name, bool IsRemoved)?> FindParentAsync(
+    public async ValueTask<(VolumeName Name, bool IsRemoved)?> FindParentAsync(
         VolumeInfo clone,
         CancellationToken cancellation = default
     )

@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 /// command holds its lock to the end. A source in use gets a snapshot that is named after the copy. So whoever removes
 /// an unfinished copy, as a repeated command does, knows that snapshot and removes it too.
 /// </summary>
-internal sealed class VolumeCopier(VolumeStore store)
+public sealed class VolumeCopier(VolumeStore store)
 {
     /// <summary>Creates the copy, also in another pool. Nobody can open it before it is filled.</summary>
     /// <param name="source">The volume, which may be in use, or a snapshot of it.</param>
@@ -16,11 +16,7 @@ internal sealed class VolumeCopier(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The unfinished copy.</returns>
     /// <exception cref="VolumeException">The copy's name is taken.</exception>
-    internal async ValueTask<VolumeInfo> CreateAsync(
-        VolumeInfo source,
-        VolumeName target,
-        CancellationToken cancellation
-    )
+    public async ValueTask<VolumeInfo> CreateAsync(VolumeInfo source, VolumeName target, CancellationToken cancellation)
     {
         if (source.DataOffset > 0)
         {
@@ -54,7 +50,7 @@ internal sealed class VolumeCopier(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The copy.</returns>
     /// <exception cref="VolumeException">The source or the copy was removed or replaced meanwhile.</exception>
-    internal ValueTask<VolumeInfo> FillAsync(
+    public ValueTask<VolumeInfo> FillAsync(
         VolumeInfo source,
         VolumeInfo copy,
         bool withSnapshots,
@@ -89,7 +85,7 @@ internal sealed class VolumeCopier(VolumeStore store)
 
     /// <summary>Does what is left of a copy whose last checkpoint says that it is filled.</summary>
     /// <returns>The copy.</returns>
-    internal async ValueTask<VolumeInfo> FinishAsync(VolumeInfo copy, CancellationToken cancellation)
+    public async ValueTask<VolumeInfo> FinishAsync(VolumeInfo copy, CancellationToken cancellation)
     {
         if (!copy.IsImporting)
         {

@@ -5,7 +5,7 @@ using Storage.Messaging;
 namespace Storage.Volumes;
 
 /// <summary>Writes volumes, and their changes, to streams.</summary>
-internal sealed class VolumeExport(VolumeStore store)
+public sealed class VolumeExport(VolumeStore store)
 {
     /// <summary>Writes all bytes of a volume or snapshot to a stream, holes as zeroes. It skips them where the
     /// stream can seek and stands at its end, so that nothing old can show in them.</summary>
@@ -23,7 +23,7 @@ internal sealed class VolumeExport(VolumeStore store)
     ) => await ExportAsync(await store.OpenAsync(name, null, cancellation), to, progress, cancellation);
 
     /// <summary>Writes all bytes of a volume or snapshot that is open already.</summary>
-    internal async ValueTask ExportAsync(
+    public async ValueTask ExportAsync(
         Volume volume,
         Stream to,
         Action<double>? progress,
@@ -82,7 +82,7 @@ internal sealed class VolumeExport(VolumeStore store)
         );
 
     /// <summary>Writes what has changed in a volume or snapshot that is open already.</summary>
-    internal async ValueTask ExportChangesAsync(
+    public async ValueTask ExportChangesAsync(
         Volume volume,
         string? from,
         long start,

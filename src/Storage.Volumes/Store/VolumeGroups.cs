@@ -10,10 +10,10 @@ namespace Storage.Volumes;
 /// the pools' barriers move on, and every writer who learns of it waits. When all PGs of all volumes refuse those who
 /// have not learned of it, nothing is written anywhere: that is the instant. Only then the first volume goes on.
 /// </summary>
-internal sealed class VolumeGroups(VolumeStore store)
+public sealed class VolumeGroups(VolumeStore store)
 {
     /// <summary>The most volumes of a group.</summary>
-    internal const int MostMembers = 256;
+    public const int MostMembers = 256;
 
     private const int GatheringAttempts = 5;
 
@@ -23,7 +23,7 @@ internal sealed class VolumeGroups(VolumeStore store)
 
     /// <summary>Sees each volume that a call has found, before the call uses it. It refuses the call by throwing.
     /// </summary>
-    internal Action<VolumeInfo>? CheckVolume { get; init; }
+    public Action<VolumeInfo>? CheckVolume { get; init; }
 
     /// <summary>Makes a group.</summary>
     /// <param name="name">Its name; groups and volumes may have the same.</param>
@@ -31,7 +31,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The group.</returns>
     /// <exception cref="VolumeException">There is such a group, or no such volume.</exception>
-    internal async ValueTask<VolumeGroup> CreateGroupAsync(
+    public async ValueTask<VolumeGroup> CreateGroupAsync(
         VolumeName name,
         IReadOnlyList<VolumeName> volumes,
         CancellationToken cancellation = default
@@ -47,7 +47,7 @@ internal sealed class VolumeGroups(VolumeStore store)
 
     /// <summary>Finds a group.</summary>
     /// <exception cref="VolumeException">There is none.</exception>
-    internal async ValueTask<VolumeGroup> GetGroupAsync(VolumeName name, CancellationToken cancellation = default)
+    public async ValueTask<VolumeGroup> GetGroupAsync(VolumeName name, CancellationToken cancellation = default)
     {
         PoolInfo pool = await store.FindPoolAsync(name, cancellation);
         var operation = new ObjectOperation().Add(OperationCode.GetOmap, key: VolumeGroup.KeyOf(name));
@@ -67,7 +67,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     }
 
     /// <summary>Lists a pool's groups, in bytewise order.</summary>
-    internal async ValueTask<IReadOnlyList<VolumeGroup>> ListGroupsAsync(
+    public async ValueTask<IReadOnlyList<VolumeGroup>> ListGroupsAsync(
         string pool,
         CancellationToken cancellation = default
     )
@@ -91,7 +91,7 @@ internal sealed class VolumeGroups(VolumeStore store)
 
     /// <summary>Finds a group's volumes, also those that were moved. Those that were removed are not among
     /// them.</summary>
-    internal async ValueTask<IReadOnlyList<VolumeInfo>> ReadGroupAsync(
+    public async ValueTask<IReadOnlyList<VolumeInfo>> ReadGroupAsync(
         VolumeGroup group,
         CancellationToken cancellation = default
     )
@@ -113,7 +113,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     }
 
     /// <summary>Finds the volumes' snapshots that belong to a group's snapshot and still exist.</summary>
-    internal async ValueTask<IReadOnlyList<(VolumeInfo Volume, VolumeSnapshot Part)>> ReadPartsAsync(
+    public async ValueTask<IReadOnlyList<(VolumeInfo Volume, VolumeSnapshot Part)>> ReadPartsAsync(
         VolumeGroupSnapshot snapshot,
         CancellationToken cancellation
     )
@@ -136,7 +136,7 @@ internal sealed class VolumeGroups(VolumeStore store)
 
     /// <summary>Takes volumes into a group, or out of it. Snapshots that it has stay as they are.</summary>
     /// <exception cref="VolumeException">No such group or volume.</exception>
-    internal async ValueTask<VolumeGroup> ChangeGroupAsync(
+    public async ValueTask<VolumeGroup> ChangeGroupAsync(
         VolumeName name,
         IReadOnlyList<VolumeName> added,
         IReadOnlyList<VolumeName> removed,
@@ -203,7 +203,7 @@ internal sealed class VolumeGroups(VolumeStore store)
 
     /// <summary>Removes a group; its volumes stay, and their snapshots with them.</summary>
     /// <exception cref="VolumeException">No such group.</exception>
-    internal async ValueTask RemoveGroupAsync(VolumeName name, CancellationToken cancellation = default)
+    public async ValueTask RemoveGroupAsync(VolumeName name, CancellationToken cancellation = default)
     {
         if (name.Snapshot is not null)
         {
@@ -228,7 +228,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     /// <returns>The snapshot.</returns>
     /// <exception cref="VolumeException">No such group, or it has no volumes, or the name is taken, or it took too
     /// long.</exception>
-    internal async ValueTask<VolumeGroupSnapshot> CreateGroupSnapshotAsync(
+    public async ValueTask<VolumeGroupSnapshot> CreateGroupSnapshotAsync(
         VolumeName name,
         CancellationToken cancellation = default
     )
@@ -296,7 +296,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     /// <summary>Removes a group's snapshot from its volumes. May be called again after it was interrupted.</summary>
     /// <exception cref="VolumeException">No such group or snapshot, or somebody has one of the snapshots
     /// open.</exception>
-    internal async ValueTask RemoveGroupSnapshotAsync(VolumeName name, CancellationToken cancellation = default)
+    public async ValueTask RemoveGroupSnapshotAsync(VolumeName name, CancellationToken cancellation = default)
     {
         string wanted = VolumeStore.NeedSnapshot(name);
         VolumeGroupSnapshot known = (await GetGroupAsync(name, cancellation)).Find(wanted)
@@ -374,7 +374,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     /// <returns>The volumes.</returns>
     /// <exception cref="VolumeException">No such group or snapshot, or a volume or its snapshot is gone, or the group
     /// has other volumes than at the snapshot, or somebody has one of them open: then all are as before.</exception>
-    internal async ValueTask<IReadOnlyList<VolumeInfo>> RollBackGroupAsync(
+    public async ValueTask<IReadOnlyList<VolumeInfo>> RollBackGroupAsync(
         VolumeName name,
         Action<double>? progress = null,
         CancellationToken cancellation = default
@@ -631,7 +631,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     }
 
     /// <summary>Finds volumes as groups know them, each once. A moved volume is found by its old name too.</summary>
-    internal async ValueTask<VolumeGroupMember[]> FindMembersAsync(
+    public async ValueTask<VolumeGroupMember[]> FindMembersAsync(
         IReadOnlyList<VolumeName> volumes,
         CancellationToken cancellation
     )
@@ -654,7 +654,7 @@ internal sealed class VolumeGroups(VolumeStore store)
     }
 
     /// <summary>A volume as groups know it.</summary>
-    internal static VolumeGroupMember MemberOf(VolumeInfo volume) => new(volume.PoolId, volume.Id);
+    public static VolumeGroupMember MemberOf(VolumeInfo volume) => new(volume.PoolId, volume.Id);
 
     // Null if it was removed, or is in the trash. A volume that was moved is followed to where it has a name.
     private async ValueTask<VolumeInfo?> FindMemberAsync(
@@ -760,6 +760,6 @@ internal sealed class VolumeGroups(VolumeStore store)
     }
 
     /// <summary>The refusal for a snapshot that a group does not have.</summary>
-    internal static VolumeException NoGroupSnapshot(VolumeName name) =>
+    public static VolumeException NoGroupSnapshot(VolumeName name) =>
         new(VolumeProblem.NotFound, $"no snapshot {name.Snapshot} of group {name with { Snapshot = null }}");
 }

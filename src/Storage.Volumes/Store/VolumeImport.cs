@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 /// <summary>
 /// Fills volumes from streams. Whatever fills one holds its lock, and until it is done nobody can open it.
 /// </summary>
-internal sealed class VolumeImport(VolumeStore store)
+public sealed class VolumeImport(VolumeStore store)
 {
     private const long GrowthOfImport = 1L << 30;
 
@@ -23,7 +23,7 @@ internal sealed class VolumeImport(VolumeStore store)
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">The name is taken.</exception>
     /// <exception cref="EndOfStreamException">There is less than the size.</exception>
-    internal async ValueTask<VolumeInfo> ImportAsync(
+    public async ValueTask<VolumeInfo> ImportAsync(
         VolumeName name,
         Stream from,
         long? size = null,
@@ -90,7 +90,7 @@ internal sealed class VolumeImport(VolumeStore store)
     /// <exception cref="VolumeException">The volume is not what the stream begins with, and stays as it is; or the
     /// stream was cut off: then the message says where to go on.</exception>
     /// <exception cref="MalformedDataException">The stream is damaged.</exception>
-    internal ValueTask<VolumeInfo> ImportChangesAsync(
+    public ValueTask<VolumeInfo> ImportChangesAsync(
         VolumeName name,
         Stream from,
         Action<double>? progress = null,
@@ -148,7 +148,7 @@ internal sealed class VolumeImport(VolumeStore store)
     /// <exception cref="VolumeException">The name is taken.</exception>
     /// <exception cref="MalformedDataException">The volume differs from the source; the next try begins anew.
     /// </exception>
-    internal ValueTask<VolumeInfo> MakeOfSourceAsync(
+    public ValueTask<VolumeInfo> MakeOfSourceAsync(
         VolumeName name,
         IImportSource source,
         bool resumes,
@@ -225,7 +225,7 @@ internal sealed class VolumeImport(VolumeStore store)
     /// <summary>Checks that an image may be imported under a name.</summary>
     /// <returns>The volume whose import is to be repeated; null if the name is free.</returns>
     /// <exception cref="VolumeException">The name is taken, or there is no such pool.</exception>
-    internal async ValueTask<VolumeInfo?> FindInterruptedAsync(VolumeName name, CancellationToken cancellation)
+    public async ValueTask<VolumeInfo?> FindInterruptedAsync(VolumeName name, CancellationToken cancellation)
     {
         VolumeInfo? there = await TryGetAsync(name, cancellation);
         if (there is not null)
@@ -237,7 +237,7 @@ internal sealed class VolumeImport(VolumeStore store)
     }
 
     /// <summary>Finds a volume; null if its pool has none of that name.</summary>
-    internal async ValueTask<VolumeInfo?> TryGetAsync(VolumeName name, CancellationToken cancellation)
+    public async ValueTask<VolumeInfo?> TryGetAsync(VolumeName name, CancellationToken cancellation)
     {
         VolumeStore.RefuseSnapshot(name);
         _ = await store.FindPoolAsync(name, cancellation);

@@ -10,11 +10,11 @@ namespace Storage.Volumes;
 /// <param name="Name">Its name.</param>
 /// <param name="Info">Its header; null if that is damaged, or if an interrupted removal has left only the name.</param>
 /// <param name="Damage">Why the header cannot be read, which includes that a later release wrote it; else null.</param>
-internal sealed record ListedVolume(VolumeName Name, VolumeInfo? Info, string? Damage = null);
+public sealed record ListedVolume(VolumeName Name, VolumeInfo? Info, string? Damage = null);
 
 /// <summary>Reads the headers of many volumes, several at a time and with one operation for each.</summary>
 /// <param name="store">The volumes.</param>
-internal sealed class VolumeListing(VolumeStore store)
+public sealed class VolumeListing(VolumeStore store)
 {
     private const int UnderWay = 128;
 

@@ -9,14 +9,14 @@ namespace Storage.Volumes;
 /// <param name="Info">Its header in its present place, with its present name.</param>
 /// <param name="IsInTrash">It is in the trash. The name is the one that it had, and may be another volume's by
 /// now.</param>
-internal sealed record FoundVolume(VolumeInfo Info, bool IsInTrash);
+public sealed record FoundVolume(VolumeInfo Info, bool IsInTrash);
 
 /// <summary>
 /// Finds volumes by their identifiers, whatever their names have become. That takes three operations, and one more for
 /// each pool if the place that the identifier names is gone. It checks no rights: a service checks them for the name
 /// that was found.
 /// </summary>
-internal sealed class VolumeLookup(VolumeStore store)
+public sealed class VolumeLookup(VolumeStore store)
 {
     // A damaged header could lead in a circle.
     private const int MostMoves = 64;
@@ -34,7 +34,7 @@ internal sealed class VolumeLookup(VolumeStore store)
     /// <summary>Finds a volume by a pool and id that it has, or had before a move.</summary>
     /// <returns>Null if there is no such volume.</returns>
     /// <exception cref="VolumeException">Several volumes claim it.</exception>
-    public async ValueTask<FoundVolume?> FindAsync(VolumePlace place, CancellationToken cancellation)
+    internal async ValueTask<FoundVolume?> FindAsync(VolumePlace place, CancellationToken cancellation)
     {
         if (!VolumeObjects.TryParseId(place.Id, out _))
         {

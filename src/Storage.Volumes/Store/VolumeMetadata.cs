@@ -6,7 +6,7 @@ using Storage.Messaging;
 namespace Storage.Volumes;
 
 /// <summary>What users note about their volumes: keys and values in the omap of the header.</summary>
-internal sealed class VolumeMetadata(VolumeStore store)
+public sealed class VolumeMetadata(VolumeStore store)
 {
     internal const string MetadataKeys = "meta/";
     private const int LongestMetadataKey = 128;
@@ -19,7 +19,7 @@ internal sealed class VolumeMetadata(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>Values by key, in bytewise order.</returns>
     /// <exception cref="VolumeException">No such volume.</exception>
-    internal async ValueTask<IReadOnlyList<KeyValuePair<string, string>>> ListMetadataAsync(
+    public async ValueTask<IReadOnlyList<KeyValuePair<string, string>>> ListMetadataAsync(
         VolumeName name,
         CancellationToken cancellation = default
     )
@@ -29,7 +29,7 @@ internal sealed class VolumeMetadata(VolumeStore store)
     }
 
     /// <summary>Reads one note; null if there is none.</summary>
-    internal async ValueTask<string?> FindAsync(VolumeInfo info, string key, CancellationToken cancellation)
+    public async ValueTask<string?> FindAsync(VolumeInfo info, string key, CancellationToken cancellation)
     {
         var read = new ObjectOperation().Add(OperationCode.GetOmap, key: Encoding.UTF8.GetBytes(MetadataKeys + key));
         using OperationResult result = await store.Client.ExecuteAsync(
@@ -49,7 +49,7 @@ internal sealed class VolumeMetadata(VolumeStore store)
 
     /// <summary>Reads the notes whose keys follow a key.</summary>
     /// <returns>At most so many notes in bytewise order, and whether more may follow.</returns>
-    internal async ValueTask<(List<KeyValuePair<string, string>> Notes, bool More)> ReadPageAsync(
+    public async ValueTask<(List<KeyValuePair<string, string>> Notes, bool More)> ReadPageAsync(
         VolumeInfo info,
         string after,
         int most,
@@ -80,7 +80,7 @@ internal sealed class VolumeMetadata(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>When it is noted.</returns>
     /// <exception cref="VolumeException">No such volume, key or value too long, or 1024 keys already.</exception>
-    internal ValueTask SetMetadataAsync(
+    public ValueTask SetMetadataAsync(
         VolumeName name,
         string key,
         string? value,
@@ -92,7 +92,7 @@ internal sealed class VolumeMetadata(VolumeStore store)
 
     /// <summary>Sets and removes notes in one step.</summary>
     /// <exception cref="VolumeException">There is no such volume, or a limit would be exceeded.</exception>
-    internal async ValueTask ChangeAsync(
+    public async ValueTask ChangeAsync(
         VolumeName name,
         IReadOnlyDictionary<string, string> set,
         IReadOnlyList<string> remove,
@@ -133,7 +133,7 @@ internal sealed class VolumeMetadata(VolumeStore store)
 
     /// <summary>Checks notes that are to be written in one step.</summary>
     /// <exception cref="VolumeException">There are more than 128, or a key or value is too long.</exception>
-    internal static void Check(IReadOnlyCollection<KeyValuePair<string, string>> notes)
+    public static void Check(IReadOnlyCollection<KeyValuePair<string, string>> notes)
     {
         if (notes.Count > MostChangedAtOnce)
         {

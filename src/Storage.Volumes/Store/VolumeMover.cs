@@ -14,7 +14,7 @@ namespace Storage.Volumes;
 /// lies one step: the old header says where the volume is now. Nobody has it open at that moment, and who comes
 /// afterwards is led on.
 /// </summary>
-internal sealed class VolumeMover(VolumeStore store)
+public sealed class VolumeMover(VolumeStore store)
 {
     private const int NotesAtOnce = 256;
     private static readonly TimeSpan s_untilClientsHaveLeft = TimeSpan.FromSeconds(10);
@@ -28,7 +28,7 @@ internal sealed class VolumeMover(VolumeStore store)
     /// <returns>The volume in its new place, which needs the old one no longer.</returns>
     /// <exception cref="VolumeException">No such volume, or it has snapshots, or the new name is taken, or its
     /// namespace is missing or full: then the volume is as before.</exception>
-    internal async ValueTask<VolumeInfo> MoveAsync(
+    public async ValueTask<VolumeInfo> MoveAsync(
         VolumeName name,
         VolumeName target,
         Action<double>? progress = null,
@@ -44,7 +44,7 @@ internal sealed class VolumeMover(VolumeStore store)
     /// <summary>The first half of a move: afterwards the volume has its new name and place, and has yet to be
     /// flattened there.</summary>
     /// <returns>The volume in its new place.</returns>
-    internal async ValueTask<VolumeInfo> RelocateAsync(
+    public async ValueTask<VolumeInfo> RelocateAsync(
         VolumeInfo source,
         VolumeName target,
         CancellationToken cancellation
@@ -62,7 +62,7 @@ internal sealed class VolumeMover(VolumeStore store)
     }
 
     /// <summary>Takes an interrupted move back if the volume has no new name yet, so that guests can open it.</summary>
-    internal async ValueTask SettleAsync(VolumeInfo source, CancellationToken cancellation)
+    public async ValueTask SettleAsync(VolumeInfo source, CancellationToken cancellation)
     {
         if (await IsUnnamedAsync(source))
         {
@@ -113,7 +113,7 @@ internal sealed class VolumeMover(VolumeStore store)
     }
 
     /// <summary>Refuses a move that cannot succeed, before a guest is disturbed.</summary>
-    internal async ValueTask CheckAsync(VolumeInfo source, VolumeName target, CancellationToken cancellation)
+    public async ValueTask CheckAsync(VolumeInfo source, VolumeName target, CancellationToken cancellation)
     {
         store.RefuseUnlessWhole(source);
         PoolInfo pool = await store.FindPoolAsync(target, cancellation);

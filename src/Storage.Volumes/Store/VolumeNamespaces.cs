@@ -10,11 +10,11 @@ namespace Storage.Volumes;
 /// Namespaces. A volume's key in its pool's directory is NAMESPACE/NAME; whatever brings one there looks at the limits,
 /// and changes the namespace's own entry in the same step.
 /// </summary>
-internal sealed class VolumeNamespaces(VolumeStore store)
+public sealed class VolumeNamespaces(VolumeStore store)
 {
     /// <summary>Makes a namespace.</summary>
     /// <exception cref="VolumeException">It exists, or its name is not valid, or there is no such pool.</exception>
-    internal async ValueTask CreateNamespaceAsync(VolumeNamespace wanted, CancellationToken cancellation = default)
+    public async ValueTask CreateNamespaceAsync(VolumeNamespace wanted, CancellationToken cancellation = default)
     {
         if (!VolumeName.IsValidPart(wanted.Name))
         {
@@ -30,7 +30,7 @@ internal sealed class VolumeNamespaces(VolumeStore store)
     /// <summary>Changes a namespace's limits. Volumes that are beyond them stay.</summary>
     /// <returns>The namespace as it is now.</returns>
     /// <exception cref="VolumeException">There is none.</exception>
-    internal async ValueTask<VolumeNamespace> ChangeNamespaceAsync(
+    public async ValueTask<VolumeNamespace> ChangeNamespaceAsync(
         string pool,
         string name,
         Func<VolumeNamespace, VolumeNamespace> change,
@@ -53,7 +53,7 @@ internal sealed class VolumeNamespaces(VolumeStore store)
     /// <returns>The new limits, when the gateways that have such volumes open know them.</returns>
     /// <exception cref="VolumeException">There is no such namespace, or a gateway that is alive does not look at what
     /// it is asked.</exception>
-    internal async ValueTask<VolumeLimits> ChangeGroupLimitsAsync(
+    public async ValueTask<VolumeLimits> ChangeGroupLimitsAsync(
         string pool,
         string name,
         Func<VolumeLimits, VolumeLimits> change,
@@ -76,7 +76,7 @@ internal sealed class VolumeNamespaces(VolumeStore store)
 
     /// <summary>Removes a namespace without volumes.</summary>
     /// <exception cref="VolumeException">There is none, or it has volumes.</exception>
-    internal async ValueTask RemoveNamespaceAsync(string pool, string name, CancellationToken cancellation = default)
+    public async ValueTask RemoveNamespaceAsync(string pool, string name, CancellationToken cancellation = default)
     {
         while (true)
         {
@@ -124,7 +124,7 @@ internal sealed class VolumeNamespaces(VolumeStore store)
     }
 
     /// <summary>Counts a namespace's volumes and adds up their sizes. This reads each volume's header.</summary>
-    internal async ValueTask<NamespaceUsage> MeasureAsync(VolumeNamespace of, CancellationToken cancellation)
+    public async ValueTask<NamespaceUsage> MeasureAsync(VolumeNamespace of, CancellationToken cancellation)
     {
         // A header that cannot be read must not hide the other namespaces: its volume counts, without its size.
         IReadOnlyList<ListedVolume> volumes = await store.Listing.ReadAsync(of.Pool, of.Name + "/", cancellation);
@@ -238,11 +238,8 @@ internal sealed class VolumeNamespaces(VolumeStore store)
     private static long Sum(IEnumerable<long> sizes) =>
         sizes.Aggregate(0L, (sum, size) => size > long.MaxValue - sum ? long.MaxValue : sum + size);
 
-    internal async ValueTask<VolumeNamespace> GetNamespaceAsync(
-        string pool,
-        string name,
-        CancellationToken cancellation
-    )
+    /// <summary>Finds a namespace; throws <see cref="VolumeException"/> if there is none.</summary>
+    public async ValueTask<VolumeNamespace> GetNamespaceAsync(string pool, string name, CancellationToken cancellation)
     {
         var key = new VolumeName(pool, VolumeNamespace.Keys + name);
         PoolInfo info = await store.FindPoolAsync(key, cancellation);

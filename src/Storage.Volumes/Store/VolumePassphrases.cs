@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 /// long as a user types. Then it takes the <see cref="KeySlotLock"/>, reads the container's header again, and is
 /// applied to that one. Clients that have the volume open go on: the data's key stays the same. On the client's loop.
 /// </summary>
-internal sealed class VolumePassphrases(VolumeStore store)
+public sealed class VolumePassphrases(VolumeStore store)
 {
     /// <summary>Reads a volume's key slots.</summary>
     /// <param name="name">The volume, or a snapshot of it.</param>
@@ -17,7 +17,7 @@ internal sealed class VolumePassphrases(VolumeStore store)
     /// <returns>The slots.</returns>
     /// <exception cref="VolumeException">No such volume, or it is not encrypted.</exception>
     /// <exception cref="LuksException">Its header is damaged.</exception>
-    internal async ValueTask<KeySlots> ReadAsync(
+    public async ValueTask<KeySlots> ReadAsync(
         VolumeName name,
         LuksKeyCost? cost = null,
         CancellationToken cancellation = default
@@ -37,7 +37,7 @@ internal sealed class VolumePassphrases(VolumeStore store)
     /// <exception cref="VolumeException">Another command has removed the slots that the change rests on, or changes the
     /// volume as a whole.</exception>
     /// <exception cref="LuksException">There is no room for a slot, or no slot would be left.</exception>
-    internal async ValueTask<(int? Added, IReadOnlyList<int> Removed)> ApplyAsync(
+    public async ValueTask<(int? Added, IReadOnlyList<int> Removed)> ApplyAsync(
         KeySlotChange change,
         CancellationToken cancellation = default
     )

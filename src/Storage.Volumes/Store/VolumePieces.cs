@@ -6,14 +6,16 @@ using Storage.Reactor;
 namespace Storage.Volumes;
 
 /// <summary>Reads what a volume holds, or what has changed in it, in pieces.</summary>
-internal static class VolumePieces
+public static class VolumePieces
 {
-    internal const long LookedAtOnce = 1L << 30;
+    /// <summary>Bytes of a volume whose extents are listed in one step.</summary>
+    public const long LookedAtOnce = 1L << 30;
     internal const int TransfersUnderWay = 32;
     internal const int LongestTransfer = 1 << 20;
     private const int RangesAtOnce = 64;
 
-    internal static async Task AddCopyAsync(VolumeWrites writes, long offset, ReadOnlyMemory<byte> data)
+    /// <summary>Starts to write a copy of some data; empty data stands for zeroes, and is passed over.</summary>
+    public static async Task AddCopyAsync(VolumeWrites writes, long offset, ReadOnlyMemory<byte> data)
     {
         if (data.IsEmpty)
         {
@@ -26,7 +28,9 @@ internal static class VolumePieces
     }
 
     // What holds data, or has changed since a snapshot; in order, several reads at a time.
-    internal static async ValueTask ForEachPieceAsync(
+    /// <summary>Reads what a volume holds from an offset on, or only what has changed since a snapshot, and hands over
+    /// each piece with its offset.</summary>
+    public static async ValueTask ForEachPieceAsync(
         Volume volume,
         VolumeSnapshot? since,
         long start,
@@ -97,7 +101,7 @@ internal static class VolumePieces
     }
 
     /// <summary>What holds data, or has changed since a snapshot, part by part.</summary>
-    internal static async IAsyncEnumerable<List<VolumeExtent>> ListAsync(
+    public static async IAsyncEnumerable<List<VolumeExtent>> ListAsync(
         Volume volume,
         VolumeSnapshot? since,
         long start,

@@ -8,7 +8,7 @@ namespace Storage.Volumes;
 
 /// <summary>Removes volumes for good. Everything that can refuse is checked first. Then the header says that the volume
 /// is being removed, and from there on any later call goes on with the removal. The name goes last.</summary>
-internal sealed class VolumeRemoval(VolumeStore store)
+public sealed class VolumeRemoval(VolumeStore store)
 {
     /// <summary>Removes a volume with all its data. May be called again after it was interrupted.</summary>
     /// <param name="name">Its name, or the <see cref="TrashedVolume.Key"/> of one in the trash.</param>
@@ -20,7 +20,7 @@ internal sealed class VolumeRemoval(VolumeStore store)
     /// <returns>When nothing is left of it.</returns>
     /// <exception cref="VolumeException">There is no such volume, or it has snapshots, or somebody has it or one of its
     /// snapshots open: then nothing was changed.</exception>
-    internal async ValueTask RemoveAsync(
+    public async ValueTask RemoveAsync(
         VolumeName name,
         bool withSnapshots,
         Action<double>? progress,
@@ -84,7 +84,7 @@ internal sealed class VolumeRemoval(VolumeStore store)
     /// <summary>Removes a volume whose making was interrupted.</summary>
     /// <exception cref="VolumeException">The command that makes it is alive, or has finished while this one waited for
     /// its lock.</exception>
-    internal ValueTask RemoveUnfinishedAsync(VolumeInfo volume, CancellationToken cancellation) =>
+    public ValueTask RemoveUnfinishedAsync(VolumeInfo volume, CancellationToken cancellation) =>
         RemoveAsync(
             volume.Name,
             withSnapshots: false,

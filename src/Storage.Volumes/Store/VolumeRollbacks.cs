@@ -6,7 +6,7 @@ namespace Storage.Volumes;
 
 /// <summary>Rolls volumes back. First the header is marked (<see cref="VolumeState.RollingBack"/>): from then on nobody
 /// opens the volume, whose data becomes a mixture, or removes the snapshot. The mark goes in the last step.</summary>
-internal sealed class VolumeRollbacks(VolumeStore store)
+public sealed class VolumeRollbacks(VolumeStore store)
 {
     /// <summary>Does all steps under one lock; see <see cref="VolumeStore.RollBackAsync"/>.</summary>
     /// <param name="name">The volume with the snapshot.</param>
@@ -48,7 +48,7 @@ internal sealed class VolumeRollbacks(VolumeStore store)
 
     /// <summary>Does the first step only.</summary>
     /// <exception cref="VolumeException">The snapshot is gone, or somebody has the volume open.</exception>
-    internal ValueTask MarkAsync(VolumeInfo info, ulong snapshotId, CancellationToken cancellation) =>
+    public ValueTask MarkAsync(VolumeInfo info, ulong snapshotId, CancellationToken cancellation) =>
         RunLockedAsync(
             info,
             async (volume, locked) =>
@@ -67,7 +67,7 @@ internal sealed class VolumeRollbacks(VolumeStore store)
     /// <param name="beforeLastStep">Awaited when all data is rolled back.</param>
     /// <param name="cancellation">Stops.</param>
     /// <returns>The volume; null if the mark is gone or is another snapshot's, and nothing was changed.</returns>
-    internal async ValueTask<VolumeInfo?> TryFinishAsync(
+    public async ValueTask<VolumeInfo?> TryFinishAsync(
         VolumeInfo info,
         ulong snapshotId,
         Action<double> progress,

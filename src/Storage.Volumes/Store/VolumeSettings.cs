@@ -5,7 +5,7 @@ using Storage.Messaging;
 namespace Storage.Volumes;
 
 /// <summary>What clients may do, and what they do.</summary>
-internal sealed class VolumeSettings(VolumeStore store)
+public sealed class VolumeSettings(VolumeStore store)
 {
     /// <summary>Changes how fast clients of a volume may be, also of those that have it open.</summary>
     /// <param name="name">The volume.</param>
@@ -15,7 +15,7 @@ internal sealed class VolumeSettings(VolumeStore store)
     /// <returns>The new limits, when the gateways that have the volume open know them.</returns>
     /// <exception cref="VolumeException">No such volume, or a gateway that is alive does not look at what it is
     /// asked.</exception>
-    internal async ValueTask<VolumeLimits> ChangeLimitsAsync(
+    public async ValueTask<VolumeLimits> ChangeLimitsAsync(
         VolumeName name,
         Func<VolumeLimits, VolumeLimits> change,
         CancellationToken cancellation = default
@@ -61,7 +61,7 @@ internal sealed class VolumeSettings(VolumeStore store)
     /// <param name="bytes">What may be acknowledged and not yet durable, 1 to 256 MiB; 0 for no cache.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="VolumeException">No such volume, or the size is out of range.</exception>
-    internal ValueTask SetCacheAsync(VolumeName name, long bytes, CancellationToken cancellation = default) =>
+    public ValueTask SetCacheAsync(VolumeName name, long bytes, CancellationToken cancellation = default) =>
         bytes is 0 or (>= 1 << 20 and <= CacheMemory.OfGateway)
             ? SetNumberAsync(name, VolumeInfo.CacheAttribute, bytes, cancellation)
             : throw new VolumeException(VolumeProblem.Invalid, $"a cache has 1 to 256 MiB, not {bytes} bytes");
@@ -69,7 +69,7 @@ internal sealed class VolumeSettings(VolumeStore store)
     /// <summary>Lets a volume be served again whose gateway has died with writes in its cache. No guest that saw them
     /// acknowledged may run any more.</summary>
     /// <exception cref="VolumeException">No such volume.</exception>
-    internal async ValueTask ForgetUnflushedAsync(VolumeName name, CancellationToken cancellation = default)
+    public async ValueTask ForgetUnflushedAsync(VolumeName name, CancellationToken cancellation = default)
     {
         if (await store.GetAsync(name, cancellation) is { UnflushedBy: not 0 } info)
         {
@@ -100,7 +100,7 @@ internal sealed class VolumeSettings(VolumeStore store)
     }
 
     /// <summary>Refuses what can have no settings: a snapshot, or a volume that older gateways may serve.</summary>
-    internal ValueTask ExpectSettingsAsync(VolumeName name, CancellationToken cancellation)
+    public ValueTask ExpectSettingsAsync(VolumeName name, CancellationToken cancellation)
     {
         VolumeStore.RefuseSnapshot(name);
         return store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
@@ -135,7 +135,7 @@ internal sealed class VolumeSettings(VolumeStore store)
     /// <returns>Entries of dead gateways are among them: their <see cref="VolumeActivity.Reports"/> stand
     /// still.</returns>
     /// <exception cref="VolumeException">There is no such pool.</exception>
-    internal async ValueTask<IReadOnlyList<VolumeActivity>> ListActivityAsync(
+    public async ValueTask<IReadOnlyList<VolumeActivity>> ListActivityAsync(
         string pool,
         CancellationToken cancellation = default
     ) =>

@@ -1,6 +1,8 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Volumes;
 
@@ -83,7 +85,8 @@ public sealed partial class VolumeStore
     }
 
     /// <summary>Reads a header by the volume's id; null if there is none, or if its pool was removed.</summary>
-    internal async ValueTask<VolumeInfo?> ReadHeaderAsync(
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<VolumeInfo?> ReadHeaderAsync(
         long pool,
         VolumeName name,
         string id,
@@ -139,7 +142,8 @@ public sealed partial class VolumeStore
 
     /// <summary>Reads a header again by the volume's id, whatever has become of its name.</summary>
     /// <exception cref="VolumeException">The volume is gone.</exception>
-    internal async ValueTask<VolumeInfo> RereadAsync(VolumeInfo volume, CancellationToken cancellation) =>
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<VolumeInfo> RereadAsync(VolumeInfo volume, CancellationToken cancellation) =>
         await ReadHeaderAsync(volume.PoolId, volume.Name, volume.Id, cancellation)
         ?? throw new VolumeException(VolumeProblem.NotFound, $"volume {volume.Name} is gone");
 

@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Client;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Volumes;
 
@@ -48,7 +50,8 @@ public sealed partial class VolumeStore
     /// <param name="owner">The attempt's number.</param>
     /// <param name="holder">How others see the attempt's locks.</param>
     /// <param name="waiting">Told whom the attempt waits for.</param>
-    internal VolumeStore ForJob(ulong owner, string holder, Action<string> waiting) =>
+    [Experimental(NoPromise.Id)]
+    public VolumeStore ForJob(ulong owner, string holder, Action<string> waiting) =>
         new(new JobClient(_client, owner, holder), _time, _random, _authority)
         {
             LockTimes = LockTimes,
@@ -61,7 +64,8 @@ public sealed partial class VolumeStore
     /// <param name="isOurs">Whether an owner belongs to its present life.</param>
     /// <returns>When it is done, or could not be done: whoever wants the lock then waits for as long as for any dead
     /// owner.</returns>
-    internal async Task GiveUpLeftLockAsync(VolumeInfo info, string holder, Func<ulong, bool> isOurs)
+    [Experimental(NoPromise.Id)]
+    public async Task GiveUpLeftLockAsync(VolumeInfo info, string holder, Func<ulong, bool> isOurs)
     {
         try
         {
@@ -156,5 +160,6 @@ public sealed partial class VolumeStore
     }
 
     /// <summary>A number that nobody else draws.</summary>
-    internal ulong NewNumber() => (ulong)_random.NextInt64(1, long.MaxValue);
+    [Experimental(NoPromise.Id)]
+    public ulong NewNumber() => (ulong)_random.NextInt64(1, long.MaxValue);
 }

@@ -1,6 +1,8 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Volumes;
 
@@ -13,7 +15,10 @@ public sealed partial class VolumeStore
 {
     private const int GroupsUnderWay = 64;
 
-    internal IVolumeAuthority Authority =>
+    /// <summary>The monitors; throws <see cref="InvalidOperationException"/> if the store was made without
+    /// them.</summary>
+    [Experimental(NoPromise.Id)]
+    public IVolumeAuthority Authority =>
         _authority
         ?? throw new InvalidOperationException("this store was made without the monitors' snapshot authority");
 
@@ -27,8 +32,9 @@ public sealed partial class VolumeStore
     public ValueTask<VolumeInfo> CreateSnapshotAsync(VolumeName name, CancellationToken cancellation = default) =>
         CreateSnapshotAsync(name, null, cancellation);
 
-    // With an id, it refuses if the name has passed to another volume.
-    internal async ValueTask<VolumeInfo> CreateSnapshotAsync(
+    /// <summary>Takes a snapshot. With a volume's id, it refuses if the name has passed to another volume.</summary>
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<VolumeInfo> CreateSnapshotAsync(
         VolumeName name,
         string? volumeId,
         CancellationToken cancellation
@@ -136,7 +142,9 @@ public sealed partial class VolumeStore
     }
 
     // It follows the ids of the volume and the snapshot: both names may be given to others while this waits.
-    internal async ValueTask RemoveSnapshotAsync(VolumeInfo info, string wanted, CancellationToken cancellation)
+    /// <summary>Removes a snapshot of a volume that was found before.</summary>
+    [Experimental(NoPromise.Id)]
+    public async ValueTask RemoveSnapshotAsync(VolumeInfo info, string wanted, CancellationToken cancellation)
     {
         VolumeName volume = info.Name;
         VolumeSnapshot snapshot = info.Snapshots.Find(wanted) ?? throw NoSnapshot(volume, wanted);
@@ -268,7 +276,8 @@ public sealed partial class VolumeStore
     ) => Rollbacks.RollBackAsync(name, isOfGroup: false, progress, cancellation);
 
     /// <summary>Refuses the rollback of a volume that is being removed or made, or lacks the snapshot.</summary>
-    internal static void RefuseRollback(VolumeInfo info, string wanted)
+    [Experimental(NoPromise.Id)]
+    public static void RefuseRollback(VolumeInfo info, string wanted)
     {
         if (info.IsRemoving)
         {
@@ -305,7 +314,10 @@ public sealed partial class VolumeStore
         await RefreshAsync(volume);
     }
 
-    internal static VolumeInfo AtSnapshot(VolumeInfo info, string wanted)
+    /// <summary>A volume as one of its snapshots shows it; throws <see cref="VolumeException"/> unless that one is
+    /// ready.</summary>
+    [Experimental(NoPromise.Id)]
+    public static VolumeInfo AtSnapshot(VolumeInfo info, string wanted)
     {
         VolumeSnapshot snapshot = info.Snapshots.Find(wanted)
             ?? throw NoSnapshot(info.Name with { Snapshot = null }, wanted);
@@ -338,7 +350,9 @@ public sealed partial class VolumeStore
     private static VolumeException NoSnapshot(VolumeName volume, string wanted) =>
         new(VolumeProblem.NotFound, $"no snapshot {wanted} of volume {volume}");
 
-    internal static string NeedSnapshot(VolumeName name) =>
+    /// <summary>The snapshot's part of a name; throws <see cref="VolumeException"/> if it has none.</summary>
+    [Experimental(NoPromise.Id)]
+    public static string NeedSnapshot(VolumeName name) =>
         name.Snapshot
         ?? throw new VolumeException(VolumeProblem.Invalid, $"{name} names no snapshot: write VOLUME@SNAPSHOT");
 
@@ -437,7 +451,9 @@ public sealed partial class VolumeStore
         ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"reach the OSDs of volume {info.Name}");
     }
 
-    internal async ValueTask<VolumeInfo> GetWholeAsync(VolumeName volume, CancellationToken cancellation)
+    /// <summary>Finds a volume, and refuses as <see cref="RefuseUnlessWhole"/> does.</summary>
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<VolumeInfo> GetWholeAsync(VolumeName volume, CancellationToken cancellation)
     {
         VolumeInfo info = await GetAsync(volume, cancellation);
         RefuseUnlessWhole(info);

@@ -1,7 +1,9 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Text;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Volumes;
 using Storage.Wire;
@@ -16,7 +18,9 @@ namespace Storage.Block;
 /// </summary>
 public sealed partial class VolumeStore
 {
-    internal const string Directory = VolumeObjects.Directory;
+    /// <summary>The name of the object that holds a pool's directory.</summary>
+    [Experimental(NoPromise.Id)]
+    public const string Directory = VolumeObjects.Directory;
     internal const byte EntryVersion = 1;
     internal const int IdLength = 16;
     private readonly IObjectClient _client;
@@ -39,31 +43,38 @@ public sealed partial class VolumeStore
     }
 
     /// <summary>The clock that it was given.</summary>
-    internal TimeProvider Time => _time;
+    [Experimental(NoPromise.Id)]
+    public TimeProvider Time => _time;
 
     /// <summary>The randomness that it was given.</summary>
-    internal Random Random => _random;
+    [Experimental(NoPromise.Id)]
+    public Random Random => _random;
 
     /// <summary>The client that it was given.</summary>
-    internal IObjectClient Client => _client;
+    [Experimental(NoPromise.Id)]
+    public IObjectClient Client => _client;
 
     /// <summary>The pace of exclusive locks.</summary>
     public VolumeLockTimes LockTimes { get; init; } = new();
 
     /// <summary>Told whom a command waits for, when it does so for longer than a second; may be null.</summary>
-    internal Action<string>? Waiting { get; init; }
+    [Experimental(NoPromise.Id)]
+    public Action<string>? Waiting { get; init; }
 
     /// <summary>Told when a callback of an open volume has thrown unexpectedly, and the volume is lost; null lets the
     /// exception end the loop.</summary>
-    internal Action<Volume, Exception>? VolumeFailed { get; set; }
+    [Experimental(NoPromise.Id)]
+    public Action<Volume, Exception>? VolumeFailed { get; set; }
 
     /// <summary>Calls other gateways: one that is alive then hands a lock over within milliseconds, and one that was
     /// killed loses it within seconds, not after <see cref="VolumeLockTimes.Patience"/>. Null if gateways cannot be
     /// called.</summary>
-    internal GatewayCall? CallGateway { get; init; }
+    [Experimental(NoPromise.Id)]
+    public GatewayCall? CallGateway { get; init; }
 
     /// <summary>In whose name this store works for a mirror; 0 if it does not.</summary>
-    internal ulong MirrorOwner { get; init; }
+    [Experimental(NoPromise.Id)]
+    public ulong MirrorOwner { get; init; }
 
     /// <summary>Creates an empty volume; takes no space until it is written to.</summary>
     /// <param name="name">Its name, without a snapshot.</param>
@@ -80,7 +91,10 @@ public sealed partial class VolumeStore
         CancellationToken cancellation = default
     ) => CreateAsync(name, size, objectOrder, 0, VolumeState.Idle, cancellation);
 
-    internal async ValueTask<VolumeInfo> CreateAsync(
+    /// <summary>Creates a volume that has a container's header before its data, a state or notes from its first
+    /// moment.</summary>
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<VolumeInfo> CreateAsync(
         VolumeName name,
         long size,
         int objectOrder,
@@ -276,7 +290,9 @@ public sealed partial class VolumeStore
     public ValueTask<IReadOnlyList<VolumeName>> ListAsync(string pool, CancellationToken cancellation = default) =>
         ListBeginningWithAsync(pool, "", cancellation);
 
-    internal async ValueTask<IReadOnlyList<VolumeName>> ListBeginningWithAsync(
+    /// <summary>Lists the volumes of a pool whose names have a prefix, in bytewise order.</summary>
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<IReadOnlyList<VolumeName>> ListBeginningWithAsync(
         string pool,
         string prefix,
         CancellationToken cancellation
@@ -345,7 +361,8 @@ public sealed partial class VolumeStore
     }
 
     /// <summary>Resizes the very volume that was read, and never another one that has taken over its name.</summary>
-    internal async ValueTask<VolumeInfo> ResizeFoundAsync(
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<VolumeInfo> ResizeFoundAsync(
         VolumeInfo info,
         long size,
         bool allowShrink,
@@ -457,7 +474,8 @@ public sealed partial class VolumeStore
     }
 
     /// <summary>Renames the very volume that was read, and never another one that has taken over its name.</summary>
-    internal async ValueTask RenameFoundAsync(VolumeInfo info, VolumeName newName, CancellationToken cancellation)
+    [Experimental(NoPromise.Id)]
+    public async ValueTask RenameFoundAsync(VolumeInfo info, VolumeName newName, CancellationToken cancellation)
     {
         RefuseOtherPool(info.Name, newName);
 
@@ -511,9 +529,14 @@ public sealed partial class VolumeStore
         result.ThrowIfFailed($"rename volume {name} to {newName}");
     }
 
-    internal static byte[] EncodeEntry(string id) => [EntryVersion, .. Encoding.ASCII.GetBytes(id)];
+    /// <summary>A directory entry that leads to the volume of an id.</summary>
+    [Experimental(NoPromise.Id)]
+    public static byte[] EncodeEntry(string id) => [EntryVersion, .. Encoding.ASCII.GetBytes(id)];
 
-    internal static void CheckSize(long size)
+    /// <summary>Throws <see cref="VolumeException"/> unless a size is 0 to <see cref="VolumeInfo.LargestSize"/>
+    /// bytes.</summary>
+    [Experimental(NoPromise.Id)]
+    public static void CheckSize(long size)
     {
         if (size is < 0 or > VolumeInfo.LargestSize)
         {
@@ -524,7 +547,9 @@ public sealed partial class VolumeStore
         }
     }
 
-    internal static void RefuseSnapshot(VolumeName name)
+    /// <summary>Throws <see cref="VolumeException"/> unless a name is valid, and names no snapshot.</summary>
+    [Experimental(NoPromise.Id)]
+    public static void RefuseSnapshot(VolumeName name)
     {
         if (!name.IsValid)
         {
@@ -538,7 +563,10 @@ public sealed partial class VolumeStore
     }
 
     // Snapshots can be read also while their volume is being rolled back.
-    internal void RefuseUnlessWhole(VolumeInfo info)
+    /// <summary>Throws <see cref="VolumeException"/> if a volume cannot be used: it is unfinished, moved, a mirror's
+    /// copy, or being removed or rolled back.</summary>
+    [Experimental(NoPromise.Id)]
+    public void RefuseUnlessWhole(VolumeInfo info)
     {
         Mirrors.RefuseCopy(info);
         if (info.IsRemoving)
@@ -572,7 +600,9 @@ public sealed partial class VolumeStore
     }
 
     // What is left of a moved volume only leads guests on. A change to it would have no effect.
-    internal static void RefuseMoved(VolumeInfo info)
+    /// <summary>Throws <see cref="VolumeException"/> for what is left of a moved volume.</summary>
+    [Experimental(NoPromise.Id)]
+    public static void RefuseMoved(VolumeInfo info)
     {
         if (info.MovedTo is not null)
         {
@@ -595,7 +625,10 @@ public sealed partial class VolumeStore
         }
     }
 
-    internal static void ThrowUnless(bool good, ResultCode result, string action)
+    /// <summary>Throws <see cref="ObjectOperationException"/> unless a result is good; the message says which action
+    /// failed.</summary>
+    [Experimental(NoPromise.Id)]
+    public static void ThrowUnless(bool good, ResultCode result, string action)
     {
         if (!good)
         {
@@ -603,7 +636,10 @@ public sealed partial class VolumeStore
         }
     }
 
-    internal async ValueTask<PoolInfo> FindPoolAsync(VolumeName name, CancellationToken cancellation)
+    /// <summary>Finds a name's pool, also one that is newer than this client's map; throws <see
+    /// cref="VolumeException"/> if there is none.</summary>
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<PoolInfo> FindPoolAsync(VolumeName name, CancellationToken cancellation)
     {
         ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
         return map.FindPool(name.Pool)
@@ -621,7 +657,9 @@ public sealed partial class VolumeStore
         await TryFindEntryAsync(pool, name, cancellation)
         ?? throw new VolumeException(VolumeProblem.NotFound, $"no volume {name with { Snapshot = null }}");
 
-    internal async ValueTask<byte[]?> TryFindEntryAsync(long pool, VolumeName name, CancellationToken cancellation)
+    /// <summary>Reads a name's entry in a pool's directory; null if there is none.</summary>
+    [Experimental(NoPromise.Id)]
+    public async ValueTask<byte[]?> TryFindEntryAsync(long pool, VolumeName name, CancellationToken cancellation)
     {
         var operation = new ObjectOperation().Add(OperationCode.GetOmap, key: Encoding.UTF8.GetBytes(name.Name));
         using OperationResult result = await _client.ExecuteAsync(pool, Directory, operation, cancellation);

@@ -10,7 +10,7 @@ namespace Storage.Volumes;
 /// The trash of each pool: volumes that lost their name, and come back under it or another one until somebody purges
 /// them.
 /// </summary>
-internal sealed class VolumeTrash(VolumeStore store)
+public sealed class VolumeTrash(VolumeStore store)
 {
     /// <summary>Puts a volume into the trash, or removes it for good if it holds nothing to keep: its removal or its
     /// making was interrupted, or it is the old name of a volume that was moved.</summary>
@@ -30,7 +30,7 @@ internal sealed class VolumeTrash(VolumeStore store)
     ) => TrashOrRemoveAsync(name, null, keep, withSnapshots, progress, cancellation);
 
     /// <summary>The same, provided that the name still belongs to the volume with an id; null for any.</summary>
-    internal async ValueTask<TrashedVolume?> TrashOrRemoveAsync(
+    public async ValueTask<TrashedVolume?> TrashOrRemoveAsync(
         VolumeName name,
         string? id,
         TimeSpan? keep,
@@ -131,7 +131,7 @@ internal sealed class VolumeTrash(VolumeStore store)
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The volumes, and whether more may follow.</returns>
     /// <exception cref="VolumeException">There is no such pool.</exception>
-    internal async ValueTask<(List<TrashedVolume> Volumes, bool More)> ReadPageAsync(
+    public async ValueTask<(List<TrashedVolume> Volumes, bool More)> ReadPageAsync(
         string pool,
         string afterId,
         int most,
@@ -154,7 +154,7 @@ internal sealed class VolumeTrash(VolumeStore store)
     /// <param name="wanted">The name, or the pool with the id. Only a search by name reads the whole trash.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="VolumeException">There is no such pool.</exception>
-    internal async ValueTask<IReadOnlyList<TrashedVolume>> FindAsync(VolumeName wanted, CancellationToken cancellation)
+    public async ValueTask<IReadOnlyList<TrashedVolume>> FindAsync(VolumeName wanted, CancellationToken cancellation)
     {
         PoolInfo pool = await store.FindPoolAsync(wanted, cancellation);
         var key = new VolumeName(wanted.Pool, TrashedVolume.Keys + wanted.Name);
@@ -172,7 +172,7 @@ internal sealed class VolumeTrash(VolumeStore store)
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">The name is taken, or the volume is not in the trash any more, or its purge
     /// has begun.</exception>
-    internal async ValueTask<VolumeInfo> RestoreAsync(
+    public async ValueTask<VolumeInfo> RestoreAsync(
         TrashedVolume trashed,
         VolumeName? name = null,
         CancellationToken cancellation = default
@@ -217,7 +217,7 @@ internal sealed class VolumeTrash(VolumeStore store)
     /// <param name="progress">Told the share done, 0 to 1; may be null.</param>
     /// <param name="cancellation">Stops; the volume is then no longer whole.</param>
     /// <returns>When it is gone.</returns>
-    internal ValueTask PurgeAsync(
+    public ValueTask PurgeAsync(
         TrashedVolume trashed,
         Action<double>? progress = null,
         CancellationToken cancellation = default
@@ -229,7 +229,7 @@ internal sealed class VolumeTrash(VolumeStore store)
     /// <param name="progress">Told the share done of each volume, 0 to 1; may be null.</param>
     /// <param name="cancellation">Stops.</param>
     /// <returns>What is gone.</returns>
-    internal async ValueTask<IReadOnlyList<TrashedVolume>> PurgeExpiredAsync(
+    public async ValueTask<IReadOnlyList<TrashedVolume>> PurgeExpiredAsync(
         Action<string>? failed = null,
         string? pool = null,
         Action<double>? progress = null,

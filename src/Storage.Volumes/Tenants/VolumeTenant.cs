@@ -10,12 +10,12 @@ namespace Storage.Volumes;
 /// How a store works whose own identity has only namespaces of a pool: it asks for no more than it may see, and it
 /// refuses before the first change what OSDs or monitors would refuse half-way. They enforce the rights; this does not.
 /// </summary>
-internal sealed class VolumeTenant(VolumeStore store)
+public sealed class VolumeTenant(VolumeStore store)
 {
     private Capabilities? Rights => store.Client.Map is { } map ? store.Client.Identity?.RightsIn(map) : null;
 
     /// <summary>The refusal of what only a gateway with wider rights can do for this identity.</summary>
-    public static ObjectOperationException Refusal(string why) =>
+    internal static ObjectOperationException Refusal(string why) =>
         new(
             ResultCode.NotPermitted,
             $"{why}, so an identity with rights to namespaces only cannot do this directly: use a gateway of the "
@@ -23,10 +23,10 @@ internal sealed class VolumeTenant(VolumeStore store)
         );
 
     /// <summary>Whether this identity has some access to a pool only through namespaces.</summary>
-    public bool IsConfined(long pool, Access access) => NamespacesIn(pool, access) is not null;
+    internal bool IsConfined(long pool, Access access) => NamespacesIn(pool, access) is not null;
 
     /// <summary>The name and address under which a gateway of this identity may show that it is alive.</summary>
-    public (string Name, string Address) NameGateway(string name, string address) =>
+    internal (string Name, string Address) NameGateway(string name, string address) =>
         Rights is { IsOperator: false } rights && rights.Items.Any(item => item.Namespace is not null)
             ? ($"{VolumeTenants.GatewayMark}{store.Client.Identity!.Name}/{name}", "")
             : (name, address);
@@ -84,7 +84,7 @@ internal sealed class VolumeTenant(VolumeStore store)
     /// <param name="withSnapshots">Its snapshots are to be removed too.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="ObjectOperationException">It could not.</exception>
-    public async ValueTask RefuseUnlessAllIsOwnAsync(
+    internal async ValueTask RefuseUnlessAllIsOwnAsync(
         VolumeInfo info,
         bool withSnapshots,
         CancellationToken cancellation
@@ -116,7 +116,7 @@ internal sealed class VolumeTenant(VolumeStore store)
 
     /// <summary>Refuses to remove snapshots that the monitors do not count as this identity's.</summary>
     /// <exception cref="ObjectOperationException">There is such a snapshot.</exception>
-    public void RefuseOthersSnapshots(VolumeInfo info, IEnumerable<VolumeSnapshot> snapshots)
+    internal void RefuseOthersSnapshots(VolumeInfo info, IEnumerable<VolumeSnapshot> snapshots)
     {
         if (!IsConfined(info.PoolId, Access.Write) || store.Tags.OwnerOf(info.Place) is not { } owner)
         {
