@@ -221,9 +221,9 @@ public sealed class GatewayCore : IVolumeProvider
                     session.AskToReconnect();
                     session.WasCutOff = true;
                 }
-                catch (VolumeException)
+                catch (Exception e) when (e is VolumeException or Wire.MalformedDataException)
                 {
-                    // The volume was removed or detached meanwhile. Its guest is told so when it connects.
+                    // The volume was removed, detached or damaged meanwhile. Its guest is told so when it connects.
                 }
             }
         }

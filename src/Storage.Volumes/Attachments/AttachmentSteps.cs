@@ -57,7 +57,22 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
     {
         foreach (VolumeOpener opener in openers.Where(opener => _asked.Add((opener.Gateway, request))))
         {
-            await GatewayRequests.AddAsync(store.Client, Info.PoolId, opener.Gateway, request, Info.Id, cancellation);
+            try
+            {
+                await GatewayRequests.AddAsync(
+                    store.Client,
+                    Info.PoolId,
+                    opener.Gateway,
+                    request,
+                    Info.Id,
+                    cancellation
+                );
+            }
+            catch (ObjectOperationException e) when (e.Result == ResultCode.NotPermitted)
+            {
+                // An identity with namespaces only may ask nothing of the cluster's gateways, but it may fence them.
+                store.Waiting?.Invoke($"gateway {opener.Gateway} was not told: this identity may not ask it");
+            }
         }
     }
 

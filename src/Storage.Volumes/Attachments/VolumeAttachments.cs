@@ -118,9 +118,13 @@ public sealed class VolumeAttachments
             string name = reader.ReadString();
             var state = (AttachmentState)reader.ReadByte();
             bool isReadOnly = (reader.ReadByte() & ReadOnlyFlag) != 0;
-            all[i] = Enum.IsDefined(state)
-                ? new VolumeAttachment(name, state, isReadOnly, reader.ReadInt64())
-                : throw new MalformedDataException($"an attachment of volume {volume} has the state {(byte)state}");
+            long since = reader.ReadInt64();
+            all[i] =
+                Enum.IsDefined(state) && UnixTime.IsValid(since)
+                    ? new VolumeAttachment(name, state, isReadOnly, since)
+                    : throw new MalformedDataException(
+                        $"an attachment of volume {volume} has the state {(byte)state} since {since}"
+                    );
         }
 
         reader.ExpectEnd();

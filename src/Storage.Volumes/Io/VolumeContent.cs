@@ -92,7 +92,7 @@ internal static class VolumeContent
                 CultureInfo.InvariantCulture,
                 out index
             )
-            && index >= 0;
+            && index is >= 0 and < VolumeInfo.LargestSize >> VolumeInfo.SmallestObjectOrder;
     }
 
     /// <summary>Whether it is cheaper to ask objects one by one than to go on listing their pool.</summary>

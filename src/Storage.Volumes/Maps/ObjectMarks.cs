@@ -111,8 +111,10 @@ internal sealed class ObjectMarks(IObjectClient client, Volume volume)
             newest = await ReadNewestAsync();
             if (newest > mark)
             {
-                // Somebody knows of a snapshot that we do not.
-                return await volume.TryLookAgainAsync() ? ResultCode.Ok : ResultCode.IoError;
+                // Somebody knows of a snapshot that we do not. If the header has no newer one, the map is damaged.
+                return await volume.TryLookAgainAsync() && volume.Info.Snapshots.Newest >= mark
+                    ? ResultCode.Ok
+                    : ResultCode.IoError;
             }
         }
 
@@ -173,12 +175,16 @@ internal sealed class ObjectMarks(IObjectClient client, Volume volume)
         return operation;
     }
 
+    // A value that no writer stores counts as larger than every mark.
     private async ValueTask<ulong> ReadNewestAsync()
     {
         using OperationResult result = await ExecuteAsync(
             new ObjectOperation().AddAttribute(OperationCode.GetAttribute, NewestAttribute)
         );
-        return result.IsOk ? BinaryPrimitives.ReadUInt64LittleEndian(result.InlineOf(0)) : 0;
+        return !result.IsOk ? 0
+            : result.InlineOf(0) is { Length: sizeof(ulong) } value && value.ContainsAnyExcept((byte)0)
+                ? BinaryPrimitives.ReadUInt64LittleEndian(value)
+            : ulong.MaxValue;
     }
 
     private static byte[] Encode(ulong mark)

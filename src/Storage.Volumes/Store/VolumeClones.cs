@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
 using Storage.Block;
@@ -21,7 +20,10 @@ public sealed class VolumeClones(VolumeStore store)
     // Of a clone's header: the number in whose name it is made. Who dies before the clone has its name is fenced.
     internal const string MakerAttribute = "maker";
 
+    private const int MostLeaving = 32;
+
     private readonly Dictionary<(long Pool, string Volume, ulong Snapshot), Task<Volume>> _parents = [];
+    private readonly Dictionary<VolumePlace, int> _leaving = []; // calls of LeaveParentsAsync under way
 
     /// <summary>What all open clones have read of their parents.</summary>
     internal ParentCache ParentCache { get; } = new(budget: 64 << 20);
@@ -363,7 +365,7 @@ public sealed class VolumeClones(VolumeStore store)
             : null;
 
     // A clone without a name: either somebody is just making it, or has died over it. Who is too slow is fenced before
-    // the clone goes. False if it has its name after all.
+    // the clone goes. False if it stays, as when it has its name after all.
     private async ValueTask<bool> TryRemoveUnfinishedAsync(VolumeInfo clone, CancellationToken cancellation)
     {
         bool isFenced = false;
@@ -405,15 +407,12 @@ public sealed class VolumeClones(VolumeStore store)
 
             maker.ThrowIfFailed($"read who makes clone {clone.Name}");
             Dictionary<string, byte[]> attributes = maker.AttributesOf(0);
-            if (!attributes.TryGetValue(MakerAttribute, out byte[]? number))
+            if (HeaderNumber.Decode(attributes.GetValueOrDefault(MakerAttribute)) is not (> 0 and ulong number))
             {
-                return true; // no command is making it
+                return false; // No command has made it, so nobody can be fenced, and it stays.
             }
 
-            Epoch epoch = await store.Authority.FenceAsync(
-                BinaryPrimitives.ReadUInt64LittleEndian(number),
-                cancellation
-            );
+            Epoch epoch = await store.Authority.FenceAsync(number, cancellation);
             await store.Client.WaitForMapAsync(epoch, cancellation);
             isFenced = true;
             if (attributes.TryGetValue(VolumeNames.Attribute, out byte[]? name))
@@ -468,16 +467,34 @@ public sealed class VolumeClones(VolumeStore store)
         }
     }
 
+    // A parent that goes with its last clone leaves its own parents. Damaged headers can lead that in a circle.
     internal async ValueTask LeaveParentsAsync(VolumeInfo clone, CancellationToken cancellation)
     {
-        if (clone.FormerParent is { } former)
+        int underWay = _leaving.GetValueOrDefault(clone.Place);
+        if (underWay == MostLeaving)
         {
-            await LeaveAsync(clone, former, cancellation);
+            throw new VolumeException(
+                VolumeProblem.Conflict,
+                $"volume {clone.Name} is its own ancestor, or many commands are removing it at once"
+            );
         }
 
-        if (clone.Parent is { } parent)
+        _leaving[clone.Place] = underWay + 1;
+        try
         {
-            await LeaveAsync(clone, parent, cancellation);
+            foreach (
+                VolumeParent parent in ((VolumeParent?[])[clone.FormerParent, clone.Parent]).OfType<VolumeParent>()
+            )
+            {
+                await LeaveAsync(clone, parent, cancellation);
+            }
+        }
+        finally
+        {
+            if (--_leaving[clone.Place] == 0)
+            {
+                _leaving.Remove(clone.Place);
+            }
         }
     }
 

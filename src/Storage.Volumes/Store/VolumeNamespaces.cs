@@ -66,9 +66,11 @@ public sealed class VolumeNamespaces(VolumeStore store)
             before => before with { Limits = change(before.Limits) },
             cancellation
         );
+
+        // A damaged header must not keep the gateways of the other volumes from being told.
         await Task.WhenAll(
-            (await ReadMembersAsync(after, cancellation))
-                .Where(volume => volume.Openers.All.Count > 0)
+            (await store.Listing.ReadAsync(pool, name + "/", cancellation))
+                .Where(volume => volume.Info?.Openers.All.Count > 0)
                 .Select(volume => store.Openers.AskAsync(volume.Name, GatewayRequest.Look, cancellation).AsTask())
         );
         return after.Limits;

@@ -112,7 +112,7 @@ public sealed partial class VolumeStore
 
         result.ThrowIfFailed($"read the header of volume {name}");
         Dictionary<string, byte[]> attributes = result.AttributesOf(0);
-        return VolumeInfo.DecodeHeader(
+        VolumeInfo info = VolumeInfo.DecodeHeader(
             name,
             id,
             pool,
@@ -138,6 +138,8 @@ public sealed partial class VolumeStore
             FormerPlaces = FormerPlaces.Decode(attributes.GetValueOrDefault(FormerPlaces.Attribute)),
             State = VolumeState.Decode(attributes),
         };
+        TenantHeaders.Check(info, attributes, _client.Map);
+        return info;
     }
 
     /// <summary>Reads a header again by the volume's id, whatever has become of its name.</summary>

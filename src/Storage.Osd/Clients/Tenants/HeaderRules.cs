@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Text.Unicode;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Wire;
@@ -9,11 +10,20 @@ namespace Storage.Osd;
 /// What a tenant may write into the header of a volume of its own. The formats are those of the records in
 /// <c>Storage.Volumes</c>. An attribute that is not named here, such as the limits, is the operator's.
 /// </summary>
+/// <remarks>
+/// Others change a header by comparing it with what they have read and encoded again, and they retry until that holds.
+/// So a value must have the one form that its reader would write. They also make names of objects from it, so texts
+/// have limits.
+/// </remarks>
 internal static class HeaderRules
 {
     private const int LongestValue = 256 << 10;
     private const int MostLists = 2; // in one operation; checking a list takes up to a millisecond
     private const int MostOpeners = 256;
+    private const int MostClients = 8; // addresses in one opener's record
+    private const int LongestHolder = 256;
+    private const int LongestText = 512; // names of volumes, snapshots and gateways, and keys of the omap
+    private const int LongestNote = 8 << 10;
     private const byte SnapshotRemoving = 2;
     private const byte SnapshotsWithOverlaps = 2;
 
@@ -47,7 +57,8 @@ internal static class HeaderRules
                     ++lists <= MostLists && MayReplaceOpeners(openers, step.Value, volume),
                 OperationCode.SetAttribute => MaySet(step.Key, step.Value, parent, volume, rights),
                 OperationCode.RemoveAttribute => MaySet(step.Key, default, parent, volume, rights),
-                OperationCode.SetOmap or OperationCode.RemoveOmap or OperationCode.RemoveOmapRange => true,
+                OperationCode.SetOmap => IsText(step.Key) && step.Value.Length <= LongestNote,
+                OperationCode.RemoveOmap or OperationCode.RemoveOmapRange => true,
                 OperationCode.Remove => true,
                 _ => !OperationStep.Changes(step.Code),
             };
@@ -73,10 +84,9 @@ internal static class HeaderRules
             return value.IsEmpty || IsSameParent(value, knownParent) || IsOwnParent(value, volume, rights);
         }
 
-        // Whoever takes a lock over fences the number that stands here.
-        if (name.SequenceEqual("lock"u8) || name.SequenceEqual("key_lock"u8))
+        if (IsAmong(name, "lock key_lock"u8))
         {
-            return value.IsEmpty || (value[0] == 1 && HasTagOf(value[1..], volume));
+            return value.IsEmpty || IsOwnLock(value, volume);
         }
 
         if (name.SequenceEqual("maker"u8))
@@ -87,18 +97,24 @@ internal static class HeaderRules
         // Any other state that begins with a dot says that the volume has moved, and gateways would follow it.
         if (name.SequenceEqual("rollback"u8))
         {
-            return !value.StartsWith((byte)'.') || value.SequenceEqual(".import"u8);
+            return IsText(value) && (!value.StartsWith((byte)'.') || value.SequenceEqual(".import"u8));
         }
 
-        return IsHarmless(name);
+        // The caches of all volumes share a gateway's memory, so a tenant may only give its cache up.
+        if (name.SequenceEqual("cache"u8))
+        {
+            return value.IsEmpty;
+        }
+
+        // The rest concerns nothing but the volume itself. The number 0 is stored as no value.
+        return IsAmong(name, "maintenance unflushed growing_to"u8)
+                ? value.IsEmpty || (value.Length == sizeof(ulong) && value.ContainsAnyExcept((byte)0))
+            : IsAmong(name, "name former_name made_by"u8) ? IsText(value)
+            : IsAmong(name, "volume encryption made_of import attachments lock_wanted"u8);
     }
 
-    // These concern nothing but the volume itself.
-    private static bool IsHarmless(ReadOnlySpan<byte> name)
+    private static bool IsAmong(ReadOnlySpan<byte> name, ReadOnlySpan<byte> names)
     {
-        ReadOnlySpan<byte> names =
-            "volume name former_name encryption made_by made_of import growing_to "u8
-            + "cache unflushed attachments lock_wanted maintenance"u8;
         foreach (Range known in names.Split((byte)' '))
         {
             if (name.SequenceEqual(names[known]))
@@ -108,6 +124,20 @@ internal static class HeaderRules
         }
 
         return false;
+    }
+
+    private static bool IsText(ReadOnlySpan<byte> text, int longest = LongestText) =>
+        text.Length <= longest && Utf8.IsValid(text);
+
+    // Whoever takes a lock over fences the number that stands in it.
+    private static bool IsOwnLock(ReadOnlySpan<byte> record, ulong volume)
+    {
+        var reader = new WireReader(record);
+        return reader.ReadByte() == 1
+            && HasTagOf(reader.ReadRaw(2 * sizeof(ulong)), volume) // owner, renewals
+            && UnixTime.IsValid(reader.ReadInt64())
+            && IsText(reader.ReadBytes(), LongestHolder)
+            && reader.Remaining == 0;
     }
 
     private static bool HasTagOf(ReadOnlySpan<byte> number, ulong volume) =>
@@ -171,15 +201,21 @@ internal static class HeaderRules
         for (int i = 0; i < count; i++)
         {
             var opener = new WireReader(list.ReadBytes());
-            opener.ReadBytes(); // gateway
+            bool hasName = IsText(opener.ReadBytes()); // of the gateway
             opener.ReadRaw(3 * sizeof(ulong)); // instance, session, snapshot
-            if (i == owners.Length || !UnixTime.IsValid(opener.ReadInt64()))
+            if (i == owners.Length || !hasName || !UnixTime.IsValid(opener.ReadInt64()))
             {
-                throw new MalformedDataException("too many openers, or one without a time");
+                throw new MalformedDataException("too many openers, or one without a name or a time");
             }
 
             opener.ReadRaw(1 + sizeof(int)); // flags, clients
-            for (int addresses = opener.ReadCount(sizeof(int)); addresses > 0; addresses--)
+            int addresses = opener.ReadCount(sizeof(int));
+            if (addresses > MostClients)
+            {
+                throw new MalformedDataException($"an opener with {addresses} addresses");
+            }
+
+            for (; addresses > 0; addresses--)
             {
                 opener.ReadBytes();
             }

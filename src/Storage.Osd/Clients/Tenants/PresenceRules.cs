@@ -10,8 +10,6 @@ namespace Storage.Osd;
 /// </summary>
 internal static class PresenceRules
 {
-    private const int InstanceLength = 16;
-
     /// <summary>Whether an operation is on such an object, and allowed.</summary>
     public static bool Allow(ClientOperation operation, TenantRights rights)
     {
@@ -113,7 +111,7 @@ internal static class PresenceRules
         var life = new WireReader(step.Value);
         byte version = life.ReadByte();
         life.ReadUInt64();
-        return step.Key.Length == InstanceLength
+        return VolumeObjects.TryParseId(step.Key, out _)
             && version == 1
             && UnixTime.IsValid(life.ReadInt64())
             && life.ReadBytes().IsEmpty;
