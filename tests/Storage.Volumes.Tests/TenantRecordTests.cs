@@ -53,6 +53,28 @@ public sealed class TenantRecordTests
             Assert.Contains(gone, one => one.Name == Name("rival/disk"));
         });
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AGatewayThatStaysWithoutClientsIsNotAwaitedForEver(bool atSnapshot) =>
+        _world.Run(async () =>
+        {
+            VolumeInfo disk = await CreateAsync(Acme, "acme/disk", 1);
+            ulong snapshot = (await Acme.CreateSnapshotAsync(Name("acme/disk@s"))).Snapshot!.Id;
+            Volume other = await Acme.OpenAsync((await CreateAsync(Acme, "acme/other", 1)).Name);
+            VolumeGateway gateway = Acme.Openers.CreateGateway("nbd");
+            await gateway.EnterAsync(other, new VolumeClient("192.0.2.2:1", []));
+            TrashedVolume trashed = await Acme.Trash.TrashAsync(disk.Name, TimeSpan.Zero, withSnapshots: true);
+            var idle = new VolumeOpener(gateway.Name, gateway.Instance, 1, atSnapshot ? snapshot : 0, 1, false, 0, []);
+            Assert.True(await MayAsync(Acme, disk.HeaderObject, Set("openers", VolumeOpeners.None.With(idle).Packed)));
+
+            using var limit = new CancellationTokenSource(5 * Admin.LockTimes.Patience, Admin.Time);
+            VolumeException refusal = await Assert.ThrowsAsync<VolumeException>(async () =>
+                await Admin.Trash.PurgeAsync(trashed, null, limit.Token)
+            );
+            Assert.Equal(VolumeProblem.InUse, refusal.Problem);
+        });
+
     [Fact]
     public void OsdsRefuseWhatGatewaysCouldNotUse() =>
         _world.Run(async () =>
@@ -135,6 +157,24 @@ public sealed class TenantRecordTests
             await Acme.ReplaceHeaderAsync(own, own with { Map = ObjectMapState.None }, null, default);
             await MayAsync(Acme, own.DataObject(long.MaxValue - 9), new ObjectOperation().Add(OperationCode.Create));
             Assert.True(await Admin.Maps.CompleteMapAsync(own.Name));
+        });
+
+    [Fact]
+    public void ATenantCannotTakeBackTheIdentifierOfAVolumeThatWasMovedAway() =>
+        _world.Run(async () =>
+        {
+            VolumeInfo disk = await CreateAsync(Acme, "acme/disk", 1);
+            VolumeInfo moved = await Admin.Mover.MoveAsync(disk.Name, VolumeName.Parse("fast/disk"));
+            await Admin.RemoveAsync(disk.Name);
+            await Assert.ThrowsAsync<ObjectOperationException>(async () =>
+                await Acme.Creation.CreateAsync(disk, default)
+            );
+            Assert.Equal(moved.Place, (await Admin.Lookup.FindAsync(disk.Uuid, default))!.Info.Place);
+
+            await Admin.RemoveAsync(moved.Name);
+            Assert.DoesNotContain(_world.Cluster.Monitor.Map.Configuration.Keys, key =>
+                key.Contains(disk.Id, StringComparison.Ordinal)
+            );
         });
 
     [Fact]

@@ -25,6 +25,11 @@ internal sealed class GatewayWatch(IObjectClient client, long pool, TimeProvider
     private const int AnswersBeforeGivingUp = 5;
     private const int AnswersBeforeProof = 3;
     private readonly Dictionary<(string Gateway, ulong Instance), Seen> _seen = [];
+    private readonly long _began = time.GetTimestamp();
+
+    /// <summary>Whether a gateway without clients should have left its volume by now. One that stays may never
+    /// leave.</summary>
+    public bool HasWaitedLong => time.GetElapsedTime(_began) >= 4 * times.Patience;
 
     /// <summary>Looks at one life of a gateway; to be called again and again.</summary>
     public async ValueTask<GatewayState> LookAsync(string gateway, ulong instance, CancellationToken cancellation)

@@ -97,7 +97,8 @@ internal sealed class MaintenanceLock
             foreach (VolumeOpener opener in head.Openers.All.Where(opener => opener.Snapshot == 0))
             {
                 GatewayState state = await gateways.LookAsync(opener.Gateway, opener.Instance, cancellation);
-                if (state == GatewayState.Alive && opener.ClientCount > 0 && time.GetElapsedTime(began) >= s_leaving)
+                bool stays = opener.ClientCount > 0 ? time.GetElapsedTime(began) >= s_leaving : gateways.HasWaitedLong;
+                if (state == GatewayState.Alive && stays)
                 {
                     throw InUse(
                         $"volume {volume.Name}",

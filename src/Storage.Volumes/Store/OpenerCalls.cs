@@ -212,7 +212,7 @@ public sealed class OpenerCalls(VolumeStore store)
         foreach (VolumeOpener opener in info.Openers.All.Where(opener => opener.Snapshot == snapshot.Id))
         {
             GatewayState state = await gateways.LookAsync(opener.Gateway, opener.Instance, cancellation);
-            if (state == GatewayState.Alive && opener.ClientCount > 0)
+            if (state == GatewayState.Alive && (opener.ClientCount > 0 || gateways.HasWaitedLong))
             {
                 throw MaintenanceLock.InUse($"snapshot {info.Name with { Snapshot = snapshot.Name }}", opener);
             }

@@ -33,7 +33,8 @@ public sealed class VolumeRemoval(VolumeStore store)
         byte[] entry = await ReadEntryAsync(pool.Id, name, expected, cancellation);
         bool isKept = false;
         string id = VolumeStore.DecodeEntry(name, entry);
-        if (await store.ReadHeaderAsync(pool.Id, name, id, cancellation) is { } info)
+        VolumeInfo? info = await store.ReadHeaderAsync(pool.Id, name, id, cancellation);
+        if (info is not null)
         {
             await CheckAsync(info, withSnapshots, cancellation);
             var volume = new Volume(store.Client, info, null, store);
@@ -76,6 +77,10 @@ public sealed class VolumeRemoval(VolumeStore store)
                 $"remove volume {name} from the directory"
             );
             await store.Release.AfterRemovalAsync(new VolumePlace(pool.Id, id), cancellation);
+            if (info is not null)
+            {
+                await store.Release.AfterRemovalOfMovedAsync(info, cancellation);
+            }
         }
 
         progress?.Invoke(1);

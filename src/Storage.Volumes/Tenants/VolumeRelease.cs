@@ -61,16 +61,35 @@ internal sealed class VolumeRelease(VolumeStore store)
         await RemoveOtherNamesAsync(info, origin.Name, cancellation);
     }
 
-    /// <summary>Takes a volume that is gone off the map, if it was released.</summary>
+    /// <summary>Takes a place that is gone off the map, if it was released. While its volume lives on in another pool
+    /// it stays: the tenant could otherwise create a volume there, which its identifier would lead to.</summary>
     public async ValueTask AfterRemovalAsync(VolumePlace gone, CancellationToken cancellation)
     {
         if (
             VolumeObjects.TryParseId(gone.Id, out ulong id)
             && store.Client.Map!.Tenants.IsReleased(id)
             && store.TenantAuthority is { } authority
+            && await store.Lookup.FindAsync(gone, cancellation) is null
         )
         {
             await authority.ForgetAsync(gone.PoolId, id, cancellation);
+        }
+    }
+
+    /// <summary>Does the same for the place in which a moved volume was created, once the volume is gone too.</summary>
+    public async ValueTask AfterRemovalOfMovedAsync(VolumeInfo gone, CancellationToken cancellation)
+    {
+        ClusterMap map = store.Client.Map!;
+        if (
+            gone is { MovedTo: null, FormerPlaces: [var first, ..] }
+            && VolumeObjects.TryParseId(first.Id, out ulong id)
+            && map.Tenants.IsReleased(id)
+            && map.FindPool(first.PoolId) is { } pool
+            && (store.Client.Identity?.RightsIn(map)?.In(pool) ?? Access.All) == Access.All
+            && await store.Moved.ReadAsync(first, cancellation) is null
+        )
+        {
+            await AfterRemovalAsync(first, cancellation);
         }
     }
 
