@@ -73,6 +73,9 @@ public sealed record VolumeBackup
     /// <summary>The id of the snapshot that was read.</summary>
     public required ulong SnapshotId { get; init; }
 
+    /// <summary>The mark of the backups among which a schedule's rules choose; null for none.</summary>
+    public string? Series { get; init; }
+
     /// <summary>Bytes that were read of the volume for it.</summary>
     public long ReadBytes { get; init; }
 

@@ -29,9 +29,13 @@ internal sealed class JobWorld
         MostPerNamespace = 2,
     };
 
-    public JobWorld() => Observer = Process();
+    public JobWorld(VolumeWorld? volumes = null)
+    {
+        Volumes = volumes ?? new();
+        Observer = Process();
+    }
 
-    public VolumeWorld Volumes { get; } = new();
+    public VolumeWorld Volumes { get; }
 
     public VolumeStore Store => Volumes.Store;
 
@@ -71,6 +75,13 @@ internal sealed class JobWorld
             options,
             name
         );
+
+    /// <summary>A process whose clock is ahead.</summary>
+    public ClusterServices Ahead(TimeSpan by)
+    {
+        VolumeStore store = Volumes.NewStore();
+        return Process(new VolumeStore(store.Client, new WrongClock(store.Time, by), store.Random, store.Authority));
+    }
 
     /// <summary>Runs a command that is killed after some steps; true if it has ended before that.</summary>
     public Task<bool> EndsWithinAsync(int steps, Func<ClusterServices, Task> command) =>
@@ -160,6 +171,18 @@ internal sealed class JobWorld
         await Storage.Volumes.LookUps.OrNullAsync(Store.GetAsync(Name(name)));
 
     public void Run(Func<Task> test) => Volumes.Run(test);
+
+    private sealed class WrongClock(TimeProvider right, TimeSpan ahead) : TimeProvider
+    {
+        public override long TimestampFrequency => right.TimestampFrequency;
+
+        public override DateTimeOffset GetUtcNow() => right.GetUtcNow() + ahead;
+
+        public override long GetTimestamp() => right.GetTimestamp();
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
+            right.CreateTimer(callback, state, dueTime, period);
+    }
 
     internal sealed class RunningGateway : IAsyncDisposable
     {

@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Messaging;
@@ -112,6 +113,53 @@ public sealed class ScheduleTests
             _world.Volumes.AddCaller("shop", "volumes rw pool=fast namespace=shop");
             Assert.False((await NextRunAsync("fast/shop/often")).HasError);
             Assert.Empty((await OverdueAsync("fast")).Missed);
+        });
+
+    [Fact]
+    public void HealthNamesAScheduleThatAWrongClockHasPutOffAndAReplacementMendsIt() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            await CreateAsync(Request());
+            string future;
+            await using (_world.Start(_world.Ahead(TimeSpan.FromDays(400))))
+            {
+                future = (await NextRunAsync()).LastSnapshot;
+            }
+
+            Assert.Contains("--replace", Assert.Single((await OverdueAsync()).Missed), StringComparison.Ordinal);
+            Assert.Equal("missed", (await GetAsync()).State);
+            await CreateAsync(
+                new(Request())
+                {
+                    Replace = true,
+                    Keep = new() { Last = 1 },
+                }
+            );
+            Assert.Empty((await OverdueAsync()).Missed);
+            await using var gateway = _world.Start();
+            await NextRunAsync();
+            string last = (await NextRunAsync()).LastSnapshot;
+            Assert.Equal([future, last], await _world.Volumes.SnapshotsAsync("disk"));
+        });
+
+    [Fact]
+    public void HealthNamesAPoolWhoseRecordsCannotBeRead() =>
+        _world.Run(async () =>
+        {
+            VolumeStore broken = _world.Volumes.NewStore(
+                before: (_, _) => throw new ObjectOperationException(ResultCode.NotPermitted, "refused")
+            );
+            await _world.Store.Client.WaitForMapAsync(Epoch.None);
+            await broken.Client.WaitForMapAsync(Epoch.None);
+            OverdueWork found = await OverdueWork.FindAsync(
+                broken.Client,
+                Pool,
+                broken.Time.GetUtcNow(),
+                default,
+                default
+            );
+            Assert.Contains("pool pool cannot be read", Assert.Single(found.Missed), StringComparison.Ordinal);
         });
 
     [Fact]

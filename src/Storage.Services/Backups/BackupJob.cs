@@ -28,6 +28,9 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
         [.. volumes.Where(name => context.Client.Map?.FindPool(name.Pool) is not null)];
 
     /// <inheritdoc/>
+    protected override VolumeReference? SourceOf(BackupState state) => state.Volume;
+
+    /// <inheritdoc/>
     protected override async ValueTask<JobScope> AuthorizeAsync(
         CreateBackupRequest request,
         Caller caller,
@@ -36,6 +39,11 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
     {
         BackupAccess access = await BackupAccess.FindAsync(context, request.Target, Bucket, caller, cancellation);
         _ = BackupMessages.RulesOf(request.Keep);
+        if (request.Series.Length > 0 && !VolumeName.IsValidPart(request.Series))
+        {
+            throw new ServiceException(ErrorCode.Invalid, "a series is named by the same rules as a volume.");
+        }
+
         request = await WithNamesAsync(request, caller, cancellation);
         (List<VolumeName> named, string what) = Parse(request);
         named.ForEach(name => access.Require(BackupPlace.Of(name), Access.All));
@@ -118,6 +126,7 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
                         ? DateTimeOffset.FromUnixTimeMilliseconds(state.BeganUnixMilliseconds)
                         : null,
                     Made = Made,
+                    Series = request.Series.Length > 0 ? request.Series : null,
                 }.RunAsync(request, state.Volume?.Id),
             cancellation,
             create: true

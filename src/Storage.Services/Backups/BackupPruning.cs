@@ -26,6 +26,43 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
         return removed;
     }
 
+    /// <summary>Removes those backups of one series that no rule keeps. It reads the description of each backup of the
+    /// volumes.</summary>
+    /// <param name="made">The backup that was just made of each volume. A later one has its time from a wrong clock, so
+    /// it stays and displaces no other.</param>
+    /// <param name="series">See <see cref="VolumeBackup.Series"/>.</param>
+    /// <param name="rules">Which stay.</param>
+    public async Task ExpireSeriesAsync(IEnumerable<BackupName> made, string series, Retention rules)
+    {
+        foreach (BackupName newest in made)
+        {
+            var own = new List<BackupName>();
+            foreach (BackupName backup in await repository.ListAsync(newest.Volume, cancellation))
+            {
+                try
+                {
+                    if (
+                        backup.Time <= newest.Time
+                        && (await repository.ReadAsync(backup, cancellation))?.Series == series
+                    )
+                    {
+                        own.Add(backup);
+                    }
+                }
+                catch (Wire.MalformedDataException e)
+                {
+                    access.Caller.Warn($"backup {backup} is damaged, so no rule removes it: {e.Message}");
+                }
+            }
+
+            foreach (BackupName expired in rules.FindExpired(own, backup => backup.Time))
+            {
+                await _expired.RemoveAsync(expired, cancellation);
+                access.Caller.Warn($"removed {expired}");
+            }
+        }
+    }
+
     /// <summary>Frees space. That reads the index of the whole bucket, so only operators can have it done early.
     /// </summary>
     public async Task CollectAsync(bool evenIfNotDue)

@@ -30,6 +30,9 @@ internal sealed class BackupRun(
     /// <summary>As <see cref="SnapshotBackup.ResumedJobBegan"/>.</summary>
     public DateTimeOffset? ResumedJobBegan { get; init; }
 
+    /// <summary>See <see cref="VolumeBackup.Series"/>.</summary>
+    public string? Series { get; init; }
+
     /// <summary>Told of each backup when it stands.</summary>
     public Action<Contracts.Backup>? Made { get; init; }
 
@@ -81,7 +84,11 @@ internal sealed class BackupRun(
         if (!rules.KeepsAll && (_failed.Count == 0 || !isGroup))
         {
             var pruning = new BackupPruning(repository, access, cancellation);
-            await pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules);
+            await (
+                Series is null
+                    ? pruning.ExpireAsync(_made.Select(backup => backup.Volume), rules)
+                    : pruning.ExpireSeriesAsync(_made, Series, rules)
+            );
             await pruning.CollectAsync(evenIfNotDue: false);
         }
 
@@ -99,6 +106,7 @@ internal sealed class BackupRun(
         var single = new SnapshotBackup(store, loop, access, repository, cancellation)
         {
             ResumedJobBegan = ResumedJobBegan,
+            Series = Series,
         };
         foreach ((int done, (VolumeName name, string? id)) in wanted.Index())
         {

@@ -26,6 +26,9 @@ internal sealed class SnapshotBackup(
     /// </summary>
     public DateTimeOffset? ResumedJobBegan { get; init; }
 
+    /// <summary>See <see cref="VolumeBackup.Series"/>.</summary>
+    public string? Series { get; init; }
+
     /// <summary>What the names of the snapshots that backups take for a repository begin with.</summary>
     public static string SnapshotPrefix(Repository repository) => $"backup-{repository.Id}-";
 
@@ -93,10 +96,12 @@ internal sealed class SnapshotBackup(
     private bool IsOwn(VolumeSnapshot snapshot) =>
         snapshot.Name.StartsWith(SnapshotPrefix(repository), StringComparison.Ordinal);
 
+    // A snapshot from the future was taken by a wrong clock, and may be of any age.
     private bool IsOfThisJob(VolumeSnapshot? snapshot) =>
         snapshot is not null
         && IsOwn(snapshot)
-        && snapshot.CreatedUnixMilliseconds > ResumedJobBegan?.ToUnixTimeMilliseconds();
+        && snapshot.CreatedUnixMilliseconds > ResumedJobBegan?.ToUnixTimeMilliseconds()
+        && snapshot.CreatedUnixMilliseconds <= store.Time.GetUtcNow().ToUnixTimeMilliseconds();
 
     private async Task<VolumeInfo> ReadAsync(VolumeName name, string? id)
     {
@@ -187,6 +192,7 @@ internal sealed class SnapshotBackup(
             DataOffset = volume.Info.DataOffset,
             Snapshot = snapshot.Name,
             SnapshotId = snapshot.Id,
+            Series = Series,
             ReadBytes = readBytes,
             AddedBytes = addedBytes,
             Pages = pages,

@@ -130,7 +130,19 @@ internal sealed class JobAttempt(
         }
         catch (Exception) when (lease.IsLost)
         {
-            return null; // Whatever has failed since, the other runner decides how the job ends.
+            // Whatever has failed since, the other runner decides how the job ends. But if the record has gone with its
+            // pool, nobody else knows what the job has left in other pools.
+            if ((await context.Client.ConfirmMapAsync(default)).FindPool(Stored.Pool) is null)
+            {
+                await kind.CleanUpAsync(
+                    Request,
+                    State,
+                    new JobRun { Store = context.Store, Caller = Caller.Self },
+                    default
+                );
+            }
+
+            return null;
         }
     }
 
@@ -203,7 +215,11 @@ internal sealed class JobAttempt(
         }
 
         Caller caller = await Submitters.FindAsync(context, record.Job.Submitter, cancellation);
-        await kind.AuthorizeAsync(Request, caller, cancellation);
+        if (!kind.ChecksRightsItself)
+        {
+            await kind.AuthorizeAsync(Request, caller, cancellation);
+        }
+
         return caller;
     }
 

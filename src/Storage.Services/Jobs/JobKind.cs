@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using Storage.Block;
 using Storage.Contracts;
+using Storage.Contracts.Records;
 
 namespace Storage.Services;
 
@@ -26,6 +27,13 @@ public abstract class JobKind
 
     /// <summary>Whether the kind has a first step that only the submitter may do.</summary>
     public virtual bool HasFirstStep => false;
+
+    /// <summary>Whether the work finds its volumes by their ids, and checks the submitter's rights where they are now.
+    /// A runner that takes such a job does not check the request's names again: their pool may have been renamed.
+    /// </summary>
+    public virtual bool ChecksRightsItself => false;
+
+    internal abstract VolumeReference? SourceIn(ByteString state);
 
     internal abstract IMessage ParseRequest(ByteString request);
 
@@ -60,7 +68,8 @@ public abstract class JobKind<TRequest, TState> : JobKind
     where TState : class, IMessage<TState>, new()
 {
     /// <summary>Checks the caller's rights and the request's ranges, and nothing that the job itself changes. It is
-    /// called for each repeat of the request, and again by each gateway that takes the job.</summary>
+    /// called for each repeat of the request, and again by each gateway that takes the job, unless
+    /// <see cref="JobKind.ChecksRightsItself"/>.</summary>
     protected abstract ValueTask<JobScope> AuthorizeAsync(
         TRequest request,
         Caller caller,
@@ -91,6 +100,12 @@ public abstract class JobKind<TRequest, TState> : JobKind
     /// <returns>True if only the submitter's process can do the work, because it needs those secrets or a local file.
     /// Such a job cannot wait for a gateway, and fails when its process dies.</returns>
     protected virtual bool ClearSecrets(TRequest request) => false;
+
+    /// <summary>The volume that the request's name meant when the job began. A request does not join the job if that
+    /// name has passed to another volume.</summary>
+    protected virtual VolumeReference? SourceOf(TState state) => null;
+
+    internal override VolumeReference? SourceIn(ByteString state) => SourceOf(Parse<TState>(state));
 
     internal override IMessage ParseRequest(ByteString request) => Parse<TRequest>(request);
 

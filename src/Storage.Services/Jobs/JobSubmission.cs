@@ -2,9 +2,11 @@ using System.Security.Cryptography;
 using System.Text;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
+using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Contracts.Records;
+using Storage.Volumes;
 
 namespace Storage.Services;
 
@@ -140,6 +142,9 @@ internal sealed class JobSubmission
                 }
                 else if (isDead)
                 {
+                    // A request that is refused must not end a job that a gateway could still finish.
+                    admitNew();
+                    await _kind.PrepareAsync(_request, _caller, cancellation);
                     await OrphanedJobs.ReplaceAsync(_context, job, cancellation);
                 }
                 else if (await TryJoinAsync(job, isSame, cancellation))
@@ -216,6 +221,19 @@ internal sealed class JobSubmission
                     $"cannot {_kind.Name} {_draft.Job.Description}: the volume is being changed by job {job.Id}, which "
                         + $"is {job.Job.State}; try again when that is done ('storage job watch {job.Id}')"
                 );
+        }
+
+        if (
+            _kind.SourceIn(job.Record.State) is { } source
+            && await _context.Store.GetAsync(VolumeName.Parse(source.Name), cancellation).OrNullAsync() is { } named
+            && named.Id != source.Id
+        )
+        {
+            throw new ServiceException(
+                ErrorCode.Exists,
+                $"cannot {_kind.Name} {_draft.Job.Description}: job {job.Id} does that for the volume that had this "
+                    + $"name before; try again when it is done ('storage job watch {job.Id}')"
+            );
         }
 
         return RequestKey is null || await Table.TryReplaceAsync(job, job.With(AddRequestKey), cancellation);

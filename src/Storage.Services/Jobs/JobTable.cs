@@ -54,7 +54,7 @@ internal sealed class JobTable(IObjectClient client, long pool)
     public async ValueTask<List<StoredJob>> ReadActiveAsync(CancellationToken cancellation)
     {
         List<(string Key, string Id)> index = await ListIndexAsync(ActiveKeys, "", int.MaxValue, cancellation);
-        List<StoredJob> jobs = await ReadAsync(index.Select(entry => entry.Id), cancellation);
+        List<StoredJob> jobs = await ReadAsync(index.Select(entry => entry.Id).Distinct(), cancellation);
         jobs.RemoveAll(job => job.Job.Done);
         await UnlinkOthersAsync(index, jobs, cancellation);
         return jobs;

@@ -37,6 +37,11 @@ internal sealed class WaitingCommand(ClusterServices services, Caller caller)
                     return ended.ThrowUnlessSucceeded();
                 }
 
+                if ((await Context.Client.ConfirmMapAsync(cancellation)).FindPool(job.Pool) is null)
+                {
+                    throw new ServiceException(ErrorCode.NotFound, $"pool {job.Job.Pool} was removed meanwhile");
+                }
+
                 caller.Warn($"this command seemed dead, so another runner has taken over job {job.Id}");
                 return (await FollowAsync(job, cancellation)).Job.ThrowUnlessSucceeded();
             }

@@ -13,8 +13,8 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
     /// <summary>The most schedules, and the most jobs, that are read.</summary>
     public const int Most = 100;
 
-    /// <summary>Reads the beginnings of three lists, and the records that they name. Usable on any thread if the client
-    /// is.</summary>
+    /// <summary>Reads the beginnings of four lists, and the records that they name. Usable on any thread if the client
+    /// is. A pool whose records cannot be read is reported, so that it hides no other pool.</summary>
     /// <param name="client">A client whose map has <see cref="FormatLevel.OperatorObjects"/>.</param>
     /// <param name="pool">The pool.</param>
     /// <param name="now">The time.</param>
@@ -28,9 +28,28 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
         CancellationToken cancellation
     )
     {
+        try
+        {
+            return await ReadAsync(client, pool, now, grace, cancellation);
+        }
+        catch (ObjectOperationException e)
+        {
+            return new OverdueWork([$"the schedules and jobs of pool {pool.Name} cannot be read: {e.Message}"], []);
+        }
+    }
+
+    private static async Task<OverdueWork> ReadAsync(
+        IObjectClient client,
+        PoolInfo pool,
+        DateTimeOffset now,
+        TimeSpan grace,
+        CancellationToken cancellation
+    )
+    {
         var schedules = new ScheduleTable(client, pool.Id);
         List<StoredSchedule> missed = await schedules.ReadDueAsync(now - grace, Most, cancellation);
         missed.AddRange(await schedules.ReadFailingAsync(now, Most, cancellation));
+        missed.AddRange(await schedules.ReadAheadAsync(now + grace, Most, cancellation));
         List<StoredJob> failed = await new JobTable(client, pool.Id).ReadFailedAsync(now, Most, cancellation);
         return new OverdueWork(
             [
@@ -45,6 +64,6 @@ public sealed record OverdueWork(IReadOnlyList<string> Missed, IReadOnlyList<str
 
     private static string Explain(Schedule schedule) =>
         $"schedule {schedule.Name}"
-        + (schedule.NextRun.Length > 0 ? $" was due at {schedule.NextRun}: " : ": ")
+        + (schedule.NextRun.Length > 0 ? $" (due at {schedule.NextRun}): " : ": ")
         + (schedule.HasError ? schedule.Error : "no gateway has completed the run");
 }

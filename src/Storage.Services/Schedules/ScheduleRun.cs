@@ -17,6 +17,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
     private enum Outcome
     {
         Done,
+        Skipped,
         Pending,
         Failed,
         Paused,
@@ -100,8 +101,9 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         // Only a failure that is no refusal can leave operations under way.
         _record.Owner = Failure is null or VolumeException or ServiceException ? 0 : _record.Owner;
         _record.IsPaused = outcome == Outcome.Paused;
-        if (outcome is Outcome.Done or Outcome.Paused)
+        if (outcome is Outcome.Done or Outcome.Skipped or Outcome.Paused)
         {
+            _record.Schedule.MissedRuns += outcome == Outcome.Skipped ? 1 : 0;
             if (outcome == Outcome.Done)
             {
                 _record.Schedule.LastRun = Times.Text(_record.Due);
@@ -159,8 +161,13 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         );
         if (_record.Schedule.HasTarget)
         {
-            bool isDone = await ScheduledBackups.TryRunAsync(services, _record, subject, caller, cancellation);
-            return isDone ? Outcome.Done : Outcome.Pending;
+            // Who cancels the job wants this run skipped.
+            return await ScheduledBackups.TryRunAsync(services, _record, subject, caller, cancellation) switch
+            {
+                null => Outcome.Pending,
+                { State: JobStates.Cancelled } => Outcome.Skipped,
+                _ => Outcome.Done,
+            };
         }
 
         var snapshots = new ScheduledSnapshots(fenced, Name.ShortName, _record);

@@ -63,7 +63,7 @@ public sealed class ScheduleService(ClusterServices services)
             else
             {
                 wanted = request.Replace
-                    ? wanted.With(next => Inherit(next, there.Record))
+                    ? wanted.With(next => Inherit(next, there))
                     : throw new ServiceException(
                         ErrorCode.Exists,
                         $"schedule {name} exists with other settings: --replace changes it"
@@ -162,8 +162,9 @@ public sealed class ScheduleService(ClusterServices services)
         (one.Schedule.EverySeconds, one.Schedule.At) == (other.Schedule.EverySeconds, other.Schedule.At);
 
     // The owner stays, so that the next run fences a gateway that still acts by the old rules.
-    private static void Inherit(ScheduleRecord next, ScheduleRecord before)
+    private void Inherit(ScheduleRecord next, StoredSchedule there)
     {
+        ScheduleRecord before = there.Record;
         next.Owner = before.Owner;
         if (!HaveSameWork(next, before))
         {
@@ -176,7 +177,7 @@ public sealed class ScheduleService(ClusterServices services)
         (history.Keep, history.Submitter) = (null, "");
         history.MergeFrom(next.Schedule);
         (next.Schedule, next.Tag) = (history, before.Tag);
-        if (HaveSameTimes(next, before))
+        if (HaveSameTimes(next, before) && !there.IsAheadOf(Context.Time.GetUtcNow(), Context.Schedules.Grace))
         {
             (next.Due, next.ActAt, next.Job) = (before.Due, before.Due, before.Job);
         }

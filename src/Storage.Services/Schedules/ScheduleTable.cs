@@ -7,11 +7,12 @@ namespace Storage.Services;
 
 /// <summary>
 /// The schedules of one pool, in the omap of its object <see cref="OperatorObjects.Schedules"/>. Gateways and monitors
-/// read only the beginnings of the two lists that are sorted by time, so schedules that are not due cost nothing.
+/// read only the beginnings of the three lists that are sorted by time, so schedules that are not due cost nothing.
 /// <code>
 /// schedule/NAMESPACE/NAME        the ScheduleRecord
 /// due/TIME/NAMESPACE/NAME        when a gateway is to act next; TIME has 12 hexadecimal digits
 /// missed/TIME/NAMESPACE/NAME     from when health reports a run that fails
+/// latest/TIME/NAMESPACE/NAME     about when it was written, counted backwards; shows the work of wrong clocks
 /// count/NAMESPACE                the number of its schedules
 /// </code>
 /// </summary>
@@ -21,8 +22,10 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
 
     private const string DueKeys = "due/";
     private const string MissedKeys = "missed/";
+    private const string LatestKeys = "latest/";
     private const string CountKeys = "count/";
     private const int TimeDigits = 12;
+    private const long EndOfTime = 1L << 47;
     private static readonly byte[] s_present = [1];
 
     private readonly RecordObject _records = new(
@@ -46,14 +49,21 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
 
     /// <summary>Reads the schedules for which a gateway is to act by a time, the longest overdue first.</summary>
     public ValueTask<List<StoredSchedule>> ReadDueAsync(DateTimeOffset by, int most, CancellationToken cancellation) =>
-        ReadByTimeAsync(DueKeys, by, most, cancellation);
+        ReadByTimeAsync(DueKeys, by.ToUnixTimeMilliseconds(), most, cancellation);
 
     /// <summary>Reads the schedules whose runs have been failing for too long by a time.</summary>
     public ValueTask<List<StoredSchedule>> ReadFailingAsync(
         DateTimeOffset by,
         int most,
         CancellationToken cancellation
-    ) => ReadByTimeAsync(MissedKeys, by, most, cancellation);
+    ) => ReadByTimeAsync(MissedKeys, by.ToUnixTimeMilliseconds(), most, cancellation);
+
+    /// <summary>Reads the schedules that were written by a clock which showed more than a time.</summary>
+    public ValueTask<List<StoredSchedule>> ReadAheadAsync(
+        DateTimeOffset of,
+        int most,
+        CancellationToken cancellation
+    ) => ReadByTimeAsync(LatestKeys, EndOfTime - of.ToUnixTimeMilliseconds() - 1, most, cancellation);
 
     /// <summary>Counts the schedules of a namespace.</summary>
     public async ValueTask<int> CountAsync(string tenant, CancellationToken cancellation) =>
@@ -106,10 +116,15 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
         {
             null => [],
             { IsDamaged: true } => [TimeKey(MissedKeys, 0, schedule.Key)],
-            { Record: { MissedFrom: 0 } record } => [TimeKey(DueKeys, record.ActAt, schedule.Key)],
+            { Record: { MissedFrom: 0 } record } =>
+            [
+                TimeKey(DueKeys, record.ActAt, schedule.Key),
+                TimeKey(LatestKeys, EndOfTime - schedule.WrittenAfter, schedule.Key),
+            ],
             { Record: var record } =>
             [
                 TimeKey(DueKeys, record.ActAt, schedule.Key),
+                TimeKey(LatestKeys, EndOfTime - schedule.WrittenAfter, schedule.Key),
                 TimeKey(MissedKeys, record.MissedFrom, schedule.Key),
             ],
         };
@@ -119,12 +134,12 @@ internal sealed class ScheduleTable(IObjectClient client, long pool)
 
     private async ValueTask<List<StoredSchedule>> ReadByTimeAsync(
         string prefix,
-        DateTimeOffset by,
+        long by,
         int most,
         CancellationToken cancellation
     )
     {
-        string end = TimeKey(prefix, by.ToUnixTimeMilliseconds() + 1, "");
+        string end = TimeKey(prefix, by + 1, "");
         (string Entry, string Key)[] index =
         [
             .. (await _records.ListAsync(prefix, cancellation, most))

@@ -10,7 +10,12 @@ internal static class ScheduledBackups
     /// <summary>What a schedule asks for, under the present name of its volume or group.</summary>
     public static CreateBackupRequest RequestOf(ScheduleRecord record, VolumeName subject)
     {
-        var request = new CreateBackupRequest { Target = record.Schedule.Target, Keep = record.Schedule.Keep };
+        var request = new CreateBackupRequest
+        {
+            Target = record.Schedule.Target,
+            Keep = record.Schedule.Keep,
+            Series = $"schedule-{record.Tag}",
+        };
         if (record.Volume is null)
         {
             request.Group = subject.ToString();
@@ -24,9 +29,9 @@ internal static class ScheduledBackups
     }
 
     /// <summary>Does the next step of a run.</summary>
-    /// <returns>False while the job waits for room, or has not ended.</returns>
+    /// <returns>The job if it has succeeded or was cancelled; null while it waits for room, or has not ended.</returns>
     /// <exception cref="ServiceException">The job has failed or was refused.</exception>
-    public static async Task<bool> TryRunAsync(
+    public static async Task<Job?> TryRunAsync(
         ClusterServices services,
         ScheduleRecord record,
         VolumeName subject,
@@ -50,12 +55,12 @@ internal static class ScheduledBackups
         catch (ServiceException e) when (e.Code is ErrorCode.Busy or ErrorCode.Exists or ErrorCode.InUse)
         {
             record.Schedule.Error = e.Message;
-            return false;
+            return null;
         }
 
         (record.Schedule.LastJob, record.Job) = (job.Id, job.Done ? "" : job.Id);
-
-        // Who cancels the job wants this run skipped.
-        return job.Done && (job.State == JobStates.Cancelled || job.ThrowUnlessSucceeded().Done);
+        return !job.Done ? null
+            : job.State == JobStates.Cancelled ? job
+            : job.ThrowUnlessSucceeded();
     }
 }

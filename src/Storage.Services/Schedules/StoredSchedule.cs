@@ -16,6 +16,9 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
 
     public string Tenant => Key[..Key.IndexOf('/', StringComparison.Ordinal)];
 
+    /// <summary>A time that had come when the record was written, by the writer's clock.</summary>
+    public long WrittenAfter => Math.Max(0, Math.Max(Record.Due, Record.ActAt) - (Record.Schedule.EverySeconds * 1000));
+
     public static string KeyOf(VolumeName name) => $"{name.Namespace}/{name.ShortName}";
 
     public static StoredSchedule Of(string key, ScheduleRecord record) => new(key, record, record.ToByteArray());
@@ -49,6 +52,9 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
         return Of(Key, next);
     }
 
+    /// <summary>Whether a clock that was ahead has put the next run off.</summary>
+    public bool IsAheadOf(DateTimeOffset now, TimeSpan grace) => WrittenAfter > (now + grace).ToUnixTimeMilliseconds();
+
     /// <summary>What callers see at a time.</summary>
     public Schedule Describe(string pool, DateTimeOffset now, TimeSpan grace)
     {
@@ -60,8 +66,16 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
             return shown;
         }
 
+        if (IsAheadOf(now, grace))
+        {
+            shown.Error =
+                "a clock that was ahead has put the next run off: set the clocks right, and create the schedule again "
+                + "with --replace";
+        }
+
         bool isMissed =
-            Record.ActAt < (now - grace).ToUnixTimeMilliseconds()
+            IsAheadOf(now, grace)
+            || Record.ActAt < (now - grace).ToUnixTimeMilliseconds()
             || (Record.MissedFrom != 0 && Record.MissedFrom < now.ToUnixTimeMilliseconds());
         shown.NextRun = Times.Text(Record.Due);
         shown.State =

@@ -17,7 +17,7 @@ public sealed record VolumeMaker(VolumePlace? CopyOf)
 
     /// <summary>The snapshot that a copy takes of a source in use. It exists only while the copy is
     /// unfinished.</summary>
-    internal static string SnapshotFor(VolumeInfo copy) => SnapshotPrefix + copy.Id;
+    internal static string SnapshotFor(string copyId) => SnapshotPrefix + copyId;
 
     /// <summary>Whether a snapshot's name is that of some copy's.</summary>
     internal static bool IsSnapshotOfCopy(string name) =>

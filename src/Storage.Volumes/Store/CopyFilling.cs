@@ -81,7 +81,7 @@ internal sealed class CopyFilling(
     // What is written to the source meanwhile is not to be mixed in.
     private async ValueTask<VolumeInfo> FreezeAsync(VolumeInfo source)
     {
-        string name = VolumeMaker.SnapshotFor(copy.Info);
+        string name = VolumeMaker.SnapshotFor(copy.Info.Id);
         switch (source.Snapshots.Find(name)?.State)
         {
             case SnapshotState.Ready:

@@ -105,12 +105,15 @@ public sealed class VolumeCopier(VolumeStore store)
     }
 
     /// <summary>Removes the snapshot that an unfinished copy has taken of its source, if there is one.</summary>
-    internal async ValueTask RemoveSourceSnapshotAsync(VolumeInfo copy, CancellationToken cancellation)
+    internal ValueTask RemoveSourceSnapshotAsync(VolumeInfo copy, CancellationToken cancellation) =>
+        copy.Maker?.CopyOf is { } place ? RemoveSourceSnapshotAsync(place, copy.Id, cancellation) : default;
+
+    /// <summary>The same by the source's place and the copy's id, for a copy whose header is gone.</summary>
+    public async ValueTask RemoveSourceSnapshotAsync(VolumePlace place, string copyId, CancellationToken cancellation)
     {
-        string snapshot = VolumeMaker.SnapshotFor(copy);
+        string snapshot = VolumeMaker.SnapshotFor(copyId);
         if (
-            copy.Maker?.CopyOf is { } place
-            && await store.Moved.ReadAsync(place, cancellation) is { } source
+            await store.Moved.ReadAsync(place, cancellation) is { } source
             && source.Snapshots.Find(snapshot) is not null
         )
         {

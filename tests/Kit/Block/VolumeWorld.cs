@@ -18,8 +18,9 @@ internal sealed class VolumeWorld
     private readonly ClusterAuthority _authority;
     private ulong _clients = 100;
 
-    public VolumeWorld()
+    public VolumeWorld(byte level = FormatLevel.Newest)
     {
+        Cluster = new(3, pgCount: 2, level: level);
         Cluster.Monitor.ChangeNow(increment =>
         {
             foreach ((long id, string name) in ((long, string)[])[(2, "fast"), (3, "slow")])
@@ -43,7 +44,7 @@ internal sealed class VolumeWorld
         Store = NewStore();
     }
 
-    public OsdCluster Cluster { get; } = new(3, pgCount: 2);
+    public OsdCluster Cluster { get; }
 
     /// <summary>A command that nothing disturbs.</summary>
     public VolumeStore Store { get; }

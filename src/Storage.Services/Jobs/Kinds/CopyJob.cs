@@ -21,6 +21,12 @@ public sealed class CopyJob(ServiceContext context) : JobKind<CopyVolumeRequest,
     public override bool HasFirstStep => true;
 
     /// <inheritdoc/>
+    public override bool ChecksRightsItself => true;
+
+    /// <inheritdoc/>
+    protected override VolumeReference? SourceOf(CopyState state) => state.Source;
+
+    /// <inheritdoc/>
     protected override async ValueTask<JobScope> AuthorizeAsync(
         CopyVolumeRequest request,
         Caller caller,
@@ -146,10 +152,21 @@ public sealed class CopyJob(ServiceContext context) : JobKind<CopyVolumeRequest,
         CancellationToken cancellation
     )
     {
+        if (state.Copy is null)
+        {
+            return;
+        }
+
+        if (run.Store.Client.Map!.FindPool(state.Copy.PoolId) is null)
+        {
+            var source = new VolumePlace(state.Source.PoolId, state.Source.Id);
+            await run.Store.Copier.RemoveSourceSnapshotAsync(source, state.Copy.Id, cancellation);
+            return;
+        }
+
         // An import that has taken the copy's place has removed the maker. An encrypted copy is filled as an import is.
         if (
-            state.Copy is not null
-            && await run.Store.TryFindAsync(state.Copy, cancellation) is { IsImporting: true } copy
+            await run.Store.TryFindAsync(state.Copy, cancellation) is { IsImporting: true } copy
             && (copy.Maker is not null || request.Encrypt)
         )
         {

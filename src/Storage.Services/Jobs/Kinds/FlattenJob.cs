@@ -15,6 +15,12 @@ public sealed class FlattenJob(ServiceContext context) : JobKind<FlattenVolumeRe
     public override string Name => "flatten";
 
     /// <inheritdoc/>
+    public override bool ChecksRightsItself => true;
+
+    /// <inheritdoc/>
+    protected override VolumeReference? SourceOf(FlattenState state) => state.Volume;
+
+    /// <inheritdoc/>
     protected override async ValueTask<JobScope> AuthorizeAsync(
         FlattenVolumeRequest request,
         Caller caller,

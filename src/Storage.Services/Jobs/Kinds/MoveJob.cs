@@ -15,6 +15,12 @@ public sealed class MoveJob(ServiceContext context) : JobKind<MoveVolumeRequest,
     public override string Name => "move";
 
     /// <inheritdoc/>
+    public override bool ChecksRightsItself => true;
+
+    /// <inheritdoc/>
+    protected override VolumeReference? SourceOf(MoveState state) => state.Source;
+
+    /// <inheritdoc/>
     protected override async ValueTask<JobScope> AuthorizeAsync(
         MoveVolumeRequest request,
         Caller caller,
@@ -64,6 +70,7 @@ public sealed class MoveJob(ServiceContext context) : JobKind<MoveVolumeRequest,
         if (state.Moved is null)
         {
             VolumeInfo source = await run.FindAsync(state.Source, Access.All, cancellation);
+            await context.Rights.RequireAsync(run.Caller, request.Target, Access.All, cancellation);
             state.Moved = VolumeReferences.Of(
                 await run.Store.Mover.RelocateAsync(source, VolumeName.Parse(request.Target), cancellation)
             );

@@ -21,6 +21,9 @@ public sealed class RollbackJob(ServiceContext context) : JobKind<RollBackVolume
     public override bool HasFirstStep => true;
 
     /// <inheritdoc/>
+    public override bool ChecksRightsItself => true;
+
+    /// <inheritdoc/>
     protected override async ValueTask<JobScope> AuthorizeAsync(
         RollBackVolumeRequest request,
         Caller caller,

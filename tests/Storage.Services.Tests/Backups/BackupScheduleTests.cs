@@ -1,0 +1,108 @@
+using Storage.Contracts;
+using Xunit;
+
+namespace Storage.Services.Tests;
+
+public sealed class BackupScheduleTests : IDisposable
+{
+    private readonly BackupWorld _backups = new();
+    private readonly JobWorld _world;
+    private long _every = 3600;
+
+    public BackupScheduleTests() => _world = new JobWorld(_backups.Cluster);
+
+    public void Dispose() => _backups.Dispose();
+
+    [Fact]
+    public void AScheduleRemovesOnlyItsOwnBackupsAndNeverTheOneThatItHasJustMade() =>
+        _backups.Run(async () =>
+        {
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            await _backups.BackUpAsync("pool/disk");
+            List<string> kept = await ListAsync();
+            await RunOnceAsync("monthly");
+            await _world.Observer.Schedules.RemoveAsync(new() { Schedule = "pool/monthly" }, Caller.Self, default);
+            kept.AddRange((await ListAsync()).Except(kept));
+            await RunOnceAsync("hourly", _world.Ahead(TimeSpan.FromDays(1)));
+            kept.AddRange((await ListAsync()).Except(kept));
+            Assert.Equal(3, kept.Count);
+
+            await RunOnceAsync("hourly");
+            string first = Assert.Single((await ListAsync()).Except(kept));
+            await _world.FillAsync("disk", 2);
+            await RunOnceAsync("hourly");
+            List<string> all = await ListAsync();
+            Assert.Empty(kept.Except(all));
+            string second = Assert.Single(all.Except(kept));
+            Assert.NotEqual(first, second);
+            await _backups.RestoreAsync(second, "pool/restored");
+            await _world.ExpectAsync("restored", 2);
+        });
+
+    [Fact]
+    public void AJobThatHasWaitedDoesNotTakeABackupFromTheFutureForItsOwn() =>
+        _backups.Run(async () =>
+        {
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            await _backups.BackUpAsync("pool/disk", services: _world.Ahead(TimeSpan.FromDays(1)));
+            var request = new CreateBackupRequest { Target = "store", Volumes = { "pool/disk" } };
+            await _world.Observer.Jobs.StartAsync(_world.Observer.BackupJob, request, Caller.Self, default);
+            Assert.Null(Assert.Single(await _world.DrainAsync()).Error);
+            Assert.Equal(2, (await ListAsync()).Count);
+        });
+
+    [Fact]
+    public void ACancelledBackupIsAMissedRunAndNoSuccess() =>
+        _backups.Run(async () =>
+        {
+            await _backups.AddTargetAsync();
+            await _world.CreateAsync("disk", 1);
+            await CreateAsync("hourly", 3600);
+
+            // No gateway runs jobs here, so the job waits.
+            var runner = new ScheduleRunner(_world.Observer, _world.Log.Add, _ => { });
+            Schedule now = new();
+            await _world.UntilAsync(async () => (now = await PollAsync()).HasLastJob);
+            await _world.Observer.Jobs.CancelAsync(new() { Id = now.LastJob }, Caller.Self, default);
+            string due = now.NextRun;
+            await _world.UntilAsync(async () => (now = await PollAsync()).NextRun != due);
+            Assert.Equal((false, 1), (now.HasLastRun, now.MissedRuns));
+
+            async Task<Schedule> PollAsync()
+            {
+                await runner.CatchUpAsync(_world.Store.Client.Map!.FindPool("pool")!, default);
+                return await GetAsync("hourly");
+            }
+        });
+
+    private Task<Schedule> CreateAsync(string name, long every) =>
+        _world.Observer.Schedules.CreateAsync(
+            new()
+            {
+                Schedule = name,
+                Volume = "pool/disk",
+                Target = "store",
+                EverySeconds = every,
+                Keep = new() { Last = 1 },
+                Replace = true,
+            },
+            Caller.Self,
+            default
+        );
+
+    // With another interval, a schedule is due at once.
+    private async Task RunOnceAsync(string name, ClusterServices? services = null)
+    {
+        await _world.PauseAsync(TimeSpan.FromSeconds(1));
+        string before = (await CreateAsync(name, _every++)).LastRun;
+        await using var gateway = _world.Start(services);
+        await _world.UntilAsync(async () => (await GetAsync(name)).LastRun != before);
+    }
+
+    private Task<Schedule> GetAsync(string name) =>
+        _world.Observer.Schedules.GetAsync(new() { Schedule = "pool/" + name }, Caller.Self, default);
+
+    private async Task<List<string>> ListAsync() => [.. (await _backups.ListAsync()).Backups.Select(one => one.Name)];
+}
