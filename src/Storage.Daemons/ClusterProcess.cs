@@ -24,6 +24,7 @@ public sealed class ClusterProcess(
     private readonly Stack<IDaemon> _daemons = new();
     private SharedLoop? _shared;
 
+    /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
         _shared = new SharedLoop("data", context.Fail, context.Warn);
@@ -38,6 +39,7 @@ public sealed class ClusterProcess(
         }
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         // The last one first: each goes while what it needs is there.

@@ -39,6 +39,7 @@ public sealed class MonitorProcess(
     private MonitorDaemon? _daemon;
     private MonitorAdminServer? _admin;
 
+    /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
         string[] hosts = options.BindHost is { } bind
@@ -111,6 +112,7 @@ public sealed class MonitorProcess(
         );
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (_mirrors is not null)

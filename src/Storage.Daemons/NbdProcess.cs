@@ -38,6 +38,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     private NbdGuard? _guard;
     private GatewayRegistration? _registration;
 
+    /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
         DaemonHome home = context.Home;
@@ -96,6 +97,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, address);
     }
 
+    /// <inheritdoc/>
     public async Task<byte[]> HandOverAsync()
     {
         await _api!.DisposeAsync();
@@ -109,6 +111,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         });
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (_registration is not null)

@@ -51,6 +51,7 @@ public sealed class OsdProcess(
         }
     }
 
+    /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
         await ListenAddresses
@@ -141,6 +142,7 @@ public sealed class OsdProcess(
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, options.ListenAddress);
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (_smart is not null)

@@ -38,6 +38,7 @@ public sealed class S3Process(
             Domain = domain ?? file.Domain,
         };
 
+    /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
         S3Options options = settings ?? OptionsOf(file);
@@ -83,6 +84,7 @@ public sealed class S3Process(
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, options.Listen);
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (_registration is not null)

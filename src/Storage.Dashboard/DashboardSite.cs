@@ -44,6 +44,8 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
     private readonly Logins _logins = new(view);
     private readonly ChangeRunner _runner = new(view);
 
+    /// <summary>Answers one request of a browser. Failures that a user can understand, and a cluster that takes too
+    /// long, are answered as refusals.</summary>
     public async Task ServeAsync(HttpContext call)
     {
         Protect(call.Response);

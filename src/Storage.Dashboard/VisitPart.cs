@@ -13,6 +13,7 @@ public abstract class VisitPart : ComponentBase
 
     internal CancellationToken Patience => Visit.Patience;
 
+    /// <inheritdoc/>
     public override async Task SetParametersAsync(ParameterView parameters)
     {
         parameters.SetParameterProperties(this);
@@ -20,5 +21,6 @@ public abstract class VisitPart : ComponentBase
         await base.SetParametersAsync(ParameterView.Empty);
     }
 
+    /// <summary>Fetches what the part shows, after its parameters are set and before it is rendered.</summary>
     protected virtual Task LoadAsync() => Task.CompletedTask;
 }

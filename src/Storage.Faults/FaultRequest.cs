@@ -35,8 +35,10 @@ public enum FaultKind
 /// <summary>A fault to inject, its daemons named.</summary>
 public sealed record FaultRequest
 {
+    /// <summary>The most that <see cref="Duration"/> may be.</summary>
     public static readonly TimeSpan LongestDuration = TimeSpan.FromHours(1);
 
+    /// <summary>What is done to the targets; it decides which other fields count.</summary>
     public required FaultKind Kind { get; init; }
 
     /// <summary>Names of daemons.</summary>
@@ -51,6 +53,7 @@ public sealed record FaultRequest
     /// <summary>When it is healed by itself; zero for what is done in a moment.</summary>
     public TimeSpan Duration { get; init; }
 
+    /// <summary>Slow disk: how long each operation waits.</summary>
     public TimeSpan Delay { get; init; } = TimeSpan.FromMilliseconds(50);
 
     /// <summary>Disk error: <c>read</c>, <c>write</c> or <c>sync</c>.</summary>
@@ -59,6 +62,7 @@ public sealed record FaultRequest
     /// <summary>Bit flip: how many.</summary>
     public int Count { get; init; } = 16;
 
+    /// <summary>Bit flip: chooses the places, so that a run can be repeated.</summary>
     public int Seed { get; init; }
 
     /// <summary>How long a fault lasts where nothing else is said.</summary>

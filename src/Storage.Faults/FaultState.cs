@@ -7,20 +7,25 @@ namespace Storage.Faults;
 /// <summary>A fault that was injected and is to be healed.</summary>
 public sealed record ActiveFault
 {
+    /// <summary>The name by which it is healed.</summary>
     public required string Id { get; init; }
 
+    /// <summary>What was done, and so how it is healed.</summary>
     public required FaultKind Kind { get; init; }
 
     /// <summary>For people.</summary>
     public required string What { get; init; }
 
+    /// <summary>Names of the daemons that it was aimed at.</summary>
     public required IReadOnlyList<string> Targets { get; init; }
 
     /// <summary>Every daemon that was told something.</summary>
     public required IReadOnlyList<string> Involved { get; init; }
 
+    /// <summary>When it was injected, in milliseconds since 1970.</summary>
     public required long StartedUnixMs { get; init; }
 
+    /// <summary>When it is due to be healed, in milliseconds since 1970.</summary>
     public required long UntilUnixMs { get; init; }
 
     /// <summary>The process that heals it if nobody else does.</summary>
@@ -46,6 +51,8 @@ public sealed class FaultState(ClusterFile cluster)
 
     private string FilePath => Path.Combine(Folder, "faults.json");
 
+    /// <summary>The faults that are not healed yet; none if there is no file. A damaged file, or one of another
+    /// version, is an <see cref="Coding.OperatorException"/>.</summary>
     public IReadOnlyList<ActiveFault> Read()
     {
         FaultFile file = JsonFile.TryRead(FilePath, FaultStateJson.Default.FaultFile) ?? new FaultFile();

@@ -29,6 +29,7 @@ public sealed class ClientSession : IAsyncDisposable
         Client = new LoopObjectClient(thread.Loop, inner);
     }
 
+    /// <summary>The thread of the client's event loop. Other threads reach the client through it.</summary>
     public LoopThread Thread { get; }
 
     /// <summary>Where faults get in; null where they may not.</summary>
@@ -85,7 +86,7 @@ public sealed class ClientSession : IAsyncDisposable
     }
 
     /// <summary>Starts the client of a daemon, and waits until it has a map, for a few seconds at most.</summary>
-    /// <exception cref="OperatorException">The monitors belong to another cluster.</exception>
+    /// <exception cref="Coding.OperatorException">The monitors belong to another cluster.</exception>
     public static async Task<ClientSession> OpenAsync(
         DaemonContext context,
         DaemonFile file,
@@ -222,6 +223,7 @@ public sealed class ClientSession : IAsyncDisposable
     /// <summary>A source of jitter.</summary>
     public static Random NewRandom() => new(BitConverter.ToInt32(RandomNumberGenerator.GetBytes(4)));
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (Keeper is not null)

@@ -27,11 +27,13 @@ public sealed class DaemonHome
         _isInsecure = isInsecure;
     }
 
+    /// <summary>The folder that holds the daemon's identity and the files of its node or cluster.</summary>
     public string Folder { get; }
 
     /// <summary>The daemon's own folder; null if it has none.</summary>
     public string? Own { get; }
 
+    /// <summary>The certificate and key that the daemon shows; the folder may have none.</summary>
     public IdentityFolder Identity { get; }
 
     /// <summary>Null unless the machine has joined as a node.</summary>
@@ -46,6 +48,8 @@ public sealed class DaemonHome
     /// <summary>The path of the API's Unix socket, or <c>off</c>; null for the usual place.</summary>
     public string? ApiSocket { get; init; }
 
+    /// <summary>Whether the daemon may listen on a network: it has an identity, or the operator has allowed plain
+    /// text.</summary>
     public bool MayLeaveLoopback => _isInsecure || Identity.Current is not null;
 
     /// <summary>The monitors as the machine knows them.</summary>

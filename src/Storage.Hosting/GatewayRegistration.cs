@@ -47,6 +47,7 @@ public sealed class GatewayRegistration : IAsyncDisposable
         return registration;
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (!await _session.Thread.InvokeAsync(_beacon.StopAsync).ConfigureAwait(false))

@@ -20,10 +20,12 @@ public sealed class SharedLoop : IDisposable
         _network = new LocalNetwork(Thread.Loop);
     }
 
+    /// <summary>The thread on which all users of the loop run.</summary>
     public LoopThread Thread { get; }
 
     /// <summary>A transport that hands over in memory what is for another daemon on the loop; on the loop.</summary>
     public ITransport Join(TcpTransport outside) => _network.CreateTransport(outside);
 
+    /// <inheritdoc/>
     public void Dispose() => Thread.Dispose();
 }

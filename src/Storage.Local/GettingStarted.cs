@@ -58,6 +58,8 @@ public static class GettingStarted
     }
 
     // A guest waits for a gateway that is away, and pauses if that takes longer, instead of losing its disk.
+    /// <summary>The value of QEMU's <c>-drive</c> for a volume, with which a guest waits for a gateway that restarts
+    /// and sees no errors.</summary>
     public static string GuestDrive(NodeAddress gateway, string volume) =>
         "if=virtio,format=raw,werror=stop,rerror=stop,file.driver=nbd,file.server.type=inet"
         + $",file.server.host={gateway.Host},file.server.port={gateway.Port}"

@@ -29,6 +29,8 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
     private static readonly TimeSpan s_settling = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(120);
 
+    /// <summary>Creates the cluster if its folder has none, and starts its daemons. It waits for another <c>up</c> or
+    /// <c>down</c> of the same cluster, and refuses a node's folder.</summary>
     public async Task UpAsync(CancellationToken cancellation)
     {
         if (NodeFile.TryRead(request.Folder) is not null)

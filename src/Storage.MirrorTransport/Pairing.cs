@@ -9,6 +9,7 @@ namespace Storage.MirrorTransport;
 /// that the peers use afterwards.</summary>
 public sealed class Pairing(MirrorSite site, CancellationToken cancellation)
 {
+    /// <summary>The web addresses of a cluster's monitors, at which a peer calls it.</summary>
     public static string[] AddressesIn(ClusterMap map) =>
         [
             .. map

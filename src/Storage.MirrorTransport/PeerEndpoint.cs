@@ -23,6 +23,8 @@ public sealed class PeerEndpoint(
 {
     private static readonly CompressionOptions s_fastest = new(compressionLevel: 1);
 
+    /// <summary>Answers the request. A failure that can be described is sent with status 401 or 409, or as the last
+    /// block of an answer that has begun.</summary>
     public async Task ServeAsync()
     {
         try

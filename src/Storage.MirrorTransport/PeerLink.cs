@@ -13,6 +13,7 @@ namespace Storage.MirrorTransport;
 /// trusted.</summary>
 public sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDisposable
 {
+    /// <summary>The path on a monitor's web port at which peers are served.</summary>
     public const string Route = "/mirror";
 
     private const int LongestState = 64 << 20;
@@ -37,6 +38,7 @@ public sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDisp
 
     private int _last;
 
+    /// <inheritdoc/>
     public async Task<SiteState> AskAsync(string mirror, CancellationToken cancellation)
     {
         using HttpResponseMessage answer = await CallAsync("state", MirrorJson.Encode(mirror), cancellation);
@@ -51,6 +53,7 @@ public sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDisp
     internal async Task JoinAsync(MirrorPeer self, CancellationToken cancellation) =>
         (await CallAsync("join", MirrorJson.Encode(self), cancellation)).Dispose();
 
+    /// <inheritdoc/>
     public async Task PullAsync(
         ChangesRequest request,
         Func<ReadOnlyMemory<byte>, int, Task<bool>> take,
@@ -86,6 +89,7 @@ public sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDisp
         );
     }
 
+    /// <inheritdoc/>
     public void Dispose() => _http.Dispose();
 
     private static int Unpack(Decompressor zstd, ReadOnlySpan<byte> packed, Span<byte> frame)

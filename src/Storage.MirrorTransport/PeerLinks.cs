@@ -11,6 +11,8 @@ public sealed class PeerLinks : IDisposable
 {
     private readonly Dictionary<string, PeerLink> _links = [];
 
+    /// <summary>This cluster as the mirrors of one pool see it, with these links to its peers. The client must have a
+    /// map.</summary>
     public MirrorSite SiteOf(ObjectClient client, long pool, Func<AdminClient> admin) =>
         new(
             client.Map!.Fsid,
@@ -22,6 +24,7 @@ public sealed class PeerLinks : IDisposable
             To
         );
 
+    /// <inheritdoc/>
     public void Dispose()
     {
         foreach (PeerLink link in _links.Values)

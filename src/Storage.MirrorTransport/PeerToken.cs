@@ -11,6 +11,7 @@ namespace Storage.MirrorTransport;
 /// CRC-32C.</summary>
 public static class PeerToken
 {
+    /// <summary>How every token's text begins; the digit is the version of its format.</summary>
     public const string Prefix = "mirror1.";
 
     private const int Longest = 16_000;

@@ -22,6 +22,7 @@ public sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo> O
             );
     }
 
+    /// <summary>The CRUSH host of an OSD; empty if it has none.</summary>
     public static string HostOf(OsdInfo osd) => osd.Location.GetValueOrDefault("host", "");
 
     /// <summary>With its data centre; empty if it has neither.</summary>

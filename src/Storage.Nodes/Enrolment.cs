@@ -13,7 +13,10 @@ namespace Storage.Nodes;
 /// <summary>Gives a folder an identity. The private key is created in that folder, and never leaves it.</summary>
 public static class Enrolment
 {
+    /// <summary>How often a join token may be used, unless its creator says otherwise.</summary>
     public const uint UsualUses = 16;
+
+    /// <summary>How long a join token is valid, unless its creator says otherwise.</summary>
     public static readonly TimeSpan UsualValidity = TimeSpan.FromHours(24);
 
     /// <summary>Has a new key certified, and makes it the folder's.</summary>

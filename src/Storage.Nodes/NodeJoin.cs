@@ -18,6 +18,8 @@ public sealed class NodeJoin(NodeRequest request, Action<string> report)
 
     private readonly NodeDaemons _daemons = new(request.Folder, report);
 
+    /// <summary>Makes this machine a node, and returns what it has noted about itself. It can be repeated; if the
+    /// addresses have changed since, it stops the node's daemons first.</summary>
     public async Task<NodeFile> RunAsync(JoinToken? token, bool withoutMonitor, CancellationToken cancellation)
     {
         RefuseOtherCluster(token);

@@ -38,6 +38,30 @@ public sealed partial class LayerTests
         );
 
     [Fact]
+    public void OnlyTestsAndBenchmarksSeeInternals()
+    {
+        // Directory.Build.targets names all test projects with one expression.
+        HashSet<string> allowed =
+        [
+            "@(TestProject->'%(Filename)')",
+            .. Projects("tests").Concat(Projects("bench")).Select(AssemblyOf),
+        ];
+        Repository.ExpectNone(
+            from file in Repository.Files(".csproj", ".props", ".targets")
+            from item in XDocument.Parse(Repository.Read(file)).Descendants("InternalsVisibleTo")
+            let friend = item.Attribute("Include")!.Value
+            where !allowed.Contains(friend)
+            select $"{file} shows internals to {friend}: make public what that needs"
+        );
+        Repository.ExpectNone(
+            from file in Repository.Files(".cs")
+            where file.StartsWith("src/", StringComparison.Ordinal)
+            where Repository.Read(file).Contains("InternalsVisibleTo", StringComparison.Ordinal)
+            select $"{file} has InternalsVisibleTo, which belongs in the project file"
+        );
+    }
+
+    [Fact]
     public void TheSolutionHasEveryProject()
     {
         string solution = Repository.Read("Storage.sln");
@@ -54,6 +78,9 @@ public sealed partial class LayerTests
             .Parse(Repository.Read(project))
             .Descendants("ProjectReference")
             .Select(reference => Name(reference.Attribute("Include")!.Value));
+
+    private static string AssemblyOf(string project) =>
+        XDocument.Parse(Repository.Read(project)).Descendants("AssemblyName").FirstOrDefault()?.Value ?? Name(project);
 
     private static string Name(string project) => Path.GetFileNameWithoutExtension(project);
 

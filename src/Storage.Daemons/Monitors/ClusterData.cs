@@ -19,6 +19,7 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
 
     private TimeSpan _rest;
 
+    /// <summary>The buckets of all S3 users, as an operator sees them.</summary>
     public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
 
     internal UsageArchive Usage => new(client, Buckets, CountAsync);

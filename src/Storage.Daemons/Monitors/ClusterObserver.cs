@@ -35,6 +35,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     private long _closedBefore;
     private volatile bool _wantsCensus;
 
+    /// <summary>The monitor's process: its log, folder and identity.</summary>
     public DaemonContext Context => context;
 
     internal string Folder => folder;
@@ -42,12 +43,14 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     /// <summary>The monitor was started with <c>--fault-injection</c>.</summary>
     public bool TakesFaults { get; init; }
 
+    /// <summary>Calls the admin API inside this process, without a connection.</summary>
     public MonitorClient Admin { get; } = new(new InsideCalls(daemon));
 
     /// <exception cref="OperatorException">There is none yet.</exception>
     public ClusterMap Map =>
         daemon.Map ?? throw new OperatorException($"{context.Name} has no map yet: the monitors have no quorum.");
 
+    /// <summary>What the dashboard's charts show of the last day.</summary>
     public ClusterHistory History { get; } = new();
 
     internal ScrapeTargets Targets { get; } = new();
@@ -131,6 +134,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         }
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync();

@@ -56,6 +56,7 @@ public sealed class MonitorDataClient : IAsyncDisposable
     public Task<T> CallAsync<T>(Func<ClusterServices, Task<T>> call) =>
         _session.Thread.InvokeAsync(() => call(_services));
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         if (HasFailed)

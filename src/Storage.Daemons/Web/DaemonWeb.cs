@@ -24,8 +24,10 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
     private readonly long _started = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
     private OnDemandServer? _server;
 
+    /// <summary>Fills the page of <c>/metrics</c> for one request.</summary>
     public required Func<MetricPage, HttpContext, Task> Metrics { get; init; }
 
+    /// <summary>Fills the page of <c>/metrics/ceph</c>, which stays empty by default.</summary>
     public Func<MetricPage, HttpContext, Task> CephMetrics { get; init; } = static (_, _) => Task.CompletedTask;
 
     /// <summary>Answers all other paths.</summary>
@@ -42,6 +44,7 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
             ? peer.Principal
             : null;
 
+    /// <summary>Answers a request with an HTTP status and one line of plain text.</summary>
     public static Task AnswerAsync(HttpContext call, int status, string line)
     {
         call.Response.StatusCode = status;
@@ -64,6 +67,7 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
         return this;
     }
 
+    /// <inheritdoc/>
     public ValueTask DisposeAsync() => _server?.DisposeAsync() ?? default;
 
     private WebApplication Build(WebPort port)

@@ -11,20 +11,28 @@ public readonly record struct TimeRange(TimeSpan Least, TimeSpan Most)
 /// <summary>What to do to whom when a step comes up; whom is decided then.</summary>
 public sealed record FaultTemplate
 {
+    /// <summary>What is done to the target; it decides which other fields count.</summary>
     public required FaultKind Kind { get; init; }
 
+    /// <summary>A daemon's name, or a choice such as <c>mon.leader</c> that is made when the step comes up.</summary>
     public required string Target { get; init; }
 
+    /// <summary>Cut: the other side, named as <see cref="Target"/> is; null for everyone.</summary>
     public string? Peer { get; init; }
 
+    /// <summary>Cut: only what the target sends is lost.</summary>
     public bool OneWay { get; init; }
 
+    /// <summary>The range from which the fault's duration is drawn.</summary>
     public TimeRange Duration { get; init; }
 
+    /// <summary>Slow disk: how long each operation waits.</summary>
     public TimeSpan Delay { get; init; }
 
+    /// <summary>Disk error: <c>read</c>, <c>write</c> or <c>sync</c>.</summary>
     public string Operation { get; init; } = "write";
 
+    /// <summary>Bit flip: how many.</summary>
     public int Count { get; init; }
 }
 
@@ -36,27 +44,37 @@ public sealed record Scenario
 {
     private static readonly TimeSpan s_longest = TimeSpan.FromHours(1);
 
+    /// <summary>The name under which lists and reports show it.</summary>
     public required string Name { get; init; }
 
+    /// <summary>Where it was read from.</summary>
     public required string File { get; init; }
 
+    /// <summary>What it tries, for people.</summary>
     public required string Description { get; init; }
 
     /// <summary>How long faults are injected.</summary>
     public required TimeSpan Length { get; init; }
 
+    /// <summary>The clients that work while the faults are injected.</summary>
     public required WorkloadFile Workload { get; init; }
 
+    /// <summary>How long a client pauses between its operations.</summary>
     public required TimeSpan Pause { get; init; }
 
+    /// <summary>Which faults are injected, and when.</summary>
     public required IReadOnlyList<ScenarioStep> Steps { get; init; }
 
+    /// <summary>Whether all daemons are killed and started again before the data is read back.</summary>
     public required bool KillAllAtEnd { get; init; }
 
+    /// <summary>The longest that a client may get nothing done before the run fails; null for no bound.</summary>
     public required TimeSpan? ExpectedStall { get; init; }
 
+    /// <summary>Whether clients may be answered with errors without failing the run.</summary>
     public required bool ErrorsAllowed { get; init; }
 
+    /// <summary>Health checks that may stay when the cluster has recovered.</summary>
     public required IReadOnlyList<string> AcceptedHealth { get; init; }
 
     /// <summary>Whether it may end or pause a monitor, such as <c>mon.a</c>.</summary>

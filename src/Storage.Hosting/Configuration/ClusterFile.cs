@@ -16,9 +16,11 @@ namespace Storage.Hosting.Configuration;
 /// <param name="AdminAddress">HOST:PORT of the admin API.</param>
 public sealed record MonitorEntry(ulong Id, string Name, string Address, string AdminAddress)
 {
+    /// <summary>The entry for a monitor of the cluster map.</summary>
     public static MonitorEntry Of(Cluster.MonitorInfo monitor) =>
         new(monitor.Id, monitor.Name, monitor.Address.ToString(), monitor.AdminAddress.ToString());
 
+    /// <summary>The entry for a monitor that the admin API has listed.</summary>
     public static MonitorEntry Of(Rpc.Admin.MonitorInfo monitor) =>
         new(monitor.Id, monitor.Name, monitor.Address, monitor.AdminAddress);
 }
@@ -44,17 +46,24 @@ public sealed record DaemonEntry(string Name, string Role, string Address)
 public sealed record ClusterFile
 {
     internal const string FileName = "cluster.json";
+
+    /// <summary>Names the cluster for commands that are given no <c>--data</c>.</summary>
     public const string EnvironmentVariable = "STORAGE_CLUSTER";
     private const int FormatVersion = 1;
 
+    /// <summary>The version of the file's format.</summary>
     public int Version { get; init; } = FormatVersion;
 
+    /// <summary>The cluster's id, which never changes.</summary>
     public required Guid Fsid { get; init; }
 
+    /// <summary>The monitors at which clients begin to look for the cluster.</summary>
     public required IReadOnlyList<MonitorEntry> Monitors { get; init; }
 
+    /// <summary>The daemons that run from this folder; none if it only serves clients.</summary>
     public IReadOnlyList<DaemonEntry> Daemons { get; init; } = [];
 
+    /// <summary>The region that new S3 gateways are given.</summary>
     public string S3Region { get; init; } = "us-east-1";
 
     /// <summary>Bytes of each OSD's block file.</summary>
@@ -71,6 +80,8 @@ public sealed record ClusterFile
     [JsonIgnore]
     public string Folder { get; init; } = "";
 
+    /// <summary>Where <see cref="Monitors"/> take the connections of clients; these are not their admin
+    /// addresses.</summary>
     [JsonIgnore]
     public IReadOnlyList<NodeAddress> MonitorAddresses =>
         [.. Monitors.Select(monitor => AddressRules.Parse(monitor.Address))];
@@ -189,6 +200,8 @@ public sealed record ClusterFile
         };
     }
 
+    /// <summary>Replaces the file in <see cref="Folder"/>. Daemons of a rehearsal's hosts are left out, since those
+    /// have their own files.</summary>
     public void Write() =>
         JsonFile.Write(
             Path.Combine(Folder, FileName),

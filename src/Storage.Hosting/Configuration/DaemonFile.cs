@@ -7,14 +7,17 @@ namespace Storage.Hosting.Configuration;
 /// mkfs.</summary>
 public sealed record DaemonFile
 {
+    /// <summary>The file's name in a daemon's folder.</summary>
     public const string FileName = "daemon.json";
     private const int FormatVersion = 1;
 
+    /// <summary>The version of the file's format.</summary>
     public int Version { get; init; } = FormatVersion;
 
     /// <summary><c>osd</c>, <c>nbd</c> or <c>s3</c>.</summary>
     public required string Role { get; init; }
 
+    /// <summary>The id of the cluster that the daemon belongs to.</summary>
     public required Guid Fsid { get; init; }
 
     /// <summary>An OSD's number; unused for gateways.</summary>
@@ -47,11 +50,14 @@ public sealed record DaemonFile
             : throw new OperatorException($"{path} is the folder of an {file.Role} daemon, not of an {role} daemon.");
     }
 
+    /// <summary>Whether a folder holds a daemon already.</summary>
     public static bool Exists(string folder) => File.Exists(Path.Combine(folder, FileName));
 
+    /// <summary>Creates or replaces the file in a daemon's folder.</summary>
     public void Write(string folder) =>
         JsonFile.Write(Path.Combine(folder, FileName), this, ConfigurationJson.Default.DaemonFile);
 
+    /// <summary>The addresses in <see cref="Monitors"/>, parsed.</summary>
     public IReadOnlyList<NodeAddress> MonitorAddresses() => [.. Monitors.Select(AddressRules.Parse)];
 }
 
@@ -61,11 +67,14 @@ public sealed record DaemonFile
 /// <param name="SecretKey">Secret access key.</param>
 public sealed record S3Credentials(string User, string AccessKey, string SecretKey)
 {
+    /// <summary>The file's name in a cluster's folder.</summary>
     public const string FileName = "s3-credentials.json";
 
+    /// <summary>Reads the credentials of a folder; null if it has none.</summary>
     public static S3Credentials? TryRead(string folder) =>
         JsonFile.TryRead(Path.Combine(folder, FileName), ConfigurationJson.Default.S3Credentials);
 
+    /// <summary>Creates or replaces the file, which only its owner may read.</summary>
     public void Write(string folder) =>
         JsonFile.Write(Path.Combine(folder, FileName), this, ConfigurationJson.Default.S3Credentials, ownerOnly: true);
 }

@@ -9,6 +9,8 @@ namespace Storage.Hosting.Configuration;
 /// <summary>Small configuration files, replaced whole.</summary>
 public static class JsonFile
 {
+    /// <summary>Reads a file; null if there is none. One that is empty or damaged is an <see cref="OperatorException"/>
+    /// that names it.</summary>
     public static T? TryRead<T>(string path, JsonTypeInfo<T> type)
         where T : class
     {
@@ -28,6 +30,8 @@ public static class JsonFile
         }
     }
 
+    /// <summary>Throws an <see cref="OperatorException"/> unless the file's version is the one that this program
+    /// knows.</summary>
     public static void CheckVersion(string path, int version, int known)
     {
         if (version != known)

@@ -55,8 +55,10 @@ public sealed record NodeFile(
         return file;
     }
 
+    /// <summary>The node's address for others, with the port at an offset from <see cref="PortBase"/>.</summary>
     public NodeAddress At(int offset) => new(Address, PortBase + offset);
 
+    /// <summary>Creates or replaces the file in a node's folder.</summary>
     public void Write(string folder) =>
         JsonFile.Write(Path.Combine(folder, FileName), this, ConfigurationJson.Default.NodeFile);
 }

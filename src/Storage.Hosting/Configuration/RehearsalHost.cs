@@ -7,12 +7,17 @@ namespace Storage.Hosting.Configuration;
 /// which runs a command in it.</param>
 public sealed record RehearsalHost(string Folder)
 {
+    /// <summary>The host's name, which is that of its folder.</summary>
     public string Name => Path.GetFileName(Folder);
 
+    /// <summary>The path at which the host's node folder is seen from outside.</summary>
     public string State => Path.Combine(Folder, "state");
 
+    /// <summary>Its <c>node.json</c>, read anew each time. The host must have joined.</summary>
     public NodeFile Node => NodeFile.TryRead(State)!;
 
+    /// <summary>Its daemons. Gateways get the host's name as a suffix, so that names are unique in the
+    /// rehearsal.</summary>
     public IEnumerable<DaemonEntry> Daemons =>
         from daemon in ClusterFile.TryRead(State)?.Daemons ?? []
         select daemon with
@@ -34,5 +39,6 @@ public sealed record RehearsalHost(string Folder)
             ]
             : [];
 
+    /// <summary>Runs a program in the host's namespaces, and returns what it has printed.</summary>
     public string Run(params string[] command) => SystemTool.Run(Path.Combine(Folder, "enter"), command);
 }

@@ -8,8 +8,10 @@ public sealed record FaultCommand
 {
     internal const int FormatVersion = 1;
 
+    /// <summary>The version of this protocol that the sender speaks.</summary>
     public int Version { get; init; } = FormatVersion;
 
+    /// <summary>What is asked; it decides which other fields count.</summary>
     public required FaultAction Action { get; init; }
 
     /// <summary>The fault's name, by which it is healed; heal without one means all.</summary>
@@ -46,18 +48,32 @@ public sealed record FaultCommand
 /// <summary>What a daemon may be asked.</summary>
 public enum FaultAction
 {
+    /// <summary>Changes nothing; the answer lists the faults in force.</summary>
     Status,
+
+    /// <summary>Ends one fault, or all.</summary>
     Heal,
+
+    /// <summary>Holds the messages from or to peers.</summary>
     Cut,
+
+    /// <summary>Lets an OSD's store take no more data.</summary>
     DiskFull,
+
+    /// <summary>Delays every operation of an OSD's disk.</summary>
     SlowDisk,
+
+    /// <summary>Lets reads, writes or syncs of an OSD's disk fail.</summary>
     DiskError,
+
+    /// <summary>Asks an OSD for places of blocks that hold data, so that the caller can damage them.</summary>
     UsedBlocks,
 }
 
 /// <summary>A daemon's answer.</summary>
 public sealed record FaultReply
 {
+    /// <summary>The version of this protocol that the daemon speaks.</summary>
     public int Version { get; init; } = FaultCommand.FormatVersion;
 
     /// <summary>Why it was refused; null if it was not.</summary>
@@ -76,6 +92,7 @@ public sealed record FaultReply
 /// <param name="RemainingMs">Until it ends by itself.</param>
 public sealed record FaultInForce(string Name, string What, long RemainingMs);
 
+/// <summary>Reads and writes the fault socket's lines, and refuses fields that it does not know.</summary>
 [JsonSourceGenerationOptions(
     PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower,
     UseStringEnumConverter = true,

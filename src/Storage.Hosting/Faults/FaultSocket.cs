@@ -11,6 +11,7 @@ namespace Storage.Hosting.Faults;
 /// it, and it exists only if the daemon was started with --fault-injection.</summary>
 public sealed class FaultSocket : IAsyncDisposable
 {
+    /// <summary>The socket's name in a daemon's folder.</summary>
     public const string FileName = "fault.sock";
 
     /// <summary>Bytes of a path that a Unix socket's address can hold.</summary>
@@ -72,6 +73,7 @@ public sealed class FaultSocket : IAsyncDisposable
         return new FaultSocket(context, thread, points, listener, path);
     }
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await _ending.CancelAsync().ConfigureAwait(false);

@@ -7,6 +7,9 @@ namespace Storage.Hosting.Folders;
 /// <summary>Creates the data folder of an NBD or S3 gateway, which holds only its configuration.</summary>
 public static class GatewayFolder
 {
+    /// <summary>Creates the folder of a new <c>nbd</c> or <c>s3</c> gateway. An <see cref="OperatorException"/> refuses
+    /// a folder that holds a daemon, and an address beyond loopback without an identity or <paramref
+    /// name="insecureNetwork"/>.</summary>
     public static void Format(
         string folder,
         string role,

@@ -66,7 +66,7 @@ public static class DatabaseVolume
     }
 
     /// <summary>Unmounts it, if it is mounted.</summary>
-    /// <exception cref="OperatorException">It is in use.</exception>
+    /// <exception cref="Coding.OperatorException">It is in use.</exception>
     public static void Unmount(string folder)
     {
         if (FindMount(folder) is not null)

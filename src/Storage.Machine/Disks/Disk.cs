@@ -20,17 +20,22 @@ public sealed record Disk(string Path, string Number)
     private static readonly string[] s_never = ["ram", "zram", "sr", "fd", "nbd", "rbd", "ublk"];
     private static readonly string[] s_madeOfOthers = ["loop", "dm-", "md", "zd"];
 
+    /// <summary>Its size in bytes, as the kernel sees it now.</summary>
     public long Bytes => 512 * Count("size");
 
+    /// <summary>The kernel's name for it, such as <c>sda</c>, which may change at a boot.</summary>
     public string KernelName => System.IO.Path.GetFileName(Facts);
 
+    /// <summary>The whole disk's model, or a mapped device's name; empty if it has neither.</summary>
     public string Model => FactOfWhole("device/model") ?? Fact("dm/name") ?? "";
 
+    /// <summary>The whole disk's serial number, or else its WWID; empty if it has neither.</summary>
     public string Serial => FactOfWhole("device/serial") ?? FactOfWhole("serial") ?? FactOfWhole("device/wwid") ?? "";
 
     /// <summary>Model and serial number, or its path if it tells neither; at most 100 characters.</summary>
     public string Label => string.Concat(($"{Model} {Serial}".Trim() is { Length: > 0 } text ? text : Path).Take(100));
 
+    /// <summary>The size of a logical sector in bytes; 512 if the kernel does not tell.</summary>
     public int SectorBytes => int.Parse(FactOfWhole("queue/logical_block_size") ?? "512", CultureInfo.InvariantCulture);
 
     /// <summary>Differs each time that a disk is connected; empty before Linux 5.15.</summary>
@@ -48,6 +53,7 @@ public sealed record Disk(string Path, string Number)
         : MappedPartitionNumber is not null ? Listed(Facts + "/slaves").FirstOrDefault()?.Number
         : null;
 
+    /// <summary>The partitions that the kernel knows, which may differ from the table on the disk.</summary>
     public IEnumerable<KernelPartition> Partitions =>
         (
             from child in Listed(Facts)
@@ -59,6 +65,7 @@ public sealed record Disk(string Path, string Number)
             select new KernelPartition(holder.MappedPartitionNumber!.Value, null, holder)
         );
 
+    /// <summary>Whether the kernel takes it for a spinning disk.</summary>
     public bool IsRotational => FactOfWhole("queue/rotational") == "1";
 
     /// <summary>A whole, fixed disk: only such are taken without being named.</summary>

@@ -24,6 +24,7 @@ public sealed record SurveyedDisk(Disk Disk, DiskFinding Finding, PartitionTable
 /// <param name="Partition">Null for data that takes the whole disk, as up to release 1.3.</param>
 public sealed record OsdPart(SurveyedDisk On, Partition? Partition)
 {
+    /// <summary>The disk that this was found on.</summary>
     public Disk Disk => On.Disk;
 
     /// <summary>The MAJOR:MINOR of its device, which is made now if there is none.</summary>
@@ -85,6 +86,8 @@ public sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
         ]);
     }
 
+    /// <summary>Finds out what a disk holds, and changes nothing. A partition table that cannot be read is a finding,
+    /// not an error.</summary>
     public static SurveyedDisk Read(Disk disk)
     {
         DiskFinding found = disk.Inspect();

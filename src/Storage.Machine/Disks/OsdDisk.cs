@@ -62,6 +62,7 @@ public static class OsdDisk
     /// old uuid, wherever that still stands, that the new one belongs to the same refill.</summary>
     public static Guid SuccessorOf(Guid store) => new(SHA256.HashData(store.ToByteArray()).AsSpan(0, 16));
 
+    /// <summary>Notes in an OSD's folder the uuid by which its disks are found.</summary>
     public static void Assign(string folder, Guid id) =>
         WholeFile.Replace(Path.Combine(folder, FileName), Encoding.ASCII.GetBytes($"{id}\n"));
 
@@ -292,6 +293,7 @@ public static class OsdDisk
         }
     }
 
+    /// <summary>Points the folder's <c>db</c> to where the store's database volume is mounted.</summary>
     public static void LinkDatabase(string folder, Guid store) =>
         Link(
             folder,
@@ -299,6 +301,8 @@ public static class OsdDisk
             Path.Combine(DatabaseVolume.FolderOf(store), DiskObjectStore.DatabaseName)
         );
 
+    /// <summary>Points the folder's <c>block</c>, and its journal if that has a partition, to the store's
+    /// devices.</summary>
     public static void LinkDevices(string folder, Guid store, bool hasJournal)
     {
         Link(folder, DiskObjectStore.BlockFileName, DeviceOf(store, PartRole.Data));
@@ -308,6 +312,8 @@ public static class OsdDisk
         }
     }
 
+    /// <summary>Makes a name in a folder a symbolic link to a target, durably. It replaces a file or another link of
+    /// that name.</summary>
     public static void Link(string folder, string name, string target)
     {
         if (TargetOf(folder, name) != target)

@@ -43,6 +43,7 @@ public sealed record Partition(int Number, long Start, long Bytes, Guid Type, Gu
     /// <summary>Its flags, as sfdisk writes them; OSDs set none.</summary>
     public string Attributes { get; init; } = "";
 
+    /// <summary>The offset of the first byte behind it.</summary>
     public long End => Start + Bytes;
 
     /// <summary>Null for a partition of another program.</summary>
@@ -68,8 +69,10 @@ public sealed record Partition(int Number, long Start, long Bytes, Guid Type, Gu
             NameOf(store, generation)
         );
 
+    /// <summary>Whether its id begins with the same 8 digits as the cluster's.</summary>
     public bool IsOfCluster(Guid cluster) => Id.ToString()[..ClusterPrefix] == cluster.ToString()[..ClusterPrefix];
 
+    /// <summary>The same entry, named for another generation of its store. It must be an OSD's.</summary>
     public Partition WithGeneration(int generation) => this with { Name = NameOf(Store!.Value, generation) };
 
     private static string NameOf(Guid store, int generation) =>

@@ -26,6 +26,7 @@ public sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Parti
     /// <summary>The OSDs that have a partition here.</summary>
     public IEnumerable<Guid> Stores => Partitions.Select(one => one.Store).OfType<Guid>().Distinct();
 
+    /// <summary>A table without partitions and with a new id, for a disk of this many bytes.</summary>
     public static PartitionTable Empty(long diskBytes) => new(Guid.NewGuid(), diskBytes, []);
 
     /// <summary>Reads the table of a device or a file.</summary>
@@ -82,6 +83,7 @@ public sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Parti
             };
     }
 
+    /// <summary>A copy of the table that lacks some partitions. The disk is not changed.</summary>
     public PartitionTable Without(Func<Partition, bool> goes) =>
         this with
         {

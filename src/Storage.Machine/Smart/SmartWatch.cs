@@ -30,6 +30,7 @@ public sealed class SmartWatch : IAsyncDisposable
             Environment.IsPrivilegedProcess ? TimeSpan.FromMinutes(10) : TimeSpan.FromSeconds(20)
         );
 
+    /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync().ConfigureAwait(false);

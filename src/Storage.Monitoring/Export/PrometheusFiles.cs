@@ -5,6 +5,7 @@ namespace Storage.Monitoring;
 /// <summary>Prometheus's configuration for a cluster.</summary>
 public static class PrometheusFiles
 {
+    /// <summary>The alert rules for Prometheus, as the text of <c>alerts.yml</c>.</summary>
     public static string Rules()
     {
         using var text = new StreamReader(typeof(PrometheusFiles).Assembly.GetManifestResourceStream("alerts.yml")!);

@@ -33,13 +33,17 @@ public sealed class ClusterHistory
     private (long Time, Dictionary<int, IoTotals> Totals)? _before;
     private long _osdsNotedAt;
 
+    /// <summary>Every sample of the last ten minutes, oldest first.</summary>
     public ImmutableList<ClusterSample> Latest { get; private set; } = [];
 
+    /// <summary>The means of each minute of the last day, oldest first.</summary>
     public ImmutableList<ClusterSample> Minutes { get; set; } = [];
 
+    /// <summary>The samples of each OSD, by its number.</summary>
     public ImmutableDictionary<int, OsdSample[]> Osds { get; private set; } =
         ImmutableDictionary<int, OsdSample[]>.Empty;
 
+    /// <summary>Notes one look at the cluster, unless some PGs have not been reported yet.</summary>
     public void Add(ClusterPicture cluster, DateTimeOffset time)
     {
         long now = time.ToUnixTimeSeconds();

@@ -19,6 +19,8 @@ public sealed record Census(
     /// <summary>How many buckets wait for a count of their index, or are being counted.</summary>
     public int UncountedBuckets { get; init; }
 
+    /// <summary>Measures the volumes of all pools, and all buckets. A volume that has moved counts only at its new
+    /// place.</summary>
     public static async Task<Census> TakeAsync(VolumeStore store, OperatorBuckets s3, CancellationToken cancellation)
     {
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
@@ -80,6 +82,7 @@ public sealed record Census(
         double Within(DateTimeOffset time) => Math.Clamp((time - UsageKey.StartOf(hour)).TotalHours, 0, 1);
     }
 
+    /// <summary>Adds the measured figures to a page of metrics, with the time at which they were taken.</summary>
     public void Write(MetricPage page)
     {
         page.Gauge("storage_census_timestamp_seconds", "When volumes and buckets were measured")

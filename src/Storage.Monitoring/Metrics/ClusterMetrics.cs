@@ -7,6 +7,7 @@ namespace Storage.Monitoring;
 /// <summary>Metrics of the cluster as a whole.</summary>
 public static class ClusterMetrics
 {
+    /// <summary>Adds the figures of the whole cluster to a page of metrics.</summary>
     public static void Write(MetricPage page, ClusterPicture cluster)
     {
         StatusReply status = cluster.Status;

@@ -7,6 +7,7 @@ namespace Storage.Monitoring;
 /// <summary>A daemon that serves <c>/metrics</c>, and when it was last connected to a monitor.</summary>
 public sealed record ScrapeTarget(string Name, string Host, string Build, string Address, DateTimeOffset Seen)
 {
+    /// <summary>The kind of daemon: the part of its name before the dot, such as <c>osd</c>.</summary>
     public string Role => Name.Split('.')[0];
 }
 
@@ -16,8 +17,11 @@ public sealed class ScrapeTargets
 {
     private static readonly TimeSpan s_remembered = TimeSpan.FromDays(1);
 
+    /// <summary>The known daemons, in the order of their names.</summary>
     public IReadOnlyList<ScrapeTarget> All { get; set; } = [];
 
+    /// <summary>Notes the daemons that are connected now. An absent monitor or OSD stays for as long as the map has it,
+    /// and an absent gateway for a while, so that Prometheus can see that they are down.</summary>
     public void Learn(IEnumerable<SessionInfo> connected, ClusterMap map, DateTimeOffset now)
     {
         ScrapeTarget[] seen =

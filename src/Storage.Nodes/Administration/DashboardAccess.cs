@@ -15,6 +15,7 @@ namespace Storage.Nodes.Administration;
 /// everybody can read their hashes in the map. They are kept there so that a login works while OSDs are down.</summary>
 public static class DashboardAccess
 {
+    /// <summary>The name of the dashboard's user that a new cluster gets.</summary>
     public const string FirstUser = "admin";
 
     private const string FileName = "dashboard-password";
@@ -35,6 +36,7 @@ public static class DashboardAccess
         orderby own?.Pid is null
         select address;
 
+    /// <summary>The dashboard's address at the first monitor that has one; null if none has.</summary>
     public static string? UrlOf(ClusterFile cluster) =>
         AddressesOf(cluster).FirstOrDefault() is { } address ? $"{SchemeOf(cluster)}://{address}" : null;
 
@@ -107,6 +109,7 @@ public static class DashboardAccess
     public static string? Kept(ClusterFile cluster) =>
         Path.Combine(cluster.Folder, FileName) is var path && File.Exists(path) ? File.ReadAllText(path).Trim() : null;
 
+    /// <summary>Stores a password in the cluster's folder, in a file that only its owner may read.</summary>
     public static void Keep(ClusterFile cluster, string password) =>
         WholeFile.Replace(
             Path.Combine(cluster.Folder, FileName),

@@ -5,6 +5,7 @@ namespace Storage.Nodes.Administration;
 /// <summary>The names under which operators know the cluster's health, such as HEALTH_OK.</summary>
 public static class HealthNames
 {
+    /// <summary>The name that commands print for a status, such as <c>HEALTH_WARN</c>.</summary>
     public static string Of(HealthStatus status) =>
         status switch
         {

@@ -17,6 +17,7 @@ namespace Storage.Nodes.Administration;
 /// <param name="Authority">Null of a cluster that has none.</param>
 public sealed record StateExport(ClusterMap Map, Authority? Authority)
 {
+    /// <summary>The most bytes that a file with an export may have.</summary>
     public const int Longest = 64 << 20;
 
     private const byte FormatVersion = 1;
@@ -45,6 +46,8 @@ public sealed record StateExport(ClusterMap Map, Authority? Authority)
         return ClusterMap.Decode(reply.Map.Span);
     }
 
+    /// <summary>Fetches the map from the monitors, and in a secure cluster also the authority with its private
+    /// key.</summary>
     public static async Task<StateExport> ReadAsync(AdminClient admin, CancellationToken cancellation)
     {
         ClusterMap map = await ReadMapAsync(admin, cancellation);
@@ -88,6 +91,7 @@ public sealed record StateExport(ClusterMap Map, Authority? Authority)
         );
     }
 
+    /// <summary>The bytes of the export's file, encrypted with AES-GCM under a passphrase and a new salt.</summary>
     public byte[] Seal(ReadOnlySpan<byte> passphrase)
     {
         var content = new WireWriter();

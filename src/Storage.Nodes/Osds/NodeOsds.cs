@@ -67,6 +67,7 @@ public sealed class NodeOsds(
     internal static Dictionary<string, string> LocationOf(NodeFile node) =>
         new(node.Location) { ["host"] = node.Name, ["root"] = node.Location.GetValueOrDefault("root", CrushPlan.Root) };
 
+    /// <summary>The path of an OSD's folder on this node, whether it exists or not.</summary>
     public string FolderOf(int osd) => Path.Combine(cluster.Folder, $"osd.{osd}");
 
     internal DaemonProcess? ProcessOf(int osd) => Daemons.Find($"osd.{osd}");

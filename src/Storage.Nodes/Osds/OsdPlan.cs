@@ -8,6 +8,7 @@ namespace Storage.Nodes.Osds;
 /// <param name="Kept">Its table with only the partitions that stay; null if all that it holds may go.</param>
 public sealed record TargetDisk(SurveyedDisk Found, PartitionTable? Kept)
 {
+    /// <summary>The disk that the plan is for.</summary>
     public Disk Disk => Found.Disk;
 
     /// <summary>Its table with more partitions. Writes nothing.</summary>

@@ -10,6 +10,7 @@ namespace Storage.Nodes.Processes;
 /// names are checked before anything is done; the daemons are then handled at the same time.</summary>
 public sealed class DaemonControl(ClusterFile cluster)
 {
+    /// <summary>All daemons of the folder, with whether each one runs now.</summary>
     public ListedDaemon[] List() =>
         [
             .. from daemon in cluster.Daemons

@@ -38,12 +38,16 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
     /// <summary>What runs it on a node with systemd; null elsewhere.</summary>
     public SystemdUnit? Unit { get; } = SystemdUnit.Of(cluster, daemon);
 
+    /// <summary>The daemon's entry in <c>cluster.json</c>.</summary>
     public DaemonEntry Daemon { get; } = daemon;
 
+    /// <summary>The name by which commands know the daemon, such as <c>osd.3</c>.</summary>
     public string Name => Daemon.Name;
 
+    /// <summary>The path of the daemon's data folder.</summary>
     public string Folder => Path.Combine(Home, Daemon.OwnName);
 
+    /// <summary>The path of its log, or under systemd the command that shows the log.</summary>
     public string LogFile =>
         Unit is null ? Path.Combine(Home, "log", ProcessName + ".log") : $"journalctl -u {Unit.Name}";
 
@@ -90,7 +94,7 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
         }
     }
 
-    /// <summary>Whether <see cref="Start"/> started it: one that ends now did so by itself, one that was dead before is
+    /// <summary>Whether <see cref="Start()"/> started it: one that ends now did so by itself, one that was dead before is
     /// only to be started.</summary>
     public bool WasStarted { get; private set; }
 
@@ -524,7 +528,7 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
     }
 
     /// <summary>Whether a command line is that of a running daemon: this program, by itself or by <c>dotnet</c>, and
-    /// what <see cref="Start"/> adds.</summary>
+    /// what <see cref="Start()"/> adds.</summary>
     /// <param name="line">As in <c>/proc/PID/cmdline</c>: a zero after each argument.</param>
     /// <param name="role">What the process is, such as <c>osd</c>.</param>
     /// <param name="folder">The daemon's data folder.</param>
@@ -578,7 +582,12 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
 /// <summary>How a daemon ended.</summary>
 public enum StopOutcome
 {
+    /// <summary>There was no process to stop.</summary>
     WasNotRunning,
+
+    /// <summary>It ended when it was asked to, or systemd has stopped its unit.</summary>
     Stopped,
+
+    /// <summary>It did not end in time, and was killed.</summary>
     Killed,
 }

@@ -14,6 +14,7 @@ public sealed record SystemdUnit(string Name, string Folder)
         Directory.Exists("/run/systemd/system")
         && ((string[])["/etc", "/usr/lib", "/lib"]).Any(root => File.Exists(root + "/systemd/system/storage.target"));
 
+    /// <summary>The unit's main process, as systemd tells it now; null if it has none.</summary>
     public int? Pid =>
         int.Parse(Control("show", "--property=MainPID", "--value"), CultureInfo.InvariantCulture) is > 0 and var pid
             ? pid
