@@ -2,6 +2,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Daemons.Gateways;
 using Storage.Daemons.Monitors;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;

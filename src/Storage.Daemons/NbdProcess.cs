@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Daemons.Gateways;
 using Storage.Daemons.Web;
 using Storage.Gateway;
 using Storage.Hosting;

@@ -5,7 +5,7 @@ using Storage.Cli.Jobs;
 using Storage.Cli.Volumes;
 using Storage.Contracts;
 using Storage.Services;
-using Progress = Storage.Cli.Data.Progress;
+using Progress = Storage.Cli.Commands.Progress;
 
 namespace Storage.Cli.Backups;
 

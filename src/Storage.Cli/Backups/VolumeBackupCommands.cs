@@ -3,7 +3,7 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Contracts;
 using Storage.Services;
-using Progress = Storage.Cli.Data.Progress;
+using Progress = Storage.Cli.Commands.Progress;
 
 namespace Storage.Cli.Backups;
 

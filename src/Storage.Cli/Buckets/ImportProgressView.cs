@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using Storage.Cli.Data;
+using Storage.Cli.Commands;
 using Storage.S3.Import;
 
 namespace Storage.Cli.Buckets;

@@ -1,4 +1,3 @@
-using Storage.Cli.Data;
 using Storage.Services;
 
 namespace Storage.Cli.Commands;

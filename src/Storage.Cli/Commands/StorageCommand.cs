@@ -4,7 +4,6 @@ using System.CommandLine.Invocation;
 using Storage.Cli.Admin;
 using Storage.Cli.Buckets;
 using Storage.Cli.Daemons;
-using Storage.Cli.Data;
 using Storage.Cli.Faults;
 using Storage.Cli.Local;
 using Storage.Cli.Monitoring;

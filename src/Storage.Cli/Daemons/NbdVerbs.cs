@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Daemons;
+using Storage.Daemons.Gateways;
 
 namespace Storage.Cli.Daemons;
 

@@ -4,7 +4,6 @@ using Google.Protobuf.Reflection;
 using Spectre.Console;
 using Storage.Cli.Buckets;
 using Storage.Cli.Commands;
-using Storage.Cli.Data;
 using Storage.Contracts;
 using Storage.Monitoring;
 
@@ -48,7 +47,7 @@ internal static class UsageCommand
                 List<BillRow> rows = [];
                 await DataSession.RunAsync(run, cancellation, async client =>
                 {
-                    using var progress = new Data.Progress("reading");
+                    using var progress = new Commands.Progress("reading");
                     rows = await UsageBill.MakeAsync(client, month, grouping, progress.Report, cancellation);
                 });
                 Print(run, rows, ColumnsOf(grouping), run.Get(csv));

@@ -3,7 +3,6 @@ using System.Globalization;
 using System.Text;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
-using Storage.Cli.Data;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Nodes.Osds;

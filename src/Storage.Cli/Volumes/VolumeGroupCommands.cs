@@ -3,7 +3,6 @@ using Spectre.Console;
 using Storage.Block;
 using Storage.Cli.Backups;
 using Storage.Cli.Commands;
-using Storage.Cli.Data;
 using Storage.Contracts;
 using Storage.Services;
 

@@ -9,6 +9,7 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Daemons.Gateways;
 using Storage.Gateway;
 using Storage.Hosting;
 using Storage.Reactor.Metrics;

@@ -94,8 +94,8 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
         }
     }
 
-    /// <summary>Whether <see cref="Start()"/> started it: one that ends now did so by itself, one that was dead before is
-    /// only to be started.</summary>
+    /// <summary>Whether <see cref="Start()"/> started it: one that ends now did so by itself, one that was dead before
+    /// is only to be started.</summary>
     public bool WasStarted { get; private set; }
 
     /// <summary>Starts the daemon, unless it runs, and waits until it is ready.</summary>

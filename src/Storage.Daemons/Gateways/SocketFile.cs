@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using System.Text;
 using Storage.Coding;
 
-namespace Storage.Daemons;
+namespace Storage.Daemons.Gateways;
 
 /// <summary>The file of a Unix socket that others connect to.</summary>
 internal static class SocketFile

@@ -4,7 +4,7 @@ using Storage.Block;
 using Storage.Coding;
 using Storage.Gateway;
 
-namespace Storage.Daemons;
+namespace Storage.Daemons.Gateways;
 
 /// <summary>Where a gateway finds passphrases of encrypted volumes: in a folder's files, or from a secret store's
 /// command.</summary>

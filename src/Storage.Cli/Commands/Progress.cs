@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Storage.Cli.Data;
+namespace Storage.Cli.Commands;
 
 /// <summary>Shows how far a long command is, on a terminal's last line; nothing elsewhere.</summary>
 /// <param name="verb">What is being done: <c>removing vm1</c>.</param>

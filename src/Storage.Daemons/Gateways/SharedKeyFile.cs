@@ -1,7 +1,7 @@
 using System.Text;
 using Storage.Coding;
 
-namespace Storage.Daemons;
+namespace Storage.Daemons.Gateways;
 
 /// <summary>Pre-shared keys of NBD clients as QEMU and <c>psktool</c> write them: lines of <c>IDENTITY:HEX</c>. Read at
 /// each handshake that names one, so that changes count at once.</summary>

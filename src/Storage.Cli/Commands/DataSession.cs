@@ -1,8 +1,7 @@
-using Storage.Cli.Commands;
 using Storage.Client;
 using Storage.Cluster;
 
-namespace Storage.Cli.Data;
+namespace Storage.Cli.Commands;
 
 /// <summary>Runs a command that works on data, with a client of its own.</summary>
 internal static class DataSession

@@ -1,4 +1,4 @@
-namespace Storage.Daemons;
+namespace Storage.Daemons.Gateways;
 
 /// <summary>What the command line of an NBD gateway says.</summary>
 public sealed record NbdSettings
