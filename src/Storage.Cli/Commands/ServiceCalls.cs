@@ -47,6 +47,22 @@ internal static class ServiceCalls
         return await session.Thread.InvokeAsync(() => call(services, caller));
     }
 
+    /// <summary>Connects once, and gathers the entries of all pages of a list.</summary>
+    public static async Task<List<T>> ListAllAsync<TPage, T>(
+        this Invocation run,
+        Func<ClusterServices, Caller, string, Task<TPage>> fetch,
+        Func<TPage, IEnumerable<T>> entries,
+        Func<TPage, string> nextToken,
+        CancellationToken cancellation
+    )
+    {
+        List<TPage> pages = await run.CallAsync(
+            (services, caller) => Pages.AllAsync(token => fetch(services, caller, token), nextToken),
+            cancellation
+        );
+        return [.. pages.SelectMany(entries)];
+    }
+
     /// <summary>Tells the user of something that does not stop the command.</summary>
     public static void Warn(string text) => Console.Error.WriteLine($"storage: {text}");
 }

@@ -47,18 +47,14 @@ internal static class JobCommands
             {
                 var request = new ListJobsRequest { Active = run.Get(active), PageSize = Pages.Largest };
                 (request.Pool, request.Namespace) = SplitPlace(run.Get(place));
-                List<ListJobsReply> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token => services.Jobs.ListAsync(new(request) { PageToken = token }, caller, cancellation),
-                            page => page.NextPageToken
-                        ),
+                List<Job> listed = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Jobs.ListAsync(new(request) { PageToken = token }, caller, cancellation),
+                    page => page.Jobs,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                Job[] jobs =
-                [
-                    .. pages.SelectMany(page => page.Jobs).OrderBy(job => job.Created, StringComparer.Ordinal),
-                ];
+                Job[] jobs = [.. listed.OrderBy(job => job.Created, StringComparer.Ordinal)];
                 Table table = Terminal.Table("JOB", "KIND", "WHAT", "STATE", ">DONE", ">LEFT", "CREATED", "RUNNER");
                 foreach (Job job in jobs)
                 {

@@ -95,16 +95,13 @@ internal static class ScheduleCommands
             {
                 var request = new ListSchedulesRequest { PageSize = Pages.Largest };
                 (request.Pool, request.Namespace) = JobCommands.SplitPlace(run.Get(place));
-                List<ListSchedulesReply> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.Schedules.ListAsync(new(request) { PageToken = token }, caller, cancellation),
-                            page => page.NextPageToken
-                        ),
+                List<Schedule> schedules = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Schedules.ListAsync(new(request) { PageToken = token }, caller, cancellation),
+                    page => page.Schedules,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                Schedule[] schedules = [.. pages.SelectMany(page => page.Schedules)];
                 run.Print(schedules, console => console.Write(TableOf(schedules)));
             }
         );
@@ -132,7 +129,7 @@ internal static class ScheduleCommands
         );
     }
 
-    private static Table TableOf(Schedule[] schedules)
+    private static Table TableOf(IEnumerable<Schedule> schedules)
     {
         Table table = Terminal.Table("NAME", "WHAT", ">EVERY", "KEEPS", "LAST", "NEXT", ">MISSED", "STATE");
         foreach (Schedule one in schedules)

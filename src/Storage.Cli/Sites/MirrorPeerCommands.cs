@@ -103,20 +103,17 @@ internal static class MirrorPeerCommands
         new Verb("ls", "All peers.", "storage mirror peer ls").Does(
             async (run, cancellation) =>
             {
-                List<ListPeersReply> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.Peers.ListAsync(
-                                    new() { PageSize = Pages.Largest, PageToken = token },
-                                    caller,
-                                    cancellation
-                                ),
-                            page => page.NextPageToken
+                List<Peer> all = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Peers.ListAsync(
+                            new() { PageSize = Pages.Largest, PageToken = token },
+                            caller,
+                            cancellation
                         ),
+                    page => page.Peers,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                List<Peer> all = [.. pages.SelectMany(page => page.Peers)];
                 Print(run, all);
             }
         );

@@ -67,25 +67,22 @@ internal static class VolumeCloneCommands
         }.Does(
             async (run, cancellation) =>
             {
-                List<CloneList> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.Clones.ListAsync(
-                                    new ListClonesRequest
-                                    {
-                                        Volume = run.Get(name),
-                                        PageSize = Pages.Largest,
-                                        PageToken = token,
-                                    },
-                                    caller,
-                                    cancellation
-                                ),
-                            page => page.NextPageToken
+                List<CloneEntry> clones = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Clones.ListAsync(
+                            new ListClonesRequest
+                            {
+                                Volume = run.Get(name),
+                                PageSize = Pages.Largest,
+                                PageToken = token,
+                            },
+                            caller,
+                            cancellation
                         ),
+                    page => page.Clones,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                CloneEntry[] clones = [.. pages.SelectMany(page => page.Clones)];
                 Table table = Terminal.Table("CLONE", "SNAPSHOT");
                 foreach (CloneEntry clone in clones)
                 {

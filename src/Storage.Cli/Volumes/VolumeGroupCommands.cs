@@ -148,26 +148,23 @@ internal static class VolumeGroupCommands
             async (run, cancellation) =>
             {
                 string[] place = run.Get(pool).Split('/', 2);
-                List<ListGroupsReply> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.Groups.ListAsync(
-                                    new()
-                                    {
-                                        Pool = place[0],
-                                        Namespace = place.Length > 1 ? place[1] : "",
-                                        PageSize = Pages.Largest,
-                                        PageToken = token,
-                                    },
-                                    caller,
-                                    cancellation
-                                ),
-                            page => page.NextPageToken
+                List<Group> all = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Groups.ListAsync(
+                            new()
+                            {
+                                Pool = place[0],
+                                Namespace = place.Length > 1 ? place[1] : "",
+                                PageSize = Pages.Largest,
+                                PageToken = token,
+                            },
+                            caller,
+                            cancellation
                         ),
+                    page => page.Groups,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                List<Group> all = [.. pages.SelectMany(page => page.Groups)];
                 run.Print(all, console => console.Write(TableOf(all)));
             }
         );

@@ -67,27 +67,24 @@ internal static class VolumeMetadataCommands
         return new Verb("ls", "All that is noted.", "storage volume meta ls vm1") { name }.Does(
             async (run, cancellation) =>
             {
-                List<VolumeMetadataList> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.VolumeMetadata.ListAsync(
-                                    new ListVolumeMetadataRequest
-                                    {
-                                        Volume = run.Get(name),
-                                        PageSize = Pages.Largest,
-                                        PageToken = token,
-                                    },
-                                    caller,
-                                    cancellation
-                                ),
-                            page => page.NextPageToken
+                List<KeyValuePair<string, string>> notes = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.VolumeMetadata.ListAsync(
+                            new ListVolumeMetadataRequest
+                            {
+                                Volume = run.Get(name),
+                                PageSize = Pages.Largest,
+                                PageToken = token,
+                            },
+                            caller,
+                            cancellation
                         ),
+                    page => page.Metadata,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                KeyValuePair<string, string>[] notes = [.. pages.SelectMany(page => page.Metadata)];
                 Table table = Terminal.Table("KEY", "VALUE");
-                Array.ForEach(notes, note => table.Row(note.Key, note.Value));
+                notes.ForEach(note => table.Row(note.Key, note.Value));
                 run.Print(notes, console => console.Write(table));
             }
         );

@@ -126,25 +126,22 @@ internal static class VolumeNamespaceCommands
         }.Does(
             async (run, cancellation) =>
             {
-                List<ListNamespacesReply> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.Namespaces.ListAsync(
-                                    new()
-                                    {
-                                        Pool = run.Get(pool),
-                                        PageSize = Pages.Largest,
-                                        PageToken = token,
-                                    },
-                                    caller,
-                                    cancellation
-                                ),
-                            page => page.NextPageToken
+                List<Namespace> all = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Namespaces.ListAsync(
+                            new()
+                            {
+                                Pool = run.Get(pool),
+                                PageSize = Pages.Largest,
+                                PageToken = token,
+                            },
+                            caller,
+                            cancellation
                         ),
+                    page => page.Namespaces,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                List<Namespace> all = [.. pages.SelectMany(page => page.Namespaces)];
                 Print(run, all);
             }
         );

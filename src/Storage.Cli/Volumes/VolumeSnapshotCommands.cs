@@ -56,25 +56,22 @@ internal static class VolumeSnapshotCommands
         return new Verb("ls", "The snapshots of a volume.", "storage volume snapshot ls vm1") { name }.Does(
             async (run, cancellation) =>
             {
-                List<SnapshotList> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.Snapshots.ListAsync(
-                                    new ListSnapshotsRequest
-                                    {
-                                        Volume = run.Get(name),
-                                        PageSize = Pages.Largest,
-                                        PageToken = token,
-                                    },
-                                    caller,
-                                    cancellation
-                                ),
-                            page => page.NextPageToken
+                List<Snapshot> snapshots = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Snapshots.ListAsync(
+                            new ListSnapshotsRequest
+                            {
+                                Volume = run.Get(name),
+                                PageSize = Pages.Largest,
+                                PageToken = token,
+                            },
+                            caller,
+                            cancellation
                         ),
+                    page => page.Snapshots,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                Snapshot[] snapshots = [.. pages.SelectMany(page => page.Snapshots)];
                 Table table = Terminal.Table("NAME", ">SIZE", "TAKEN", ">ID");
                 foreach (Snapshot snapshot in snapshots)
                 {

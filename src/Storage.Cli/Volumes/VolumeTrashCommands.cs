@@ -30,28 +30,23 @@ internal static class VolumeTrashCommands
         return new Verb("ls", "What is in the trash.", "storage volume trash ls") { pool }.Does(
             async (run, cancellation) =>
             {
-                List<TrashList> pages = await run.CallAsync(
-                    (services, caller) =>
-                        Pages.AllAsync(
-                            token =>
-                                services.Trash.ListAsync(
-                                    new ListTrashRequest
-                                    {
-                                        Pool = run.Get(pool)!,
-                                        PageSize = Pages.Largest,
-                                        PageToken = token,
-                                    },
-                                    caller,
-                                    cancellation
-                                ),
-                            page => page.NextPageToken
+                List<TrashEntry> listed = await run.ListAllAsync(
+                    (services, caller, token) =>
+                        services.Trash.ListAsync(
+                            new ListTrashRequest
+                            {
+                                Pool = run.Get(pool)!,
+                                PageSize = Pages.Largest,
+                                PageToken = token,
+                            },
+                            caller,
+                            cancellation
                         ),
+                    page => page.Volumes,
+                    page => page.NextPageToken,
                     cancellation
                 );
-                TrashEntry[] all =
-                [
-                    .. pages.SelectMany(page => page.Volumes).OrderByDescending(one => one.RemovedUnixMs),
-                ];
+                TrashEntry[] all = [.. listed.OrderByDescending(one => one.RemovedUnixMs)];
                 var table = new LongTable("NAME", "ID", "REMOVED", "EXPIRES");
                 Array.ForEach(all, volume => table.Row(volume.FullName, volume.Id, volume.Removed, volume.Expires));
                 run.Print(all, table.Print);
