@@ -47,7 +47,11 @@ public sealed class ServiceContext
     public TimeProvider Time => Store.Time;
 
     /// <summary>Derives keys from callers' passphrases.</summary>
-    internal Passphrases Passphrases => field ??= new(Cpu);
+    internal Passphrases Passphrases
+    {
+        get => field ??= new(Cpu);
+        init;
+    }
 
     /// <summary>Decides what callers may do.</summary>
     public CallerRights Rights => field ??= new(Store);

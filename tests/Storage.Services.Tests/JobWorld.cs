@@ -54,6 +54,7 @@ internal sealed class JobWorld
                 Store = store,
                 SharedClient = store.Client,
                 Cpu = Gateway.CpuWorker.Inline,
+                Passphrases = new(Gateway.CpuWorker.Inline, ServiceWorld.CheapKey),
                 Admin = () => throw new InvalidOperationException("this cluster has no admin API"),
                 Name = name ?? $"process {store.Client.ClientId}",
                 Jobs = options ?? Quick,

@@ -1,4 +1,6 @@
+using System.Text.Json.Nodes;
 using Storage.Block;
+using Storage.Luks;
 using Storage.Tests.Kit.Block;
 
 namespace Storage.Services.Tests;
@@ -6,6 +8,11 @@ namespace Storage.Services.Tests;
 /// <summary>Services on the real OSDs of a <see cref="VolumeWorld"/>, in virtual time.</summary>
 internal static class ServiceWorld
 {
+    /// <summary>A key slot that opens at once.</summary>
+    public static readonly LuksKeyCost CheapKey = LuksKeyCost.Read(
+        JsonNode.Parse("""{"type":"pbkdf2","hash":"sha256","iterations":1,"salt":"c2FsdA=="}""")!
+    );
+
     /// <summary>The services of a process of its own, which is killed after some steps.</summary>
     public static ClusterServices NewServices(this VolumeWorld world, int steps = int.MaxValue) =>
         On(world.NewStore(steps));
@@ -55,6 +62,7 @@ internal static class ServiceWorld
                 Store = store,
                 SharedClient = store.Client,
                 Cpu = Gateway.CpuWorker.Inline,
+                Passphrases = new(Gateway.CpuWorker.Inline, CheapKey),
                 Admin = () => throw new InvalidOperationException("this cluster has no admin API"),
                 Name = $"process {store.Client.ClientId}",
             }

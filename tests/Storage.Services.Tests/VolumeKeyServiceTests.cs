@@ -16,9 +16,6 @@ public sealed class VolumeKeyServiceTests
 {
     private const string Disk = "fast/shop/disk";
 
-    private static readonly LuksKeyCost s_cheap = LuksKeyCost.Read(
-        JsonNode.Parse("""{"type":"pbkdf2","hash":"sha256","iterations":1,"salt":"c2FsdA=="}""")!
-    );
     private static readonly ByteString s_old = ByteString.CopyFromUtf8("old");
     private static readonly ByteString s_new = ByteString.CopyFromUtf8("new");
 
@@ -30,7 +27,7 @@ public sealed class VolumeKeyServiceTests
     public void ARepeatedReplacementLeavesOneSlot() =>
         _world.Run(async () =>
         {
-            Caller tenant = await CreateAsync(s_cheap);
+            Caller tenant = await CreateAsync(ServiceWorld.CheapKey);
             var rotate = new AddKeyRequest
             {
                 Volume = Disk,
@@ -50,7 +47,7 @@ public sealed class VolumeKeyServiceTests
     public void ASlotCanBeRemovedByTheVolumesIdentifierAndAHangUpLeavesNoLock() =>
         _world.Run(async () =>
         {
-            Caller tenant = await CreateAsync(s_cheap, s_cheap);
+            Caller tenant = await CreateAsync(ServiceWorld.CheapKey, ServiceWorld.CheapKey);
             VolumeInfo disk = await _world.Store.GetAsync(VolumeWorld.Name(Disk));
             var remove = new RemoveKeyRequest { Volume = $"id:{disk.Uuid}", Slot = 1 };
             for (
@@ -85,7 +82,7 @@ public sealed class VolumeKeyServiceTests
     public void ASlotThatCostsTooMuchIsNotTriedButCanBeRemoved() =>
         _world.Run(async () =>
         {
-            Caller tenant = await CreateAsync(s_cheap, new CostlySlot());
+            Caller tenant = await CreateAsync(ServiceWorld.CheapKey, new CostlySlot());
             var add = new AddKeyRequest
             {
                 Volume = Disk,
@@ -101,7 +98,7 @@ public sealed class VolumeKeyServiceTests
     public void TheOldNameOfAMovedVolumeGivesNoRightsToItsKeys() =>
         _world.Run(async () =>
         {
-            Caller tenant = await CreateAsync(s_cheap);
+            Caller tenant = await CreateAsync(ServiceWorld.CheapKey);
             await _world.Store.Mover.MoveAsync(VolumeName.Parse(Disk), VolumeName.Parse("slow/disk"));
             await FailsAsync(ErrorCode.NotPermitted, Keys.ListAsync(new() { Volume = Disk }, tenant, default));
             await FailsAsync(
@@ -118,7 +115,7 @@ public sealed class VolumeKeyServiceTests
             Caller tenant = await _world.AddTenantAsync("shop");
             var name = VolumeName.Parse(Disk);
             await _world.Store.CreateAsync(name, 33 << 20);
-            LuksChange container = LuksHeader.Create(LuksHeader.NewKey(), s_old.Span, s_cheap);
+            LuksChange container = LuksHeader.Create(LuksHeader.NewKey(), s_old.Span, ServiceWorld.CheapKey);
             foreach ((_, byte[] copy) in container.Writes.Where(write => write.Data.AsSpan().IndexOf("segments"u8) > 0))
             {
                 // The data begins at 32 MiB instead of 16, and the copy's checksum is made anew.
@@ -180,7 +177,8 @@ public sealed class VolumeKeyServiceTests
 
         public override LuksKeyCost Renewed() => this;
 
-        public override void Derive(ReadOnlySpan<byte> passphrase, Span<byte> key) => s_cheap.Derive(passphrase, key);
+        public override void Derive(ReadOnlySpan<byte> passphrase, Span<byte> key) =>
+            ServiceWorld.CheapKey.Derive(passphrase, key);
 
         public override JsonObject Write() =>
             JsonNode

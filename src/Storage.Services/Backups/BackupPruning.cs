@@ -43,15 +43,15 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
                 {
                     if (
                         backup.Time <= newest.Time
-                        && (await repository.ReadAsync(backup, cancellation))?.Series == series
+                        && (await repository.ReadAsync(backup, cancellation)).Series == series
                     )
                     {
                         own.Add(backup);
                     }
                 }
-                catch (Wire.MalformedDataException e)
+                catch (Exception e) when (e is Wire.MalformedDataException or BackupException)
                 {
-                    access.Caller.Warn($"backup {backup} is damaged, so no rule removes it: {e.Message}");
+                    access.Caller.Warn($"backup {backup} cannot be read, so no rule removes it: {e.Message}");
                 }
             }
 

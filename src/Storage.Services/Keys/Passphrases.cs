@@ -14,7 +14,8 @@ namespace Storage.Services;
 /// each identity has one turn at a time, so one caller cannot keep the others out. No passphrase is kept.
 /// </summary>
 /// <param name="cpu">Runs the derivations.</param>
-internal sealed class Passphrases(CpuWorker cpu)
+/// <param name="firstSlotCost">What a guess at the passphrase of a new container costs; null for the default.</param>
+internal sealed class Passphrases(CpuWorker cpu, LuksKeyCost? firstSlotCost = null)
 {
     /// <summary>The most bytes of a passphrase, as in cryptsetup.</summary>
     public const int Longest = 8 << 20;
@@ -38,7 +39,7 @@ internal sealed class Passphrases(CpuWorker cpu)
                 () =>
                 {
                     byte[] key = LuksHeader.NewKey();
-                    return new NewContainer(LuksHeader.Create(key, passphrase.Span), key);
+                    return new NewContainer(LuksHeader.Create(key, passphrase.Span, firstSlotCost), key);
                 },
                 cancellation
             ));
