@@ -38,7 +38,7 @@ public sealed class TenantTests
             Assert.Equal((1, 1), (await ReadAsync(Acme, "acme/other"), await ReadAsync(Acme, "acme/clone@b")));
             Assert.Equal(Name("acme/other"), (await Acme.Lookup.FindAsync(disk.Uuid, default))!.Info.Name);
             Assert.Equal([Name("acme/clone"), Name("acme/other")], await Acme.ListAsync("pool"));
-            Assert.Equal(2, Assert.Single(await Acme.Namespaces.ListNamespacesAsync("pool")).Volumes);
+            Assert.Equal(2, (await Acme.UsageAsync("pool", "acme")).Volumes);
             Assert.Equal(2, (await Acme.Usage.MeasureAsync("pool")).Count);
 
             await Admin.Trash.TrashAsync(Name("rival/disk"), TimeSpan.FromDays(1));
@@ -289,7 +289,7 @@ public sealed class TenantTests
                 new ObjectOperation().AddAttribute(OperationCode.SetAttribute, "volume", header)
             );
             Assert.NotNull((await Admin.Listing.ReadAsync("pool", "", default)).Single().Damage);
-            Assert.Equal([1, 0], (await Admin.Namespaces.ListNamespacesAsync("pool")).Select(one => one.Volumes));
+            Assert.Equal(1, (await Admin.UsageAsync("pool", "acme")).Volumes);
         });
 
     [Theory]

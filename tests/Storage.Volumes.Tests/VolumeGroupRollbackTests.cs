@@ -85,7 +85,7 @@ public sealed class VolumeGroupRollbackTests
                     store => store.ResizeAsync(Name("pool/shop/a"), 5 * ObjectBytes).AsTask(),
                     () => IsRefusedAsync(Store.ResizeAsync(Name("pool/shop/b"), 5 * ObjectBytes).AsTask())
                 );
-                Assert.Equal(9 * ObjectBytes, Assert.Single(await Store.Namespaces.ListNamespacesAsync("pool")).Bytes);
+                Assert.Equal(9 * ObjectBytes, (await Store.UsageAsync("pool", "shop")).Bytes);
                 await Store.ResizeAsync(Name("pool/shop/a"), 4 * ObjectBytes, allowShrink: true);
                 await Store.ResizeAsync(Name("pool/shop/b"), 4 * ObjectBytes, allowShrink: true);
             }

@@ -162,7 +162,7 @@ public sealed class VolumeNamespaceTests
 
     private async Task<(int, long)> UsageAsync()
     {
-        NamespaceUsage usage = Assert.Single(await _store.Namespaces.ListNamespacesAsync("volumes"));
+        NamespaceUsage usage = await _store.UsageAsync("volumes", "shop");
         return (usage.Volumes, usage.Bytes);
     }
 

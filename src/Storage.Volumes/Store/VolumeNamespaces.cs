@@ -99,32 +99,6 @@ public sealed class VolumeNamespaces(VolumeStore store)
         }
     }
 
-    /// <summary>Lists a pool's namespaces with what is in them.</summary>
-    /// <exception cref="VolumeException">There is no such pool.</exception>
-    internal async ValueTask<IReadOnlyList<NamespaceUsage>> ListNamespacesAsync(
-        string pool,
-        CancellationToken cancellation = default
-    )
-    {
-        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        var usages = new List<NamespaceUsage>();
-        foreach (
-            (string key, byte[] value) in (
-                await store.Tenant.ReadDirectoryAsync(
-                    info.Id,
-                    $"list the namespaces of pool {pool}",
-                    VolumeNamespace.Keys,
-                    cancellation
-                )
-            ).Entries
-        )
-        {
-            usages.Add(await MeasureAsync(VolumeNamespace.Decode(pool, key, value), cancellation));
-        }
-
-        return usages;
-    }
-
     /// <summary>Counts a namespace's volumes and adds up their sizes. This reads each volume's header.</summary>
     public async ValueTask<NamespaceUsage> MeasureAsync(VolumeNamespace of, CancellationToken cancellation)
     {
