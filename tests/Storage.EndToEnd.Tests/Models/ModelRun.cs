@@ -115,7 +115,10 @@ internal sealed class ModelRun
 
     private IEnumerable<ModelStep> Draw(ModelStep[] steps)
     {
-        ModelStep[] deck = [.. steps.SelectMany(step => Enumerable.Repeat(step, IsSoak ? step.Weight : 1))];
+        ModelStep[] deck =
+        [
+            .. steps.SelectMany(step => Enumerable.Repeat(step, IsSoak ? step.Weight : step.InShortRun)),
+        ];
         do
         {
             Random.Shuffle(deck);
@@ -129,5 +132,6 @@ internal sealed class ModelRun
     }
 }
 
-/// <summary>A kind of step, and how often a soak takes it compared with the others.</summary>
-internal sealed record ModelStep(int Weight, Func<Task> Run);
+/// <summary>A kind of step, and how often a soak takes it compared with the others. A short run takes it once, or
+/// not at all.</summary>
+internal sealed record ModelStep(int Weight, Func<Task> Run, int InShortRun = 1);

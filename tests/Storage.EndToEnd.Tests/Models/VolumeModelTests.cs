@@ -72,6 +72,7 @@ public sealed class VolumeModelTests
                 new(5, SendChangesAsync),
                 new(4, BackUpAsync),
                 new(3, MirrorAsync),
+                new(6, AttachAsync, InShortRun: 0),
                 new(8, TwoAtOnceAsync),
                 new(1, KillTheGatewayAsync),
                 new(1, StartOverAsync),
@@ -387,6 +388,15 @@ public sealed class VolumeModelTests
     }
 
     private async Task MirrorAsync() => await _mirrors.MirrorAsync(await PickAsync(volume => !volume.IsInGroup));
+
+    private async Task AttachAsync()
+    {
+        string name = await PickAsync();
+        await new VolumeAttachmentSteps(_run, _checker, _site, _commands).AttachAndDetachAsync(
+            name,
+            await PickSnapshotAsync(name)
+        );
+    }
 
     private async Task TwoAtOnceAsync()
     {
