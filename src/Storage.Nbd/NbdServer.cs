@@ -252,12 +252,13 @@ public sealed class NbdServer : IDisposable
 
     private async Task ContinueAsync(HandedClient client)
     {
-        EndPoint? peer = StreamSocket.PeerOf(client.Descriptor);
-        var connection = new NbdConnection(this, isLocal: peer is null); // it was let in already
-        _connections.Add(connection);
-        WatchStalled();
+        NbdConnection? connection = null;
         try
         {
+            EndPoint? peer = StreamSocket.PeerOf(client.Descriptor);
+            connection = new NbdConnection(this, isLocal: peer is null); // it was let in already
+            _connections.Add(connection);
+            WatchStalled();
             var initiator = Initiator.At(peer ?? new LocalClient(0), Options.HostNames);
             VolumeSession session = await Volumes.OpenAsync(client.Export, initiator, default);
             connection.Continue(client, session);
@@ -266,7 +267,11 @@ public sealed class NbdServer : IDisposable
         catch (Exception e)
             when (e is IOException or MalformedDataException or ObjectDisposedException or OperationCanceledException)
         {
-            _connections.Remove(connection);
+            if (connection is not null)
+            {
+                _connections.Remove(connection);
+            }
+
             StreamSocket.Drop(client.Descriptor);
             ConnectionFailed?.Invoke(null, $"{client.Export} could not be opened again: {e.Message}");
         }

@@ -31,6 +31,16 @@ public sealed class NbdHandOverTests : IDisposable
     }
 
     [Fact]
+    public void AClientThatResetsItsConnectionMeanwhileIsNotTakenForALocalOne()
+    {
+        using NbdPeer peer = _server.Connect().Begin("disk");
+        Assert.Equal(0U, Store(peer));
+        _server.RenewAfter(peer.Reset);
+        using NbdPeer next = _server.Connect().Begin("disk");
+        Assert.All(_server.Initiators, initiator => Assert.Contains("127.0.0.1", initiator.Names));
+    }
+
+    [Fact]
     public async Task AWriteThatIsOnItsWayIsFinishedFirst()
     {
         using NbdPeer peer = _server.Connect().Begin("disk", extended: true);

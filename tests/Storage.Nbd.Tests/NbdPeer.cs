@@ -38,6 +38,9 @@ internal sealed class NbdPeer : IDisposable
 
     public void Dispose() => _socket.Dispose();
 
+    /// <summary>Ends the connection with a TCP reset.</summary>
+    public void Reset() => _socket.Close(timeout: 0);
+
     public void Send(byte[] bytes) => _socket.Send(bytes);
 
     /// <summary>Exactly so many bytes.</summary>

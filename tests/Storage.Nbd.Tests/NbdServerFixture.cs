@@ -56,10 +56,22 @@ public sealed class NbdServerFixture : IVolumeProvider, IDisposable
         Server = OnLoop(async () => NbdServer.Continue(Loop, await old.HandOverAsync(TimeSpan.FromSeconds(10)), this));
     }
 
+    /// <summary>The same, with something that happens while no server has the sockets.</summary>
+    public void RenewAfter(Action between)
+    {
+        NbdHandOver sockets = OnLoop(async () => await Server.HandOverAsync(TimeSpan.FromSeconds(10)));
+        between();
+        Server = OnLoop(() => Task.FromResult(NbdServer.Continue(Loop, sockets, this)));
+    }
+
+    /// <summary>Whom volumes were opened for.</summary>
+    public System.Collections.Concurrent.ConcurrentQueue<Initiator> Initiators { get; } = new();
+
     internal NbdPeer Connect() => new(Server.LocalEndPoint);
 
     public async ValueTask<VolumeSession> OpenAsync(string name, Initiator initiator, CancellationToken cancellation)
     {
+        Initiators.Enqueue(initiator);
         if (!_open.TryGetValue(name, out Volume? volume))
         {
             bool past = name.EndsWith("@then", StringComparison.Ordinal);

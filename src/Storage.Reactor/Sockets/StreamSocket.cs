@@ -166,7 +166,11 @@ public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
     /// <summary>The peer's address of a connection that another process has given away.</summary>
     /// <param name="descriptor">The socket.</param>
     /// <returns>The address; null for Unix sockets.</returns>
-    public static EndPoint? PeerOf(int descriptor) => SocketCalls.Address(descriptor, remote: true);
+    /// <exception cref="IOException">A TCP peer has reset the connection, and so has no address any more.</exception>
+    public static EndPoint? PeerOf(int descriptor) =>
+        SocketCalls.Address(descriptor, remote: false) is null
+            ? null
+            : SocketCalls.Address(descriptor, remote: true) ?? throw new IOException("its client has gone");
 
     /// <summary>Ends a connection that another process has given away, without going on with it.</summary>
     /// <param name="descriptor">The socket.</param>
