@@ -172,7 +172,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         var options = new NbdOptions
         {
             Guard = _guard,
-            HostNames = [.. new[] { context.Label.Host, Environment.MachineName }.Distinct()],
+            HostNames = [.. Initiator.NamesOfThisMachine().Prepend(context.Label.Host).Distinct()],
         };
         if (
             context.Shared is null

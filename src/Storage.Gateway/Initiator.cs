@@ -13,6 +13,13 @@ public sealed record Initiator(string Address, IReadOnlyList<string> Names)
     /// Unix socket, is <see cref="Principal.Inside"/> and may do what the gateway may.</summary>
     public Principal Principal { get; private init; } = Principal.Inside;
 
+    /// <summary>The names of this machine.</summary>
+    public static IReadOnlyList<string> NamesOfThisMachine() => NamesOf(Dns.GetHostName());
+
+    /// <summary>The names of a machine: its host name, and that name without its domain.</summary>
+    public static IReadOnlyList<string> NamesOf(string hostName) =>
+        hostName.Split('.') is [var first, _, ..] ? [hostName, first] : [hostName];
+
     /// <summary>Describes a client by its socket's address. Over TCP its name is its IP address. On a Unix socket or
     /// on loopback it runs on the gateway's machine, and has that machine's names.</summary>
     /// <param name="remote">The address; null if it is not known, which leaves the client without a name.</param>

@@ -154,6 +154,13 @@ public sealed class VolumeSession : IDisposable
     /// <summary>Waits until every write that has completed is durable.</summary>
     public ValueTask<ResultCode> FlushAsync() => Volume.FlushAsync();
 
+    /// <summary>Waits until every write that was issued is durable, also those that the limits hold back.</summary>
+    public async ValueTask<ResultCode> FlushIssuedAsync()
+    {
+        await (_open?.Limits?.WhenWritesHaveBegunAsync() ?? ValueTask.CompletedTask);
+        return await Volume.FlushAsync();
+    }
+
     /// <inheritdoc cref="IVolume.ListExtentsAsync"/>
     public ValueTask<ResultCode> ListExtentsAsync(
         long offset,

@@ -121,6 +121,39 @@ public sealed class StorageVolumeTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task AFlushWaitsForTheWritesThatLimitsHoldBack()
+    {
+        await OnLoopAsync(store =>
+            store.Settings.ChangeLimitsAsync(VolumeName.Parse("disk"), none =>
+                none.With(LimitKind.WriteOperations, new(100))
+            )
+        );
+        await using StorageVolume volume = await _cluster.OpenVolumeAsync("disk");
+        Task[] writes = [.. Enumerable.Range(0, 40).Select(i => volume.WriteAsync(i, Bytes(1)))];
+        await volume.FlushAsync();
+        byte[] read = new byte[40];
+        await volume.ReadAsync(0, read);
+        Assert.DoesNotContain((byte)0, read);
+        await Task.WhenAll(writes);
+    }
+
+    [Fact]
+    public async Task ACallerCanGiveUpAWriteThatLimitsHoldBack()
+    {
+        await OnLoopAsync(store =>
+            store.Settings.ChangeLimitsAsync(VolumeName.Parse("disk"), none =>
+                none.With(LimitKind.WriteBytes, new(64 << 10))
+            )
+        );
+        await using StorageVolume volume = await _cluster.OpenVolumeAsync("disk");
+        await volume.WriteAsync(0, Bytes(4 << 20)); // uses up a minute
+        using var patience = new CancellationTokenSource(TimeSpan.FromMilliseconds(50));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+            volume.WriteAsync(0, Bytes(1), patience.Token).WaitAsync(TimeSpan.FromSeconds(20))
+        );
+    }
+
+    [Fact]
     public async Task AProgramMatchesAttachmentsByItsMachinesName()
     {
         var name = VolumeName.Parse("disk");

@@ -289,6 +289,103 @@ public sealed class AttachmentTests
         });
 
     [Fact]
+    public void AMachineIsKnownByItsHostNameWithAndWithoutItsDomain()
+    {
+        Assert.Equal(["node1.example.com", "node1"], Initiator.NamesOf("node1.example.com"));
+        Assert.Equal(["node1"], Initiator.NamesOf("node1"));
+    }
+
+    [Fact]
+    public void TheOldNameOfAMovedVolumeDetachesItWheneverItMoves() =>
+        Run(async gateway =>
+        {
+            bool wasSuspended = true;
+            for (int step = 0; wasSuspended; step++)
+            {
+                (string old, string moved) = ($"pool/d{step}", $"fast/d{step}");
+                await _world.CreateAsync(old, 1);
+                await _service.AttachAsync(new() { Volume = old, Node = "a" }, Caller.Self, default);
+                (wasSuspended, Task detach) = await _world.SuspendAsync(
+                    step,
+                    store =>
+                        ServiceWorld
+                            .On(store)
+                            .Attachments.DetachAsync(new() { Volume = old, Force = true }, Caller.Self, default),
+                    () => _world.Store.Mover.MoveAsync(VolumeName.Parse(old), VolumeName.Parse(moved)).AsTask()
+                );
+                await detach;
+                AttachmentList list = await _service.ListAsync(new() { Volume = old }, Caller.Self, default);
+                Assert.Equal((wasSuspended ? moved : old, "a"), (list.Volume, Assert.Single(list.Fenced).Node));
+                await RefusedAsync("by force", () => OpenAsync(gateway, "a", old));
+            }
+
+            Caller formerOwner = _world.AddCaller("owner", "volumes rw pool=pool");
+            await Assert.ThrowsAsync<ServiceException>(() =>
+                _service.AttachAsync(new() { Volume = "pool/d0", Node = "b" }, formerOwner, default)
+            );
+        });
+
+    [Fact]
+    public void AMirrorWritesToAFormerPrimaryThatHasAFencedNode() =>
+        Run(async gateway =>
+        {
+            var mirror = new VolumeStore(_world.Store.Client, _world.Store.Time, new Random(1), _world.Store.Authority)
+            {
+                MirrorOwner = 77,
+            };
+            await AttachAsync("a");
+            await RefusedAsync("attached to a", () => MarkAsync(isCopy: true));
+            await DetachAsync("a", force: true);
+            await MarkAsync(isCopy: true);
+
+            Block.Volume copy = await mirror.Mirrors.OpenCopyAsync(s_disk, 4 * VolumeWorld.ObjectBytes, default);
+            Assert.Equal(ResultCode.Ok, await Numbers.WriteAsync(copy, 0, 2));
+            await RefusedAsync("a mirror's copy", () => AttachAsync("b"));
+            await MarkAsync(isCopy: false);
+            await RefusedAsync("by force", () => OpenAsync(gateway, "a"));
+
+            async Task MarkAsync(bool isCopy) =>
+                await mirror.Mirrors.MarkAsync(await mirror.GetAsync(s_disk), new MirrorMark(1, isCopy), default);
+        });
+
+    [Fact]
+    public void AVolumeThatWasRemovedDuringAnAttachThatWasCutOffCanBeRestored() =>
+        Run(async _ =>
+        {
+            // The attach has found the volume, and stores its record only after the removal.
+            var attach = new AttachmentSteps(_world.Store, await _world.Store.GetAsync(s_disk), default);
+            VolumeAttachments none = await attach.ReadAsync();
+            TrashedVolume trashed = await _world.Store.Trash.TrashAsync(s_disk, TimeSpan.FromDays(1));
+            Assert.True(
+                await attach.TryEvictAndStoreAsync(none.With(new("a", AttachmentState.Attached, false, 0)), [])
+            );
+
+            await _world.Store.Trash.RestoreAsync(trashed);
+            Assert.Equal(["a"], (await DetachAsync("")).Detached);
+            Assert.Equal(1, await _world.ReadAsync("disk"));
+        });
+
+    [Fact]
+    public void AForcedDetachDoesNotHideThatAnEarlierGuestHasLostItsCache() =>
+        Run(async gateway =>
+        {
+            await _world.Store.Settings.SetCacheAsync(s_disk, 1 << 20);
+            VolumeSession earlier = await OpenAsync(NewGateway("frozen"), "a");
+            await earlier.FlushAsync();
+            await WriteAsync(earlier, 2);
+            await WriteAsync(earlier, 2);
+            await PauseAsync(0.1);
+            _gate = new TaskCompletionSource().Task;
+            Assert.Equal(ResultCode.Ok, await WriteAsync(earlier, 3)); // stays in the cache
+
+            await AttachAsync("b");
+            Assert.False((await DetachAsync("b", force: true)).CacheDropped);
+
+            VolumeException refusal = await VolumeWorld.RefusalAsync(() => OpenAsync(gateway, "a"));
+            Assert.Contains("--guest-stopped", refusal.Message, StringComparison.Ordinal);
+        });
+
+    [Fact]
     public void ASessionIsToldOfAResizeAndUsesTheNewSize() =>
         Run(async gateway =>
         {

@@ -64,9 +64,10 @@ internal sealed class ClusterVolumes : IAsyncDisposable
         CancellationToken cancellation
     )
     {
+        IReadOnlyList<string> machine = Initiator.NamesOfThisMachine();
         var program = new Initiator(
             $"{Environment.MachineName}:{Environment.ProcessId}",
-            _cluster.IdentityName is { } identity ? [identity, Environment.MachineName] : [Environment.MachineName]
+            _cluster.IdentityName is { } identity ? [identity, .. machine] : machine
         );
         IVolumeKeys? keys = passphrase is { } given ? new GivenPassphrase(given) : null;
         var volume = new StorageVolume(

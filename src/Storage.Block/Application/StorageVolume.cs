@@ -63,7 +63,7 @@ public sealed class StorageVolume : IAsyncDisposable
             length = Math.Min(destination.Length - done, LongestPiece);
             (long from, int count, var read) = (offset + done, length, new VolumeRead());
             await RunAsync("read", VolumeOperation.Read, from, count, () =>
-                    _session.ReadAsync(from, count, read, cancellation)
+                    UnlessGivenUpAsync(_session.ReadAsync(from, count, read, cancellation), cancellation)
                 )
                 .ConfigureAwait(false);
             read.CopyTo(destination.Span.Slice(done, length));
@@ -88,7 +88,10 @@ public sealed class StorageVolume : IAsyncDisposable
             {
                 data.Span.Slice(done, length).CopyTo(buffer.Span);
                 await RunAsync("write", VolumeOperation.Write, from, count, () =>
-                        _session.WriteAsync(from, buffer.Slice(0, count), cancellation)
+                        UnlessGivenUpAsync(
+                            _session.WriteAsync(from, buffer.Slice(0, count), cancellation),
+                            cancellation
+                        )
                     )
                     .ConfigureAwait(false);
             }
@@ -109,13 +112,13 @@ public sealed class StorageVolume : IAsyncDisposable
     {
         Check(offset, length);
         return RunAsync("discard", VolumeOperation.Discard, offset, length, () =>
-            _session.ZeroAsync(offset, length, false, cancellation)
+            UnlessGivenUpAsync(_session.ZeroAsync(offset, length, false, cancellation), cancellation)
         );
     }
 
     /// <summary>Waits for the writes that were issued before. Those that have completed are durable already.</summary>
     /// <returns>When they are done; one that fails says so itself.</returns>
-    public Task FlushAsync() => RunAsync("flush", VolumeOperation.Other, 0, Size, _session.FlushAsync);
+    public Task FlushAsync() => RunAsync("flush", VolumeOperation.Other, 0, Size, _session.FlushIssuedAsync);
 
     /// <summary>Says which parts of a range hold data, for copies that leave out the rest.</summary>
     /// <param name="offset">First byte.</param>
@@ -166,6 +169,7 @@ public sealed class StorageVolume : IAsyncDisposable
             await (_drained ??= new TaskCompletionSource()).Task.ConfigureAwait(true);
         }
 
+        _session.HangUp(); // the limits may still hold requests whose callers have given up
         await _session.CloseAsync().ConfigureAwait(true);
     }
 
@@ -229,6 +233,10 @@ public sealed class StorageVolume : IAsyncDisposable
         }
     }
 
+    // A request that the limits hold back sees its token only when its turn comes, which may take minutes.
+    private ValueTask<ResultCode> UnlessGivenUpAsync(ValueTask<ResultCode> request, CancellationToken cancellation) =>
+        cancellation.CanBeCanceled && _session.IsHoldingBack ? new(request.AsTask().WaitAsync(cancellation)) : request;
+
     private (VolumeProblem Problem, string Reason) Explain(ResultCode result) =>
         result switch
         {
@@ -244,7 +252,9 @@ public sealed class StorageVolume : IAsyncDisposable
             ),
             ResultCode.NotPermitted => (
                 VolumeProblem.Invalid,
-                Name.Snapshot is null ? "it is attached read-only" : "a snapshot cannot be changed"
+                Name.Snapshot is not null ? "a snapshot cannot be changed"
+                : IsReadOnly ? "it is attached read-only"
+                : "this program's identity may not do that; 'storage auth caps' changes its rights"
             ),
             ResultCode.IoError => (
                 VolumeProblem.Unreadable,

@@ -48,6 +48,9 @@ internal sealed class OpenVolume
     /// <summary>The top layer, once the volume is <see cref="Entered"/>.</summary>
     public IVolume Served => _layers.Top;
 
+    /// <inheritdoc cref="LayerStack.Limits"/>
+    public LimitedVolume? Limits => _layers.Limits;
+
     /// <summary>Counts what clients do with it.</summary>
     public VolumeLoad Load { get; }
 

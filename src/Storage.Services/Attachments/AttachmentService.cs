@@ -5,72 +5,49 @@ using Storage.Volumes;
 
 namespace Storage.Services;
 
-/// <summary>Attaches volumes to nodes, and detaches them.</summary>
+/// <summary>Attaches volumes to nodes, and detaches them. The old name of a moved volume leads to its new place, as it
+/// does for guests.</summary>
 /// <param name="context">What it takes from the process.</param>
 public sealed class AttachmentService(ServiceContext context)
 {
     /// <summary>Attaches a volume to a node. The caller needs to write to its namespace.</summary>
     /// <exception cref="VolumeException">There is no such volume, or it is attached or open elsewhere.</exception>
-    public async Task<AttachmentList> AttachAsync(
+    public Task<AttachmentList> AttachAsync(
         AttachVolumeRequest request,
         Caller caller,
         CancellationToken cancellation
-    )
-    {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
-        string node = VolumeAttachment.ParseName(request.Node);
-        return List(
-            await context.Store.Attacher.AttachAsync(name, node, request.ReadOnly, request.LiveMigration, cancellation)
+    ) =>
+        InPlaceAsync(
+            request.Volume,
+            Access.All,
+            caller,
+            name => AttachAsync(name, request, cancellation),
+            cancellation
         );
-    }
 
     /// <summary>Detaches a volume from one node or from all. The caller needs to write to its namespace.</summary>
     /// <exception cref="VolumeException">There is no such volume, or the node has it open and the request does not
     /// use force.</exception>
-    public async Task<DetachVolumeReply> DetachAsync(
+    public Task<DetachVolumeReply> DetachAsync(
         DetachVolumeRequest request,
         Caller caller,
         CancellationToken cancellation
-    )
-    {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
-        string? node = request.Node.Length == 0 ? null : VolumeAttachment.ParseName(request.Node);
-        if (request is { Force: true, Unfence: true })
-        {
-            throw new ServiceException(ErrorCode.Invalid, "--force fences a node and --unfence undoes that: give one");
-        }
-
-        VolumeAttacher attacher = context.Store.Attacher;
-        DetachOutcome outcome = request.Force
-            ? await attacher.DetachByForceAsync(name, node, cancellation)
-            : await attacher.DetachAsync(name, node, cancellation);
-        AttachmentList left = List(
-            request.Unfence ? await attacher.UnfenceAsync(name, node, cancellation) : outcome.Volume
+    ) =>
+        InPlaceAsync(
+            request.Volume,
+            Access.All,
+            caller,
+            name => DetachAsync(name, request, cancellation),
+            cancellation
         );
-        return new DetachVolumeReply
-        {
-            Volume = left.Volume,
-            Attachments = { left.Attachments },
-            Fenced = { left.Fenced },
-            Detached = { outcome.Detached },
-            CacheDropped = outcome.DroppedCache,
-        };
-    }
 
     /// <summary>Lists a volume's attachments. The caller needs to read its namespace.</summary>
     /// <exception cref="VolumeException">There is no such volume.</exception>
-    public async Task<AttachmentList> ListAsync(
+    public Task<AttachmentList> ListAsync(
         ListAttachmentsRequest request,
         Caller caller,
         CancellationToken cancellation
-    )
-    {
-        VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.Read, cancellation);
-        VolumeStore.RefuseSnapshot(name);
-        VolumeInfo info = await context.Store.GetAsync(name, cancellation);
-        VolumeStore.RefuseMoved(info);
-        return List(info);
-    }
+    ) => InPlaceAsync(request.Volume, Access.Read, caller, name => ListAsync(name, cancellation), cancellation);
 
     /// <summary>Describes a volume's attachments. A snapshot has none, and neither has a moved volume's old name.
     /// </summary>
@@ -99,4 +76,85 @@ public sealed class AttachmentService(ServiceContext context)
             Since = Times.Text(attachment.SinceUnixMilliseconds),
             Open = info.Openers.All.Any(opener => opener.Snapshot == 0 && opener.Initiators.Any(attachment.Matches)),
         };
+
+    // A driver takes "no such volume" for "detached". So that is never the answer for a volume that has only moved,
+    // also if it moves during the call.
+    private async Task<T> InPlaceAsync<T>(
+        string volume,
+        Access access,
+        Caller caller,
+        Func<VolumeName, Task<T>> call,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName name = await FindAsync();
+        while (true)
+        {
+            try
+            {
+                return await call(name);
+            }
+            catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
+            {
+                VolumeName tried = name;
+                name = await FindAsync();
+                if (name == tried)
+                {
+                    throw;
+                }
+            }
+        }
+
+        Task<VolumeName> FindAsync() =>
+            ReadableVolumes.RequireFollowingMovesAsync(context, caller, volume, access, cancellation);
+    }
+
+    private async Task<AttachmentList> AttachAsync(
+        VolumeName name,
+        AttachVolumeRequest request,
+        CancellationToken cancellation
+    )
+    {
+        string node = VolumeAttachment.ParseName(request.Node);
+        return List(
+            await context.Store.Attacher.AttachAsync(name, node, request.ReadOnly, request.LiveMigration, cancellation)
+        );
+    }
+
+    private async Task<DetachVolumeReply> DetachAsync(
+        VolumeName name,
+        DetachVolumeRequest request,
+        CancellationToken cancellation
+    )
+    {
+        string? node = request.Node.Length == 0 ? null : VolumeAttachment.ParseName(request.Node);
+        if (request is { Force: true, Unfence: true })
+        {
+            throw new ServiceException(ErrorCode.Invalid, "--force fences a node and --unfence undoes that: give one");
+        }
+
+        VolumeAttacher attacher = context.Store.Attacher;
+        DetachOutcome outcome = request.Force
+            ? await attacher.DetachByForceAsync(name, node, cancellation)
+            : await attacher.DetachAsync(name, node, cancellation);
+        AttachmentList left = List(
+            request.Unfence ? await attacher.UnfenceAsync(name, node, cancellation) : outcome.Volume
+        );
+        return new DetachVolumeReply
+        {
+            Volume = left.Volume,
+            Attachments = { left.Attachments },
+            Fenced = { left.Fenced },
+            Detached = { outcome.Detached },
+            CacheDropped = outcome.DroppedCache,
+        };
+    }
+
+    private async Task<AttachmentList> ListAsync(VolumeName name, CancellationToken cancellation)
+    {
+        VolumeStore.RefuseSnapshot(name);
+        VolumeInfo info = await context.Store.GetAsync(name, cancellation);
+        VolumeStore.RefuseMoved(info);
+        return List(info);
+    }
 }

@@ -134,29 +134,12 @@ public sealed class VolumeKeyService(ServiceContext context)
         return (slots.PrepareAddition(known, request.NewPassphrase.ToByteArray, request.Replace), null);
     }
 
-    // The old name of a moved volume leads to its new place, which may belong to another tenant.
-    private async Task<VolumeName> RequireAsync(
+    private Task<VolumeName> RequireAsync(
         string volume,
         Access access,
         Caller caller,
         CancellationToken cancellation
-    )
-    {
-        VolumeName name = await context.Rights.RequireAsync(caller, volume, access, cancellation);
-        while (await context.Store.GetAsync(name with { Snapshot = null }, cancellation) is { MovedTo: not null } old)
-        {
-            ReadableVolumes readable = await ReadableVolumes.OfAsync(context, caller, cancellation);
-            VolumeName moved = await readable.FindMovedAsync(context.Store, old, cancellation)
-                ?? throw new ServiceException(
-                    ErrorCode.NotPermitted,
-                    $"volume {old.Name} was moved to a place that {caller.Principal.Name} may not read"
-                );
-            name = moved with { Snapshot = name.Snapshot };
-            await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, access, cancellation);
-        }
-
-        return name;
-    }
+    ) => ReadableVolumes.RequireFollowingMovesAsync(context, caller, volume, access, cancellation);
 
     // The volume may have moved while the request waited for its turn.
     private async ValueTask<KeySlots> ReadAsync(VolumeName name, Caller caller, CancellationToken cancellation)

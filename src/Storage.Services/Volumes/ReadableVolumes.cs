@@ -37,6 +37,34 @@ internal sealed class ReadableVolumes(Capabilities rights, ClusterMap map)
         return await OfAsync(context, caller, cancellation);
     }
 
+    /// <summary>Requires a right to a volume, and returns its present name. The old name of a moved volume leads to its
+    /// new place, which may belong to another tenant: the caller needs the right in both.</summary>
+    /// <exception cref="ServiceException">The caller lacks the right.</exception>
+    /// <exception cref="VolumeException">There is no such volume, or its move is not finished.</exception>
+    public static async Task<VolumeName> RequireFollowingMovesAsync(
+        ServiceContext context,
+        Caller caller,
+        string volume,
+        Access access,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName name = await context.Rights.RequireAsync(caller, volume, access, cancellation);
+        while (await context.Store.GetAsync(name with { Snapshot = null }, cancellation) is { MovedTo: not null } old)
+        {
+            ReadableVolumes readable = await OfAsync(context, caller, cancellation);
+            VolumeName moved = await readable.FindMovedAsync(context.Store, old, cancellation)
+                ?? throw new ServiceException(
+                    ErrorCode.NotPermitted,
+                    $"volume {old.Name} was moved to a place that {caller.Principal.Name} may not read"
+                );
+            name = moved with { Snapshot = name.Snapshot };
+            await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, access, cancellation);
+        }
+
+        return name;
+    }
+
     /// <summary>Reads a request's pool, which is the default one if the text is empty.</summary>
     /// <exception cref="ServiceException">The text is no name.</exception>
     public static string PoolOf(string text) => PartOf("pool", text) ?? VolumeName.DefaultPool;

@@ -277,16 +277,12 @@ public sealed class VolumeAttacher(VolumeStore store)
             return null;
         }
 
-        // The mark of unflushed writes keeps a guest from going on without them. That guest cannot return now.
-        ulong marked = steps.Info.UnflushedBy;
-        bool dropsCache =
-            marked != 0
-            && (
-                ending.Length == before.Active.Count
-                || users.Any(opener =>
-                    opener.Session == marked && opener.ClientCount > 0 && !ServesOthers(opener, ending)
-                )
-            );
+        // The mark of unflushed writes keeps a guest from going on without them. It goes only if that guest is the one
+        // that cannot return now: it may be older than the attachment.
+        bool dropsCache = users.Any(opener =>
+            opener.Session == steps.Info.UnflushedBy
+            && (ending.Length == before.Active.Count || (opener.ClientCount > 0 && !ServesOthers(opener, ending)))
+        );
         return await steps.TryEvictAndStoreAsync(InState(before, ending, AttachmentState.Fenced), users, dropsCache)
             ? new DetachOutcome(steps.Info, names, dropsCache)
             : null;

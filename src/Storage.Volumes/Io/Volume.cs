@@ -359,8 +359,9 @@ public sealed partial class Volume : IVolume
     /// <summary>The lock of the command that changes the volume's key slots; null outside of one.</summary>
     internal KeySlotLock? KeyLock { get; set; }
 
-    // Only a gateway knows for which node it writes. Commands write under locks of their own.
-    private bool IsShutOut => Info.Attachments.Any && Maintenance is null && KeyLock is null;
+    // Only a gateway knows for which node it writes. Commands write under locks of their own. A mirror's copy
+    // keeps the fenced names of its time as a primary, and only its mirror can open it.
+    private bool IsShutOut => Info.Attachments.Any && Maintenance is null && KeyLock is null && !Info.Mirror.IsCopy;
 
     private ulong Owner => Lock?.Owner ?? Maintenance?.Owner ?? KeyLock?.Owner ?? 0;
 

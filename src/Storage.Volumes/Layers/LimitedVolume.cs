@@ -103,6 +103,16 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         Pump();
     }
 
+    /// <summary>Waits until the writes that are held back now have begun, so that a flush covers them. It counts
+    /// against no limit.</summary>
+    public async ValueTask WhenWritesHaveBegunAsync()
+    {
+        if (_writes.Waiting.Count > 0)
+        {
+            await WaitAsync(_writes, Turn.NoRequest);
+        }
+    }
+
     /// <summary>The header was read again: what waits may go sooner.</summary>
     public void LookAgain() => Pump();
 
@@ -221,9 +231,13 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         while ((wait = NextAt(now, out Lane lane)) == TimeSpan.Zero)
         {
             Turn turn = lane.Waiting.Dequeue();
-            lane.Take(turn.Bytes);
-            hasServed = true;
-            load.NoteHeldBack(now - turn.Since);
+            if (turn.Bytes != Turn.NoRequest)
+            {
+                lane.Take(turn.Bytes);
+                hasServed = true;
+                load.NoteHeldBack(now - turn.Since);
+            }
+
             turn.Come(true);
         }
 
@@ -377,6 +391,9 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
     /// <summary>A request that waits. Pooled; continues inline, so that writes go on in their order.</summary>
     private sealed class Turn(Stack<Turn> free) : IValueTaskSource<bool>
     {
+        /// <summary>The <see cref="Bytes"/> of a turn that only waits for those before it.</summary>
+        public const long NoRequest = -1;
+
         private ManualResetValueTaskSourceCore<bool> _core;
 
         public ulong Ticket { get; set; }
