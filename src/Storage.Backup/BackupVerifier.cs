@@ -27,7 +27,12 @@ public sealed class BackupVerifier(Repository repository)
         ChunkName?[] pages;
         try
         {
-            pages = (await repository.ReadAsync(name, cancellation)).PageNames();
+            if (await repository.Bucket.TryReadAsync(name.Key, cancellation) is not { } bytes)
+            {
+                return $"backup {name} was removed meanwhile";
+            }
+
+            pages = VolumeBackup.Open(repository.Vault, name, bytes, repository.ChunkSize).PageNames();
         }
         catch (MalformedDataException e)
         {

@@ -32,6 +32,10 @@ public sealed class S3Bucket : IBucket, IDisposable
         _prefix = prefix;
     }
 
+    /// <summary>What errors call the bucket for readers who may not know where it is. They then show neither its name
+    /// nor the store's address or words, which may quote the access key. Null lets errors tell all.</summary>
+    public string? Alias { get; init; }
+
     /// <summary>Opens a bucket as a user names it; nothing is sent yet.</summary>
     /// <param name="place"><c>BUCKET</c> or <c>BUCKET/PREFIX</c>; <c>s3://</c> may stand before it.</param>
     /// <param name="endpoint">URL of the store; null for the one that <see cref="AwsProfile"/> finds.</param>
@@ -251,7 +255,11 @@ public sealed class S3Bucket : IBucket, IDisposable
                 // A key that we misread would make its chunk look missing, or its backup's chunks look unused.
                 yield return found.Key.StartsWith(whole, StringComparison.Ordinal)
                     ? found.Key[_prefix.Length..]
-                    : throw new BackupException($"bucket {_bucket}: the store lists '{found.Key}' below '{whole}'");
+                    : throw new BackupException(
+                        Alias is null
+                            ? $"bucket {_bucket}: the store lists '{found.Key}' below '{whole}'"
+                            : $"{Alias}: the store lists other objects than it was asked for"
+                    );
             }
         }
 
@@ -272,5 +280,18 @@ public sealed class S3Bucket : IBucket, IDisposable
     public void Dispose() => _connections.Dispose();
 
     private BackupException Failed(string name, StoreException error) =>
-        new($"bucket {_bucket}, {_prefix}{name}: {error.Message}", error);
+        new(
+            Alias is null
+                ? $"bucket {_bucket}, {_prefix}{name}: {error.Message}"
+                : $"{Alias}, {name}: {Outline(error)}; 'storage volume backup ls' may tell an operator more",
+            error
+        );
+
+    private static string Outline(StoreException error) =>
+        error switch
+        {
+            { Status: > 0 } => $"the store answers {error.Status} {error.Code}",
+            { IsTransient: true } => "the store does not answer",
+            _ => "the store cannot be used, or the object was replaced meanwhile",
+        };
 }

@@ -53,6 +53,9 @@ public sealed class ServiceContext
         init;
     }
 
+    /// <summary>Limits the work on backups that no job counts.</summary>
+    internal BackupLimits BackupLimits { get; } = new();
+
     /// <summary>Decides what callers may do.</summary>
     public CallerRights Rights => field ??= new(Store);
 }

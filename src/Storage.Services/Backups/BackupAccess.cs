@@ -22,9 +22,16 @@ internal sealed class BackupAccess
 
     public BackupRights Rights { get; }
 
-    /// <summary>Takes notices that may name the store's address or other tenants' volumes: only operators get them.
-    /// </summary>
-    public Action<string>? OperatorNotice => Rights.IsOperator ? Caller.Warn : null;
+    /// <summary>Whether errors and warnings may name the store's address or other tenants' volumes.</summary>
+    public bool TellsAll => _target is null || (Rights.IsOperator && !IsForJob);
+
+    /// <summary>Takes the notices that need <see cref="TellsAll"/>; null without it.</summary>
+    public Action<string>? OperatorNotice => TellsAll ? Caller.Warn : null;
+
+    /// <summary>Held while this process frees space in the target; null for a command's own bucket.</summary>
+    public SemaphoreSlim? Collecting { get; private init; }
+
+    private bool IsForJob { get; init; }
 
     /// <summary>Lets a command use a bucket that it names itself.</summary>
     /// <exception cref="ServiceException">The caller is not this process itself.</exception>
@@ -52,7 +59,7 @@ internal sealed class BackupAccess
             await new TargetTable(context.Client).FindAsync(target, cancellation) is { } entry
             && TargetRecord.Decode(entry.Name, entry.Value) is var found
             && rights.MayKnow(found)
-            ? new BackupAccess(caller, rights, found, null)
+            ? new BackupAccess(caller, rights, found, null) { Collecting = context.BackupLimits.CollectingIn(target) }
             : throw new ServiceException(
                 ErrorCode.NotFound,
                 rights.IsOperator
@@ -116,6 +123,10 @@ internal sealed class BackupAccess
                 : $"there is no backup {text}; the oldest is {backups[0]}, the newest {backups[^1]}."
         );
 
+    /// <summary>The same access for a job's work. The volume's tenant reads the job's errors and warnings, also if an
+    /// operator has started it.</summary>
+    public BackupAccess ForJob() => new(Caller, Rights, _target, _direct) { Collecting = Collecting, IsForJob = true };
+
     /// <summary>Whether the caller has an access to the backups of a pool or namespace.</summary>
     public bool Allows(BackupPlace place, Access access) =>
         Rights.IsOperator || (Rights.Has(place, access) && _target!.IsOpenTo(place));
@@ -169,7 +180,7 @@ internal sealed class BackupAccess
     public Task<T> WithBucketAsync<T>(RetryPolicy policy, Func<S3Bucket, Task<T>> work) =>
         BackupFailures.OffLoopAsync(async () =>
         {
-            using S3Bucket bucket = _target?.Open(policy, OperatorNotice)
+            using S3Bucket bucket = _target?.Open(policy, OperatorNotice, hidesStore: !TellsAll)
                 ?? S3Bucket.Open(_direct!.Place, _direct.Endpoint, _direct.CredentialsFile, Caller.Warn);
             return await work(bucket);
         });

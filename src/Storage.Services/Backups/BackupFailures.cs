@@ -26,7 +26,22 @@ internal static class BackupFailures
         {
             BackupRunningException => ErrorCode.InUse,
             MissingChunkException => ErrorCode.Damaged,
-            BackupException { InnerException: StoreException { IsTransient: true } } => ErrorCode.Unavailable,
-            _ => ServiceException.CodeOf(failure),
+            _ => IsStoreAway(failure) ? ErrorCode.Unavailable : ServiceException.CodeOf(failure),
         };
+
+    /// <summary>Whether the store has failed in all attempts of a request, and may come back.</summary>
+    public static bool IsStoreAway(Exception failure) =>
+        failure is BackupException { InnerException: StoreException { IsTransient: true } };
+
+    /// <summary>Whether a backup is gone. A retention rule may remove one while it is read, and its chunks are then
+    /// missing although nothing is damaged.</summary>
+    public static async Task<bool> WasRemovedAsync(
+        Repository repository,
+        BackupName backup,
+        CancellationToken cancellation
+    ) => await repository.Bucket.TryReadAsync(backup.Key, cancellation) is null;
+
+    /// <summary>The failure of work on a backup that <see cref="WasRemovedAsync"/>.</summary>
+    public static ServiceException RemovedMeanwhile(BackupName backup) =>
+        new(ErrorCode.NotFound, $"backup {backup} was removed while it was read: choose another one");
 }

@@ -107,7 +107,9 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
         CancellationToken cancellation
     )
     {
-        BackupAccess access = await BackupAccess.FindAsync(context, request.Target, Bucket, run.Caller, cancellation);
+        BackupAccess access = (
+            await BackupAccess.FindAsync(context, request.Target, Bucket, run.Caller, cancellation)
+        ).ForJob();
         request = await WithNamesAsync(request, run.Caller, cancellation);
         if (run.IsResumed && state.Volume is not null)
         {

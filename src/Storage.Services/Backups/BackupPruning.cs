@@ -67,7 +67,14 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
     /// </summary>
     public async Task CollectAsync(bool evenIfNotDue)
     {
-        if (!(evenIfNotDue && access.Rights.IsOperator) && !await _expired.IsCollectionDueAsync(cancellation))
+        bool insists = evenIfNotDue && access.Rights.IsOperator;
+        if (!insists && !await _expired.IsCollectionDueAsync(cancellation))
+        {
+            return;
+        }
+
+        // A collection holds the names of all chunks in memory, and it becomes due for all of a target's users at once.
+        if (access.Collecting is { } gate && !await gate.WaitAsync(insists ? Timeout.Infinite : 0, cancellation))
         {
             return;
         }
@@ -82,10 +89,20 @@ internal sealed class BackupPruning(Repository repository, BackupAccess access, 
                 );
             }
         }
-        catch (Exception e) when (!access.Rights.IsOperator && e is BackupException or Wire.MalformedDataException)
+        catch (Exception e) when (!access.TellsAll && e is BackupException or Wire.MalformedDataException)
         {
-            // The cause may be another tenant's backup, which must neither be named nor fail this tenant's work.
-            access.Caller.Warn("no space was freed; 'storage volume backup prune' tells an operator why");
+            // The cause may be another tenant's backup, which must neither be named nor fail a tenant's work.
+            const string Text = "no space was freed; 'storage volume backup prune' tells an operator why";
+            if (access.Rights.IsOperator)
+            {
+                throw new ServiceException(BackupFailures.CodeOf(e), Text, e);
+            }
+
+            access.Caller.Warn(Text);
+        }
+        finally
+        {
+            access.Collecting?.Release();
         }
     }
 }

@@ -108,6 +108,7 @@ internal sealed class BackupRun(
             ResumedJobBegan = ResumedJobBegan,
             Series = Series,
         };
+        int? lastUnanswered = null;
         foreach ((int done, (VolumeName name, string? id)) in wanted.Index())
         {
             try
@@ -129,6 +130,17 @@ internal sealed class BackupRun(
             catch (Exception e)
                 when (wanted.Count > 1 && !cancellation.IsCancellationRequested && Failures.Describe(e) is { } text)
             {
+                // A store that is away takes minutes to fail, and would do so for each of thousands of volumes.
+                if (BackupFailures.IsStoreAway(e))
+                {
+                    if (lastUnanswered == done - 1)
+                    {
+                        throw;
+                    }
+
+                    lastUnanswered = done;
+                }
+
                 // The others are to have their backups all the same.
                 access.Caller.Warn($"{name}: {text}");
                 _failed.Add((name, e));

@@ -14,11 +14,15 @@ public sealed class BackupService
     private const int MostNames = 10_000;
 
     private readonly Func<string, Caller, CancellationToken, Task<BackupAccess>> _find;
+    private readonly BackupLimits _limits = new();
 
     /// <summary>For the targets that requests name.</summary>
     /// <param name="context">What it takes from the process.</param>
-    public BackupService(ServiceContext context) =>
+    public BackupService(ServiceContext context)
+    {
         _find = (target, caller, cancellation) => BackupAccess.FindAsync(context, target, caller, cancellation);
+        _limits = context.BackupLimits;
+    }
 
     /// <summary>For a bucket that a command names itself. This needs no cluster, which may be lost by now, and so it
     /// can be called on any thread.</summary>
@@ -82,7 +86,9 @@ public sealed class BackupService
     {
         BackupAccess access = await _find(request.Target, caller, cancellation);
         Require(access, request.Backups, Access.Read);
-        return await access.WithRepositoryAsync(RetryPolicy.Patient, VerifyAsync, cancellation);
+        return await _limits.RunLongCallAsync(caller, () =>
+            access.WithRepositoryAsync(RetryPolicy.Patient, VerifyAsync, cancellation)
+        );
 
         async Task<VerifyBackupsReply> VerifyAsync(Repository repository)
         {
@@ -102,7 +108,14 @@ public sealed class BackupService
                     share => caller.Progress((done + share) / backups.Count),
                     cancellation
                 );
-                reply.Checks.Add(BackupMessages.Check(backup, problem));
+                if (problem is null || !await BackupFailures.WasRemovedAsync(repository, backup, cancellation))
+                {
+                    reply.Checks.Add(BackupMessages.Check(backup, problem));
+                }
+                else if (request.Backups.Count > 0)
+                {
+                    throw BackupFailures.RemovedMeanwhile(backup);
+                }
             }
 
             reply.ComparedBytes = verifier.Bytes;
@@ -172,7 +185,9 @@ public sealed class BackupService
         BackupAccess access = await _find(request.Target, caller, cancellation);
         access.RequireWritable();
         Retention rules = BackupMessages.RulesOf(request.Keep);
-        return await access.WithRepositoryAsync(RetryPolicy.Brief, PruneAsync, cancellation);
+        return await _limits.RunLongCallAsync(caller, () =>
+            access.WithRepositoryAsync(RetryPolicy.Brief, PruneAsync, cancellation)
+        );
 
         async Task<RemoveBackupsReply> PruneAsync(Repository repository)
         {

@@ -55,20 +55,36 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
     public Task<VolumeInfo> RunAsync(RestoreBackupRequest request, FillState state, JobRun run)
     {
         VolumeName name = Require(request);
-        return access.WithRepositoryAsync(
-            RetryPolicy.Patient,
-            async repository =>
-            {
-                BackupName from = await BackupAccess.FindBackupAsync(repository, state.Backup, cancellation);
-                VolumeBackup content = await repository.ReadAsync(from, cancellation);
-                var source = new BackupSource(repository, from, content, access.Caller.Progress);
+        return access
+            .ForJob()
+            .WithRepositoryAsync(
+                RetryPolicy.Patient,
+                async repository =>
+                {
+                    BackupName from = await BackupAccess.FindBackupAsync(repository, state.Backup, cancellation);
+                    VolumeBackup content = await repository.ReadAsync(from, cancellation);
+                    var source = new BackupSource(repository, from, content, access.Caller.Progress);
 
-                // A job trusts only its own note of progress: a command of release 1.3 may have written to the volume
-                // since another job left one.
-                return await _loop.RunAsync(() => FillAsync(name, source, state, run, state.Volume is not null));
-            },
-            cancellation
-        );
+                    try
+                    {
+                        // A job trusts only its own note of progress: a command of release 1.3 may have written to the
+                        // volume since another job left one.
+                        return await _loop.RunAsync(() =>
+                            FillAsync(name, source, state, run, state.Volume is not null)
+                        );
+                    }
+                    catch (MissingChunkException)
+                    {
+                        if (await BackupFailures.WasRemovedAsync(repository, from, cancellation))
+                        {
+                            throw BackupFailures.RemovedMeanwhile(from);
+                        }
+
+                        throw;
+                    }
+                },
+                cancellation
+            );
     }
 
     /// <summary>Imports the image that <see cref="CheckAsync(ImportVolumeRequest)"/> has found. It always goes on where
@@ -76,17 +92,19 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
     public Task<VolumeInfo> RunAsync(ImportVolumeRequest request, FillState state, JobRun run)
     {
         VolumeName name = Require(request);
-        return access.WithBucketAsync(RetryPolicy.Patient, async bucket =>
-        {
-            (ObjectSource source, bool isLuks) = await OpenImageAsync(bucket, request);
-            VolumeInfo made = await _loop.RunAsync(() => FillAsync(name, source, state, run, resumes: true));
-            if (isLuks)
+        return access
+            .ForJob()
+            .WithBucketAsync(RetryPolicy.Patient, async bucket =>
             {
-                access.Caller.Warn(RawImage.AdviceForLuks(name));
-            }
+                (ObjectSource source, bool isLuks) = await OpenImageAsync(bucket, request);
+                VolumeInfo made = await _loop.RunAsync(() => FillAsync(name, source, state, run, resumes: true));
+                if (isLuks)
+                {
+                    access.Caller.Warn(RawImage.AdviceForLuks(name));
+                }
 
-            return made;
-        });
+                return made;
+            });
     }
 
     /// <summary>Removes the unfinished volume of a job that was cancelled. After a failure the volume stays, so that

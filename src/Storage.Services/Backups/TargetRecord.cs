@@ -158,11 +158,15 @@ internal sealed record TargetRecord(
     /// <summary>Opens its bucket; nothing is sent yet.</summary>
     /// <param name="policy">Time limits and attempts.</param>
     /// <param name="notice">Hears why requests are being repeated; or null.</param>
-    public S3Bucket Open(RetryPolicy policy, Action<string>? notice)
+    /// <param name="hidesStore">Errors name the target, and neither its store nor its bucket.</param>
+    public S3Bucket Open(RetryPolicy policy, Action<string>? notice, bool hidesStore = false)
     {
         (string bucket, string prefix) = S3Bucket.SplitPlace(Url);
         var address = new BucketAddress(Endpoint.Length == 0 ? null : new Uri(Endpoint), bucket, Region);
-        return new S3Bucket(address, prefix, Keys, policy, notice);
+        return new S3Bucket(address, prefix, Keys, policy, notice)
+        {
+            Alias = hidesStore ? $"backup target {Name}" : null,
+        };
     }
 
     /// <summary>What callers may see of it.</summary>
