@@ -48,6 +48,19 @@ public sealed partial class PackageTests(ClusterFixture cluster)
 
             await InAsync(work, tool, "volume", "snapshot", "rm", "disk@first");
             await InAsync(work, tool, "volume", "rm", "disk");
+            await File.WriteAllTextAsync(Path.Combine(work, "secret.key"), "a passphrase");
+            await InAsync(
+                work,
+                tool,
+                "volume",
+                "create",
+                "secret",
+                "--size",
+                "1MiB",
+                "--encrypt",
+                "--key-file",
+                "secret.key"
+            );
             Assert.Equal("greeting\n", await InAsync(work, "dotnet", "run", "--project", "manual"));
         }
         finally
