@@ -36,7 +36,7 @@ public sealed class NamespaceRightsTests
         Assert.False(May(new NamespaceTagCreateRequest { PoolId = Pool, Namespace = "third" }));
         string key = VolumeTenants.TagKey(Pool, "acme");
         var unset = new ConfigSetRequest { Section = "volumes", Key = key["volumes/".Length..] };
-        Assert.Equal(RefusalReason.InvalidRequest, _core.Admin("ConfigSet", unset).Refusal.Reason);
+        Assert.Throws<RefusedException>(() => _core.Admin("ConfigSet", unset));
         Snapshot(_own);
         Do(new VolumeReleaseRequest { PoolId = Pool, Volume = _own });
         Do(new PoolRemoveRequest { Name = "vms", Confirmed = true });
