@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Security.Cryptography;
 using System.Text.Json;
 
@@ -158,7 +157,8 @@ public sealed class BackupSession : IAsyncDisposable
         }
 
         SessionMark mark = Open(repository, key, first);
-        bool? lives = mark.Machine == repository.Sessions.Machine ? LivesHere(session, mark) : null;
+        bool? Lives() => mark.Machine == repository.Sessions.Machine ? LivesHere(session, mark) : null;
+        bool? lives = Lives();
         if (lives is true)
         {
             return false;
@@ -171,7 +171,7 @@ public sealed class BackupSession : IAsyncDisposable
                     + $"{mark.Volume} by {mark.Host}"
             );
             long began = repository.Time.GetTimestamp();
-            while (repository.Time.GetElapsedTime(began) < repository.Sessions.Patience)
+            while (repository.Time.GetElapsedTime(began) < repository.Sessions.Patience && Lives() is not false)
             {
                 await Task.Delay(repository.Sessions.Renewal / 4, repository.Time, cancellation);
                 byte[]? now = await repository.Bucket.TryReadAsync(key, cancellation);
@@ -240,21 +240,8 @@ public sealed class BackupSession : IAsyncDisposable
 
     // Null if only signs of life tell: a gateway goes on running after a session whose sign it could not remove.
     private static bool? LivesHere(uint session, SessionMark mark) =>
-        mark.OutlivesSession is not true ? IsRunning(mark.Process)
+        mark.OutlivesSession is not true ? SessionOptions.IsRunning(mark.Process)
         : mark.Process == Environment.ProcessId ? s_ofThisProcess.ContainsKey(session)
-        : IsRunning(mark.Process) ? null
+        : SessionOptions.IsRunning(mark.Process) ? null
         : false;
-
-    private static bool IsRunning(int process)
-    {
-        try
-        {
-            using var found = Process.GetProcessById(process);
-            return !found.HasExited;
-        }
-        catch (ArgumentException)
-        {
-            return false;
-        }
-    }
 }

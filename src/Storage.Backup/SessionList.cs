@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Globalization;
 
 namespace Storage.Backup;
@@ -15,6 +16,30 @@ public sealed record SessionOptions(TimeSpan Renewal, TimeSpan Patience, string 
 
     /// <summary>The process may run long after its sessions have ended.</summary>
     public bool IsDaemon { get; init; }
+
+    /// <summary>Whether a process of this machine runs. One that was killed keeps its number until its parent has
+    /// asked for its exit code, which may take long.</summary>
+    internal static bool IsRunning(int process)
+    {
+        try
+        {
+            string status = File.ReadAllText(string.Create(CultureInfo.InvariantCulture, $"/proc/{process}/stat"));
+            return status[status.LastIndexOf(')') + 2] is not ('Z' or 'X');
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // It has gone, or /proc hides the processes of other users.
+            try
+            {
+                using var found = Process.GetProcessById(process);
+                return true;
+            }
+            catch (ArgumentException)
+            {
+                return false;
+            }
+        }
+    }
 
     // This boot of the kernel, and the processes that are seen there: containers see their own.
     private static string FindMachine() =>
