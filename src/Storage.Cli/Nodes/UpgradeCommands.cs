@@ -3,6 +3,7 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Nodes;
+using Storage.Nodes.Administration;
 using Storage.Nodes.Results;
 using Storage.Rpc.Admin;
 
@@ -30,9 +31,9 @@ internal static class UpgradeCommands
         ).Does(
             async (run, cancellation) =>
             {
-                ChangeReply reply = await run.Admin.FinishUpgradeAsync(
-                    new FinishUpgradeRequest(),
-                    cancellationToken: cancellation
+                ChangeReply reply = await run.CallAsync(
+                    (services, _) => UpgradeFinishing.FinishAsync(run.Admin, services.Context.Client, cancellation),
+                    cancellation
                 );
                 run.Print(reply, $"{reply.Message} (epoch {reply.Epoch})");
             }
