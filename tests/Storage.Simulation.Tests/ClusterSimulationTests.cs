@@ -96,6 +96,13 @@ public sealed class ClusterSimulationTests
         Assert.True(exit == 0, output.ToString());
     }
 
+    // In these seeds a copy's submitter is cut off between the copy's header and its name.
+    [Theory]
+    [InlineData(5347)]
+    [InlineData(8599)]
+    public void ACopyThatNeverBeganLeavesNoHeader(ulong seed) =>
+        Assert.Null(new SimulationRun(seed, Scenario.Load("jobs")).Execute().Failure);
+
     [Theory]
     [InlineData(0)]
     [InlineData(1)]

@@ -121,6 +121,15 @@ public sealed class VolumeCopier(VolumeStore store)
         }
     }
 
+    /// <summary>Removes the header of a copy whose creation was cut off before the copy had its name.</summary>
+    public async ValueTask RemoveNamelessAsync(VolumeName target, CancellationToken cancellation)
+    {
+        if (store.Client.Map?.FindPool(target.Pool) is { } pool)
+        {
+            await store.Creation.RemoveAbandonedAsync(pool.Id, target, cancellation);
+        }
+    }
+
     // What an interrupted call has left goes. The lock refuses that while the other command is alive.
     private async ValueTask ClearTargetAsync(VolumeInfo source, VolumeName target, CancellationToken cancellation)
     {

@@ -154,6 +154,7 @@ public sealed class CopyJob(ServiceContext context) : JobKind<CopyVolumeRequest,
     {
         if (state.Copy is null)
         {
+            await run.Store.Copier.RemoveNamelessAsync(VolumeName.Parse(request.Target), cancellation);
             return;
         }
 
