@@ -228,33 +228,4 @@ internal sealed class RemoteUpload(
             return new ValueTask<int>(bytes.Length);
         }
     }
-
-    // Writes from a buffer of its own, so that a store that takes nothing does not keep the memory of requests.
-    private sealed class StreamSink(Stream stream, MemoryBudget memory) : IByteSink
-    {
-        private readonly byte[] _piece = new byte[64 << 10];
-        private Task _write = Task.CompletedTask;
-
-        public async ValueTask ReadyAsync(CancellationToken cancellation) => await _write;
-
-        public async ValueTask<int> TakeAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellation)
-        {
-            int taken = 0;
-            while (taken < bytes.Length)
-            {
-                int count = Math.Min(_piece.Length, bytes.Length - taken);
-                bytes.Slice(taken, count).CopyTo(_piece);
-                taken += count;
-                _write = stream.WriteAsync(_piece.AsMemory(0, count), cancellation).AsTask();
-                if (!await memory.WaitAsync(_write))
-                {
-                    break;
-                }
-
-                await _write;
-            }
-
-            return taken;
-        }
-    }
 }
