@@ -125,7 +125,7 @@ internal static class ObjectCommands
                 );
                 if (run.Json)
                 {
-                    PlainArrays.Print(all.Names);
+                    Console.Out.WriteLine(MessageJson.Write(all.Names));
                 }
             }
         );

@@ -17,17 +17,7 @@ internal static class MessageJson
     public static string Write(IMessage message) => Write(writer => WriteMessage(writer, message));
 
     /// <summary>An array of messages.</summary>
-    public static string Write(IEnumerable<IMessage> messages) =>
-        Write(writer =>
-        {
-            writer.WriteStartArray();
-            foreach (IMessage message in messages)
-            {
-                WriteMessage(writer, message);
-            }
-
-            writer.WriteEndArray();
-        });
+    public static string Write(IEnumerable<IMessage> messages) => WriteArray(messages, WriteMessage);
 
     /// <summary>A map of texts, as an object.</summary>
     public static string Write(IEnumerable<KeyValuePair<string, string>> map) =>
@@ -58,16 +48,11 @@ internal static class MessageJson
 
     /// <summary>An array of strings.</summary>
     public static string Write(IEnumerable<string> strings) =>
-        Write(writer =>
-        {
-            writer.WriteStartArray();
-            foreach (string text in strings)
-            {
-                writer.WriteStringValue(text);
-            }
+        WriteArray(strings, (writer, text) => writer.WriteStringValue(text));
 
-            writer.WriteEndArray();
-        });
+    /// <summary>An array of numbers.</summary>
+    public static string Write(IEnumerable<int> numbers) =>
+        WriteArray(numbers, (writer, number) => writer.WriteNumberValue(number));
 
     /// <summary>Indented JSON made by a function.</summary>
     public static string Write(Action<Utf8JsonWriter> write)
@@ -104,6 +89,18 @@ internal static class MessageJson
         string prefix = Prefix(type.Name);
         return (name.StartsWith(prefix, StringComparison.Ordinal) ? name[prefix.Length..] : name).ToLowerInvariant();
     }
+
+    private static string WriteArray<T>(IEnumerable<T> values, Action<Utf8JsonWriter, T> write) =>
+        Write(writer =>
+        {
+            writer.WriteStartArray();
+            foreach (T value in values)
+            {
+                write(writer, value);
+            }
+
+            writer.WriteEndArray();
+        });
 
     private static void WriteMessage(Utf8JsonWriter writer, IMessage message)
     {

@@ -30,7 +30,7 @@ internal static class VolumeKeyCommands
                 ListKeySlotsReply reply = await ListAsync(run, run.Get(name), cancellation);
                 if (run.Json)
                 {
-                    PlainArrays.Print(reply.Slots);
+                    Console.Out.WriteLine(MessageJson.Write(reply.Slots));
                 }
                 else
                 {

@@ -16,7 +16,7 @@ public static class GatewayEndpoints
         S3Credentials? keys = S3Credentials.TryRead(cluster.Folder);
         string tls =
             NodeFile.TryRead(cluster.Folder) is not null || RehearsalHost.Of(cluster.Folder).Length > 0 ? "s" : "";
-        string admin = cluster.HasIdentity ? "https" : "http";
+        string admin = DashboardAccess.SchemeOf(cluster);
         var endpoints = new ClusterEndpoints
         {
             Nbd = AddressOf("nbd") is { } nbd ? $"nbd{tls}://{nbd}" : null,
@@ -55,7 +55,7 @@ public static class GatewayEndpoints
             address = WebPort.ApiOf(AddressRules.Parse(gateway.Address)).ToString();
         }
 
-        return address is null ? null : $"{(cluster.HasIdentity ? "https" : "http")}://{address}";
+        return address is null ? null : $"{DashboardAccess.SchemeOf(cluster)}://{address}";
     }
 
     /// <summary>The path of the API's Unix socket; null if there is none in the usual place.</summary>
