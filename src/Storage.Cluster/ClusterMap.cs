@@ -150,10 +150,10 @@ public sealed class ClusterMap
     /// <returns>True if up.</returns>
     public bool IsUp(OsdId id) => FindOsd(id) is { IsUp: true };
 
-    /// <summary>Whether a PG may serve with these members: <c>min_size</c> of them, and one at each site that is
-    /// required.</summary>
+    /// <summary>Whether a PG may serve with these members: <see cref="PoolInfo.MinSizeToRead"/> of them, and one at
+    /// each site that is required.</summary>
     public bool AreEnough(PoolInfo pool, OsdId[] members) =>
-        members.Length >= pool.MinSize && Stretch?.FindLacking(members) is null;
+        members.Length >= pool.MinSizeToRead && Stretch?.FindLacking(members) is null;
 
     /// <summary>Finds a pool by id.</summary>
     /// <param name="id">The id.</param>

@@ -66,6 +66,9 @@ public static class FormatLevel
     /// volume leave its namespace unnoticed.</summary>
     public const byte NamespaceTags = Gateways;
 
+    /// <summary>Pools may be erasure-coded; older OSDs would take shards for copies.</summary>
+    public const byte ErasureCodes = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

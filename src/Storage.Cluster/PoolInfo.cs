@@ -9,7 +9,7 @@ public enum PoolKind : byte
     /// <summary>Whole copies.</summary>
     Replicated = 1,
 
-    /// <summary>Reed–Solomon; reserved.</summary>
+    /// <summary>Data and parity shards of a Reed–Solomon code (<see cref="PoolInfo.Layout"/>).</summary>
     Erasure = 3,
 }
 
@@ -42,8 +42,10 @@ public enum PoolCompression : byte
 /// <summary>A pool. Immutable; changes make a copy with <c>with</c>.</summary>
 public sealed record PoolInfo
 {
-    // 3 lacks autoscaling, 4 compression, 5 its ratio and level, 6 purged snapshots, 7 the volumes' barriers.
-    private const byte FormatVersion = 8;
+    // 3 lacks autoscaling, 4 compression, 5 its ratio and level, 6 purged snapshots, 7 the volumes' barriers,
+    // 8 the layout.
+    private const byte FormatVersion = 9;
+    private const byte WithoutLayout = 8;
     private const byte WithoutVolumeBarriers = 7;
     private const byte Needs = 7; // its readers do right when they skip what came since
 
@@ -70,12 +72,20 @@ public sealed record PoolInfo
     public required string Name { get; init; }
 
     /// <summary>Kind of redundancy.</summary>
-    public PoolKind Kind { get; init; } = PoolKind.Replicated;
+    public PoolKind Kind => Layout is null ? PoolKind.Replicated : PoolKind.Erasure;
 
-    /// <summary>Copies wanted.</summary>
+    /// <summary>How objects are cut into shards; null where members keep whole copies. It never changes, and
+    /// <see cref="Size"/> is its number of shards.</summary>
+    public StripeLayout? Layout { get; init; }
+
+    /// <summary>Members below which the PGs do not even serve reads: k of an erasure code, else
+    /// <see cref="MinSize"/>.</summary>
+    public int MinSizeToRead => Layout?.DataShards ?? MinSize;
+
+    /// <summary>Members that each PG should have: copies, or shards.</summary>
     public int Size { get; init; } = 3;
 
-    /// <summary>Copies below which the PGs wait instead of serving.</summary>
+    /// <summary>Members below which writes wait.</summary>
     public int MinSize { get; init; } = 2;
 
     /// <summary>Number of placement groups, 1 and up (pg_num). Only ever grows; PGs split then.</summary>
@@ -195,7 +205,10 @@ public sealed record PoolInfo
         int start = MapCodec.BeginRecord(writer, form, version, Needs);
         writer.WriteInt64(Id);
         writer.WriteString(Name);
-        writer.WriteByte((byte)Kind);
+
+        // Clients of older releases refuse a whole map that has another kind. They pass over the layout, and need not
+        // know it: members are placed as copies are, and the primary does all the coding.
+        writer.WriteByte((byte)PoolKind.Replicated);
         writer.WriteInt32(Size);
         writer.WriteInt32(MinSize);
         writer.WriteInt32(PgCount);
@@ -225,6 +238,8 @@ public sealed record PoolInfo
         if (version > WithoutVolumeBarriers)
         {
             VolumeBarriers.Encode(writer);
+            writer.WriteByte((byte)(Layout?.DataShards ?? 0));
+            writer.WriteInt32(Layout?.UnitBytes ?? 0);
         }
 
         MapCodec.EndRecord(writer, start);
@@ -233,13 +248,24 @@ public sealed record PoolInfo
     internal static PoolInfo Decode(ref WireReader reader, byte form) =>
         MapCodec.ReadRecord(ref reader, form, FormatVersion, "pool", ReadFields);
 
+    private static StripeLayout? ReadLayout(ref WireReader reader, PoolInfo pool)
+    {
+        (int dataShards, int unit) = (reader.ReadByte(), reader.ReadInt32());
+        StripeLayout? layout = dataShards == 0 ? null : new StripeLayout(dataShards, pool.Size - dataShards, unit);
+        return layout is null || (layout.IsValid && pool.MinSize >= dataShards)
+            ? layout
+            : throw new MalformedDataException(
+                $"pool {pool.Id} has the code {layout}, units of {unit} bytes, min_size {pool.MinSize}"
+            );
+    }
+
     private static PoolInfo ReadFields(ref WireReader reader, byte version)
     {
+        (long id, string name, var kind) = (reader.ReadInt64(), reader.ReadString(), (PoolKind)reader.ReadByte());
         var pool = new PoolInfo
         {
-            Id = reader.ReadInt64(),
-            Name = reader.ReadString(),
-            Kind = (PoolKind)reader.ReadByte(),
+            Id = id,
+            Name = name,
             Size = reader.ReadInt32(),
             MinSize = reader.ReadInt32(),
             PgCount = reader.ReadInt32(),
@@ -310,10 +336,15 @@ public sealed record PoolInfo
             pool = pool with { VolumeBarriers = VolumeBarriers.Decode(ref reader) };
         }
 
-        if (pool.Kind != PoolKind.Replicated)
+        if (version > WithoutLayout)
+        {
+            pool = pool with { Layout = ReadLayout(ref reader, pool) };
+        }
+
+        if (kind != PoolKind.Replicated)
         {
             throw new MalformedDataException(
-                $"pool {pool.Id} is of kind {(byte)pool.Kind}, which this program does not know"
+                $"pool {pool.Id} is of kind {(byte)kind}, which this program does not know"
             );
         }
 

@@ -86,17 +86,12 @@ public sealed class ClusterMapTests
             StringComparison.Ordinal
         );
         increment = new ClusterMapIncrement { Epoch = new Epoch(2) };
-        increment.Pools.Add(
-            new PoolInfo
-            {
-                Id = 1,
-                Name = "coded",
-                Kind = PoolKind.Erasure,
-            }
-        );
+        increment.Pools.Add(new PoolInfo { Id = 1, Name = "coded" });
+        byte[] packed = increment.ToArray();
+        packed[packed.AsSpan().IndexOf("coded"u8) + "coded".Length] = 3;
         Assert.Contains(
             "kind 3",
-            Assert.Throws<MalformedDataException>(() => ClusterMapIncrement.Decode(increment.ToArray())).Message,
+            Assert.Throws<MalformedDataException>(() => ClusterMapIncrement.Decode(packed)).Message,
             StringComparison.Ordinal
         );
     }

@@ -464,8 +464,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
             }
 
             if (
-                !cluster.MembersDiffer
-                && first.Store!.Inner.TryHash(first.Locate(collection, head), head, out ulong left)
+                first.Store!.Inner.TryHash(first.Locate(collection, head), head, out ulong left)
                 && osd.Store!.Inner.TryHash(osd.Locate(collection, head), head, out ulong right)
                 && left != right
             )

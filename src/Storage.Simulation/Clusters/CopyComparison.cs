@@ -118,11 +118,6 @@ internal static class CopyComparison
             throw new SimulationFailedException($"{osd.Name}, pg {collection}, {id}: {read.Status}");
         }
 
-        if (cluster.MembersDiffer)
-        {
-            ScaledBackend.Restore(osd.Id, read.Data);
-        }
-
         return read.Data;
     }
 

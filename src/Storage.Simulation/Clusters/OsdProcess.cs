@@ -60,7 +60,6 @@ internal sealed class OsdProcess
             DeepScrubInterval = TimeSpan.FromSeconds(12),
             ScrubChunkObjects = 3,
             ScrubTimeout = TimeSpan.FromSeconds(20),
-            Backend = node.Cluster.MembersDiffer ? static copy => new ScaledBackend(copy.Self, copy.Reads) : null,
         };
         var daemon = new OsdDaemon(loop, transport, node.Store!, options, node.Cluster.NextRandom(), logger);
         var process = new OsdProcess(node, daemon);

@@ -42,7 +42,6 @@ internal sealed class SimulatedCluster
         _random.NextBytes(fsid);
         Fsid = new Guid(fsid);
         Upgrade = new RollingUpgrade(Fsid, scenario.UpgradeShare);
-        MembersDiffer = new Random(~Fsid.GetHashCode()).NextDouble() < scenario.OtherBytesShare;
         MonitorInfo[] founders =
         [
             .. Enumerable
@@ -81,9 +80,6 @@ internal sealed class SimulatedCluster
 
     /// <summary>Which builds daemons have.</summary>
     public RollingUpgrade Upgrade { get; }
-
-    /// <summary>Whether each member of a PG stores other bytes than the next (<see cref="ScaledBackend"/>).</summary>
-    public bool MembersDiffer { get; }
 
     /// <summary>What network and disks hand data over in.</summary>
     public BufferPool Buffers { get; } = new(idleBudget: 0);

@@ -29,7 +29,8 @@ public sealed class OsdCluster
         int seed = 1,
         Func<OsdOptions, OsdOptions>? configure = null,
         Func<ITransport, ITransport>? wrap = null,
-        byte level = FormatLevel.Newest
+        byte level = FormatLevel.Newest,
+        StripeLayout? layout = null
     )
     {
         _random = new Random(seed);
@@ -52,8 +53,9 @@ public sealed class OsdCluster
                 {
                     Id = Pool,
                     Name = "pool",
-                    Size = size,
-                    MinSize = minSize,
+                    Layout = layout,
+                    Size = layout?.Shards ?? size,
+                    MinSize = layout is null ? minSize : Math.Min(layout.DataShards + 1, layout.Shards - 1),
                     PgCount = pgCount,
                     Created = increment.Epoch,
                 }
