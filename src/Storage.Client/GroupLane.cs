@@ -25,6 +25,9 @@ internal sealed class GroupLane
     /// <summary>Session with the primary; null if there is none.</summary>
     public OsdSession? Session { get; set; }
 
+    /// <summary>Who holds the PG's shards; null in a pool of copies.</summary>
+    public ShardHint? Shards { get; private set; }
+
     /// <summary>Operations in the lane.</summary>
     public int Operations { get; set; }
 
@@ -45,6 +48,7 @@ internal sealed class GroupLane
         Group = group;
         _mapping = null;
         Session = null;
+        Shards = null;
         Operations = 0;
         Unsent = 0;
         WaitFor = Epoch.None;
@@ -59,7 +63,7 @@ internal sealed class GroupLane
 
     /// <summary>Looks the PG up in the next map, and adds to <see cref="Fate"/> what that means for operations that
     /// were sent by the map before.</summary>
-    public void Follow(ClusterMap map)
+    public void Follow(ClusterMap map, ShardHints hints)
     {
         if (map.FindPool(Group.Pool) is not { } pool)
         {
@@ -92,6 +96,7 @@ internal sealed class GroupLane
         _primaryAddress = primary?.Address ?? default;
         PgCount = pool.PgCount;
         Primary = mapping.Primary;
+        Shards = pool.Layout is { } layout ? hints.For(Group, layout, mapping.Acting) : null;
         Fate = same ? Fate : LaneFate.NewInterval;
     }
 }

@@ -22,7 +22,7 @@ public sealed partial class ObjectClient
             if (operation.SentOn is null)
             {
                 unsent++;
-                if (operation is { Lane: { } lane, IsNear: false })
+                if (operation is { Lane: { } lane, IsDirect: false })
                 {
                     (waiting ??= []).Add(lane);
                 }
@@ -31,7 +31,7 @@ public sealed partial class ObjectClient
             {
                 Invariant.Holds(operation.Lane is not null, "an operation was sent that belongs to no PG");
                 Invariant.Holds(
-                    operation.IsNear || waiting is null || !waiting.Contains(operation.Lane),
+                    operation.IsDirect || waiting is null || !waiting.Contains(operation.Lane),
                     "an operation was sent before an earlier one of its PG"
                 );
             }

@@ -89,7 +89,7 @@ public sealed partial class ObjectClient
                 lane.BeginUpdate(skips);
             }
 
-            lane.Follow(map);
+            lane.Follow(map, _hints);
         }
     }
 

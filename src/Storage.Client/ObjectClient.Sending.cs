@@ -83,6 +83,11 @@ public sealed partial class ObjectClient
             reply.Steps,
             data
         );
+        if (operation.Lane!.Shards is { } hint)
+        {
+            LearnFromAnswer(operation, hint, in reply);
+        }
+
         Remove(operation);
         if (reply.Result == ResultCode.Blocklisted && operation.Context.LockOwner == 0)
         {
@@ -110,16 +115,15 @@ public sealed partial class ObjectClient
         if (_unsent > 0)
         {
             ArmWatchdog();
-            SendWaiting(); // reads from a near copy go to the primary
+            SendWaiting(); // direct reads go to the primary
         }
     }
 
     private void OnWrongPrimary(PendingOperation operation, Epoch osdEpoch)
     {
-        if (operation.IsNear)
+        if (operation.IsDirect)
         {
-            MarkUnsent(operation);
-            SendWaiting();
+            OnDirectReadRefused(operation);
             return;
         }
 
@@ -194,7 +198,7 @@ public sealed partial class ObjectClient
         {
             lane = _freeLanes.TryPop(out GroupLane? pooled) ? pooled : new GroupLane();
             lane.Reset(group);
-            lane.Follow(_map);
+            lane.Follow(_map, _hints);
             lane.Session = SessionFor(lane.Primary);
             _lanes.Add(group, lane);
         }
@@ -301,7 +305,7 @@ public sealed partial class ObjectClient
         OperationContext context = operation.Context;
         OperationFlags flags =
             (steps.IsWrite ? OperationFlags.Write : OperationFlags.None)
-            | (operation.IsNear ? OperationFlags.Near : OperationFlags.None)
+            | DirectFlagsOf(operation)
             | (context.EvenIfFull ? OperationFlags.FullTry : OperationFlags.None)
             | (context.Snapshots is not null ? OperationFlags.Snapshots : OperationFlags.None)
             | (context.LockOwner != 0 ? OperationFlags.LockOwner : OperationFlags.None)
@@ -323,13 +327,14 @@ public sealed partial class ObjectClient
             SnapshotBarrier = context.Snapshots?.Barrier ?? 0,
             Snapshots = context.Snapshots is null ? default : context.Snapshots.Packed,
             LockOwner = context.LockOwner,
+            Committed = operation.Lane!.Shards?.Committed ?? PgVersion.Zero,
             Name = operation.NameBuffer.AsSpan(0, operation.NameLength),
             StepCount = steps.Count,
             Steps = steps.EncodedSteps,
         }.Encode(_body);
         operation.SentOn = session;
         operation.SentEpoch = _map.Epoch;
-        operation.Lane!.Unsent--;
+        operation.Lane.Unsent--;
         _unsent--;
         session.Send(_body.WrittenSpan, steps.Data);
     }

@@ -230,6 +230,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         _disposed = true;
         _monitor.Close();
         _watchdog?.Cancel();
+        _shardTimer?.Cancel();
         foreach (OsdSession session in _sessions.Values)
         {
             session.Retire();

@@ -14,6 +14,9 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
     private bool _congested;
     private bool _retired;
 
+    /// <summary>Whether reads of erasure-coded pools may go to this OSD as the holder of a shard.</summary>
+    public DirectReadBackoff Backoff { get; } = new();
+
     public OsdId Osd => osd.Id;
 
     /// <summary>Whether it is time to send: connected or dialling, and the queue is not full.</summary>
@@ -58,6 +61,10 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
             connection.Close();
             Lost();
         }
+        else if (ReferenceEquals(connection, _connection))
+        {
+            EndSilence();
+        }
     }
 
     public void OnMessage(IConnection connection, in Message message)
@@ -68,6 +75,7 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
         }
 
         _pause = TimeSpan.Zero;
+        EndSilence();
         switch (message.Type)
         {
             case MessageType.OperationReply:
@@ -75,6 +83,9 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
                 break;
             case MessageType.OperationTrace:
                 client.OnTrace(this, OperationTrace.Decode(message.Body));
+                break;
+            case MessageType.ShardHolders:
+                client.OnShardHolders(this, ShardHolders.Decode(message.Body));
                 break;
             case MessageType.MapUpdate:
                 client.OnMapUpdate(MapUpdate.Decode(message.Body));
@@ -99,6 +110,14 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
         {
             _connection = null;
             Lost();
+        }
+    }
+
+    private void EndSilence()
+    {
+        if (Backoff.IsSilent)
+        {
+            Backoff.OnHeard(client.Loop.Now);
         }
     }
 

@@ -18,10 +18,13 @@ internal sealed class PendingOperation(ObjectClient client)
     /// <summary>The latest sending; answers to earlier ones do not count.</summary>
     public ushort Attempt { get; set; }
 
-    /// <summary>A write that was sent, or a read that was sent to a near copy and not yet to the primary.</summary>
+    /// <summary>A write that was sent, or a read that was sent to another member and not yet to the primary.</summary>
     public bool IsCounted { get; set; }
 
-    public bool IsNear => IsCounted && !Operation!.IsWrite;
+    public bool IsDirect => IsCounted && !Operation!.IsWrite;
+
+    /// <summary>For a direct read in an erasure-coded pool; by the loop's clock.</summary>
+    public TimeSpan SentToShardAt { get; set; }
 
     public long Pool { get; set; }
 

@@ -97,6 +97,10 @@ public enum MessageType : ushort
     /// <summary>OSD → client, before the answer to an operation that has asked for it.</summary>
     OperationTrace = 0x203,
 
+    /// <summary>OSD → client, before the answer to an operation that has asked for it:
+    /// <see cref="Messaging.ShardHolders"/>.</summary>
+    ShardHolders = 0x204,
+
     /// <summary>OSD ↔ OSD: first number of those that Storage.Osd defines, up to 0x3FF.</summary>
     OsdPeerFirst = 0x300,
 

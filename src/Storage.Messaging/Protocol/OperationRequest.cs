@@ -15,7 +15,8 @@ public readonly record struct OperationId(ulong Client, ulong Sequence)
 /// <summary>
 /// Client → primary OSD. Body: version u8, client u64, sequence u64, attempt u16, map epoch u32, pool i64, hash u32,
 /// flags u16, read snapshot u64, snapshot barrier u64, snapshot count u16 and that many u64 (newest first), lock owner
-/// u64 if the flags say so, name (length u16, UTF-8), step count u16, steps. Data segment: the steps' data.
+/// u64 and committed version (epoch u32, number u64) if the flags say so, name (length u16, UTF-8), step count u16,
+/// steps. Data segment: the steps' data.
 /// </summary>
 public readonly ref struct OperationRequest
 {
@@ -27,7 +28,9 @@ public readonly ref struct OperationRequest
         | OperationFlags.Snapshots
         | OperationFlags.LockOwner
         | OperationFlags.Trace
-        | OperationFlags.Near;
+        | OperationFlags.Direct
+        | OperationFlags.WantsShardHolders
+        | OperationFlags.Committed;
 
     /// <summary>The most steps in one operation.</summary>
     public const int MostSteps = 16_384;
@@ -73,6 +76,10 @@ public readonly ref struct OperationRequest
     /// client's. It is refused once that number is on the blocklist.</summary>
     public ulong LockOwner { get; init; }
 
+    /// <summary>For reads with <see cref="OperationFlags.Committed"/>: the client knows that all members have the PG's
+    /// writes up to this one. It counts for this read only, so a client that lies deceives nobody else.</summary>
+    public PgVersion Committed { get; init; }
+
     /// <summary>The object's name in UTF-8.</summary>
     public ReadOnlySpan<byte> Name { get; init; }
 
@@ -101,6 +108,12 @@ public readonly ref struct OperationRequest
         if ((Flags & OperationFlags.LockOwner) != 0)
         {
             writer.WriteUInt64(LockOwner);
+        }
+
+        if ((Flags & OperationFlags.Committed) != 0)
+        {
+            writer.WriteUInt32(Committed.Epoch.Value);
+            writer.WriteUInt64(Committed.Number);
         }
 
         writer.WriteUInt16((ushort)Name.Length);
@@ -145,6 +158,10 @@ public readonly ref struct OperationRequest
 
         ReadOnlySpan<byte> snapshotIds = reader.ReadRaw(snapshots * 8);
         ulong lockOwner = (flags & OperationFlags.LockOwner) != 0 ? reader.ReadUInt64() : 0;
+        PgVersion committed =
+            (flags & OperationFlags.Committed) != 0
+                ? new PgVersion(new Epoch(reader.ReadUInt32()), reader.ReadUInt64())
+                : PgVersion.Zero;
         int nameLength = reader.ReadUInt16();
         if (nameLength > ObjectId.LongestName)
         {
@@ -187,6 +204,7 @@ public readonly ref struct OperationRequest
             SnapshotBarrier = barrier,
             Snapshots = snapshotIds,
             LockOwner = lockOwner,
+            Committed = committed,
             Name = name,
             StepCount = steps,
             Steps = packed,
@@ -220,7 +238,14 @@ public enum OperationFlags : ushort
     Trace = 16,
 
     /// <summary>A read that any member may answer; one that cannot says that it is not the primary.</summary>
-    Near = 32,
+    Direct = 32,
+
+    /// <summary>The primary of an erasure-coded PG is to send <see cref="ShardHolders"/> before the answer.</summary>
+    WantsShardHolders = 64,
+
+    /// <summary>A direct read in an erasure-coded pool that names a write which the client knows to be
+    /// committed.</summary>
+    Committed = 128,
 }
 
 /// <summary>

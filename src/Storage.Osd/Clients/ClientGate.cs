@@ -228,7 +228,7 @@ internal sealed partial class ClientGate(
         {
             group.Operations.Execute(operation);
         }
-        else if ((operation.Flags & OperationFlags.Near) == 0 || groups.Find(id)?.TryReadNear(operation) != true)
+        else if ((operation.Flags & OperationFlags.Direct) == 0 || groups.Find(id)?.TryReadNear(operation) != true)
         {
             SendElsewhere(operation);
         }
@@ -236,6 +236,7 @@ internal sealed partial class ClientGate(
 
     private void SendElsewhere(ClientOperation operation)
     {
+        state.Counters.RefusedDirectReads += (operation.Flags & OperationFlags.Direct) != 0 ? 1 : 0;
         maps.Send(operation.Connection, operation.MapEpoch);
         Complete(operation, ResultCode.WrongPrimary, PgVersion.Zero, 0, default, default);
     }

@@ -12,6 +12,12 @@ internal sealed class OsdCounters
     public long WriteBytes;
     public long Reads;
     public long Writes;
+
+    /// <summary>Those of <see cref="Reads"/> that this OSD has carried out as a member that is not the primary.</summary>
+    public long DirectReads;
+
+    /// <summary>Direct reads that this OSD has sent back, so that the client asks the primary.</summary>
+    public long RefusedDirectReads;
     public long RecoveryBytes;
     public long RecoveryObjects;
     public long ReadErrors;
@@ -27,6 +33,8 @@ internal sealed class OsdCounters
         All.Add("read_bytes", () => ReadBytes);
         All.Add("write_bytes", () => WriteBytes);
         All.Add("reads", () => Reads);
+        All.Add("direct_reads", () => DirectReads);
+        All.Add("refused_direct_reads", () => RefusedDirectReads);
         All.Add("writes", () => Writes);
         All.Add("recovery_bytes", () => RecoveryBytes);
         All.Add("read_errors", () => ReadErrors);

@@ -1,0 +1,186 @@
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Reactor;
+
+namespace Storage.Client;
+
+// A direct read is first offered to a member that is not the primary: in an erasure-coded pool to the shard that holds
+// the bytes, in a stretched cluster to the copy at the client's own site. Whatever goes wrong, it then goes to the
+// primary. It keeps its place among the client's writes to the same object.
+public sealed partial class ObjectClient
+{
+    private const int Slots = 1024;
+
+    // By the end of the object's hash: writes under way, and reads that have not gone to their primary.
+    private readonly (int Writes, int DirectReads)[] _underWay = new (int, int)[Slots];
+    private readonly ShardHints _hints = new();
+    private readonly DirectReadTimeout _shardTimeout = new();
+
+    // One timer serves all reads at shards.
+    private ILoopTimer? _shardTimer;
+
+    internal void OnShardHolders(OsdSession session, ShardHolders holders)
+    {
+        if (_operations.TryGetValue(holders.Sequence, out PendingOperation? read) && read.SentOn == session)
+        {
+            read.Lane!.Shards?.Learn(holders.Osds, Loop.Now);
+        }
+    }
+
+    private OsdSession ChooseSession(PendingOperation operation, OsdSession primary)
+    {
+        ref (int Writes, int DirectReads) slot = ref _underWay[operation.Hash % Slots];
+        if (operation.Operation!.IsWrite)
+        {
+            slot.Writes += operation.IsCounted ? 0 : 1;
+            operation.IsCounted = true;
+            if (slot.DirectReads > 0)
+            {
+                RecallReadsBefore(operation, primary);
+            }
+        }
+        else if (operation.Attempt > 0)
+        {
+            Uncount(operation);
+        }
+        else if (slot.Writes == 0 && FindMember(operation) is { CanSend: true } member && member != primary)
+        {
+            slot.DirectReads++;
+            operation.IsCounted = true;
+            if (operation.Lane!.Shards is not null && _shardTimer is null)
+            {
+                ArmShardTimer(_shardTimeout.Value);
+            }
+
+            return member;
+        }
+
+        return primary;
+    }
+
+    private OsdSession? FindMember(PendingOperation read) =>
+        read.Operation!.ReadLength == 0 || read.Context.ReadSnapshot is not (null or ObjectId.NoSnapshot) ? null
+        : read.Lane!.Shards is { } hint ? FindShard(read, hint)
+        : FindCopyAtOwnSite(read);
+
+    private OsdSession? FindShard(PendingOperation read, ShardHint hint)
+    {
+        if (
+            !SingleShardReads.TryFindShard(hint.Layout, read.Operation!.EncodedSteps, out int shard)
+            || SessionFor(hint.HolderOf(shard)) is not { } holder
+        )
+        {
+            return null;
+        }
+
+        read.SentToShardAt = Loop.Now;
+        return holder.Backoff.Allows(read.SentToShardAt) ? holder : null;
+    }
+
+    private OsdSession? FindCopyAtOwnSite(PendingOperation read) =>
+        _map!.Stretch is { } stretch && _options.Location is { } here && stretch.SiteOf(here) is { } site
+            ? SessionFor(stretch.FirstAt(site, _map.Locate(read.Lane!.Group).Acting))
+            : null;
+
+    private static OperationFlags DirectFlagsOf(PendingOperation operation) =>
+        (operation.IsDirect, operation.Lane!.Shards) switch
+        {
+            (true, null) => OperationFlags.Direct,
+            (true, _) => OperationFlags.Direct | OperationFlags.Committed,
+            (false, { IsWanted: true }) when operation.Operation!.ReadLength > 0 => OperationFlags.WantsShardHolders,
+            _ => OperationFlags.None,
+        };
+
+    private void LearnFromAnswer(PendingOperation operation, ShardHint hint, in OperationReply reply)
+    {
+        if (operation.IsDirect)
+        {
+            _shardTimeout.Add(Loop.Now - operation.SentToShardAt);
+            operation.SentOn!.Backoff.OnAnsweredInTime();
+        }
+        else if (operation.Operation!.IsWrite && reply.Result == ResultCode.Ok && reply.MapEpoch <= _map!.Epoch)
+        {
+            // By a newer map the PG may have been split, and the version would then be one of another PG's log.
+            hint.OnAcknowledged(reply.Version);
+        }
+    }
+
+    private void OnDirectReadRefused(PendingOperation read)
+    {
+        read.Lane!.Shards?.OnRefused(Loop.Now);
+        MarkUnsent(read);
+        if (read.Lane.Unsent == 1)
+        {
+            TrySend(read);
+        }
+        else
+        {
+            SendWaiting();
+        }
+    }
+
+    private void RecallReadsBefore(PendingOperation write, OsdSession primary)
+    {
+        for (PendingOperation read = _issued.First!; read != write; read = read.Next!)
+        {
+            if (read is { IsDirect: true, SentOn: not null } && read.Hash == write.Hash && read.Lane == write.Lane)
+            {
+                MarkUnsent(read);
+                Uncount(read);
+                Send(read, primary);
+            }
+        }
+    }
+
+    private void ArmShardTimer(TimeSpan delay) =>
+        _shardTimer = Loop.Schedule(delay, static client => ((ObjectClient)client!).RecallLateReads(), this);
+
+    // The primary can decode around a shard that is slow or silent.
+    private void RecallLateReads()
+    {
+        _shardTimer = null;
+        (TimeSpan now, TimeSpan timeout) = (Loop.Now, _shardTimeout.Value);
+        TimeSpan? next = null;
+        bool anyLate = false;
+        for (PendingOperation? read = _issued.First; read is { Admitted: true }; read = read.Next)
+        {
+            if (read is not { IsDirect: true, SentOn: { } holder, Lane.Shards: not null })
+            {
+                continue;
+            }
+
+            TimeSpan left = read.SentToShardAt + timeout - now;
+            if (left > TimeSpan.Zero)
+            {
+                next = next < left ? next : left;
+                continue;
+            }
+
+            holder.Backoff.OnTimeout(now);
+            MarkUnsent(read);
+            anyLate = true;
+        }
+
+        if (next is { } delay)
+        {
+            ArmShardTimer(delay);
+        }
+
+        if (anyLate)
+        {
+            _shardTimeout.Add(timeout); // or it could never grow where all reads take longer
+            ArmWatchdog();
+            SendWaiting();
+        }
+    }
+
+    private void Uncount(PendingOperation operation)
+    {
+        if (operation.IsCounted)
+        {
+            ref (int Writes, int DirectReads) slot = ref _underWay[operation.Hash % Slots];
+            (operation.IsDirect ? ref slot.DirectReads : ref slot.Writes)--;
+            operation.IsCounted = false;
+        }
+    }
+}
