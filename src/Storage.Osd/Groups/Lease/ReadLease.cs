@@ -24,6 +24,9 @@ internal sealed class ReadLease(
 {
     private TimeSpan _sentAt = GroupState.Never;
 
+    // The map that the last shares name. Members refuse the reads of clients that have a newer one.
+    private Epoch _sharedBy;
+
     /// <summary>Until when members may read by the shares that this OSD has given them, in this life or the one
     /// before.</summary>
     public TimeSpan SharedUntil { get; set; } = host.StartedAt + host.Options.LeaseLength;
@@ -37,6 +40,9 @@ internal sealed class ReadLease(
 
     /// <summary>Whether this primary may answer clients now.</summary>
     public bool IsHeld => state.Acting.Length == 1 || host.Now < Until;
+
+    // Whether members that are not the primary answer reads.
+    private bool IsShared => state.Map.Stretch is not null || state.Pool.Layout is not null;
 
     /// <summary>When the last lease may end that an older primary still holds: no primary serves before.</summary>
     public TimeSpan EndOfOlderLeases()
@@ -101,6 +107,10 @@ internal sealed class ReadLease(
         {
             Renew();
         }
+        else if (state.Phase == GroupPhase.Active && _sharedBy < state.Map.Epoch)
+        {
+            Share();
+        }
     }
 
     /// <summary>Asks the members again.</summary>
@@ -147,7 +157,7 @@ internal sealed class ReadLease(
             Promise();
             WireWriter body = state.Begin();
             body.WriteInt64(sent);
-            if (state.Map.Stretch is not null)
+            if (IsShared)
             {
                 body.WriteInt64(host.Now.Ticks);
             }
@@ -188,7 +198,7 @@ internal sealed class ReadLease(
 
     // Intervals in which a member that we cannot ask may still read.
     private PastInterval[] FindSharedLeases() =>
-        !state.Map.Configuration.ContainsKey(Stretch.StateKey)
+        state.Pool.Layout is null && !state.Map.Configuration.ContainsKey(Stretch.StateKey)
             ? []
             :
             [
@@ -204,21 +214,36 @@ internal sealed class ReadLease(
     // All members have promised after we had a member's time, so it may read for a lease's length from that time on.
     private void Share()
     {
-        if (state.Map.Stretch is not { } stretch || !state.CanServe || Until < _sentAt + SafeLength(host.Options))
+        if (!IsShared || !state.CanServe || Until < _sentAt + SafeLength(host.Options))
         {
             return;
         }
 
-        OsdId far = stretch.FirstAt(stretch.OtherThan(stretch.SiteOf(state.Self) ?? ""), state.Acting);
-        if (far.IsSome && state.Peers[far].Clock.BeforeRenewal is { } since)
+        _sharedBy = state.Map.Epoch;
+        if (state.Pool.Layout is not null)
         {
-            Keep(SharedUntil = host.Now + host.Options.LeaseLength);
+            foreach (OsdId osd in state.Acting.AsSpan(1))
+            {
+                ShareWith(osd);
+            }
+        }
+        else if (state.Map.Stretch is { } stretch)
+        {
+            ShareWith(stretch.FirstAt(stretch.OtherThan(stretch.SiteOf(state.Self) ?? ""), state.Acting));
+        }
+    }
+
+    private void ShareWith(OsdId member)
+    {
+        if (member.IsSome && state.Peers[member].Clock.BeforeRenewal is { } since)
+        {
+            Keep(SharedUntil = _sentAt + host.Options.LeaseLength); // the member's time is from before the request
             WireWriter body = state.Begin();
             body.WriteInt64(since);
             body.WriteUInt32(state.Map.Epoch.Value);
             body.WriteVersion(state.Info.LastUpdate);
             body.WriteVersion(committed());
-            host.Send(far, OsdMessageType.LeaseShare, body);
+            host.Send(member, OsdMessageType.LeaseShare, body);
         }
     }
 }
