@@ -13,7 +13,7 @@ internal sealed class OsdCounters
     public long Reads;
     public long Writes;
 
-    /// <summary>Those of <see cref="Reads"/> that this OSD has carried out as a member that is not the primary.</summary>
+    /// <summary>Those of <see cref="Reads"/> that this OSD has carried out without being the primary.</summary>
     public long DirectReads;
 
     /// <summary>Direct reads that this OSD has sent back, so that the client asks the primary.</summary>
