@@ -82,6 +82,9 @@ public sealed record PoolInfo
     /// <see cref="MinSize"/>.</summary>
     public int MinSizeToRead => Layout?.DataShards ?? MinSize;
 
+    /// <summary>As operators write it: the number of copies, or a code such as <c>4+2</c>.</summary>
+    public string Redundancy => Layout?.ToString() ?? Size.ToString(System.Globalization.CultureInfo.InvariantCulture);
+
     /// <summary>Members that each PG should have: copies, or shards.</summary>
     public int Size { get; init; } = 3;
 

@@ -1,3 +1,5 @@
+using System.Globalization;
+
 namespace Storage.Cluster;
 
 /// <summary>
@@ -56,6 +58,15 @@ public sealed record StripeLayout(int DataShards, int ParityShards, int UnitByte
 
     /// <summary>Data blocks of a stripe.</summary>
     public int StripeBlocks => UnitBlocks * DataShards;
+
+    /// <summary>Reads a code as operators write it, for example <c>4+2</c>.</summary>
+    /// <returns>Null for a text of another form. The numbers may be out of range (<see cref="IsValid"/>).</returns>
+    public static StripeLayout? Parse(string text) =>
+        text.Split('+') is [var data, var parity]
+        && ushort.TryParse(data, NumberStyles.None, CultureInfo.InvariantCulture, out ushort dataShards)
+        && ushort.TryParse(parity, NumberStyles.None, CultureInfo.InvariantCulture, out ushort parityShards)
+            ? new StripeLayout(dataShards, parityShards)
+            : null;
 
     /// <summary>How many blocks hold the first bytes of an object.</summary>
     /// <param name="bytes">From 0 to <see cref="LargestObjectBytes"/>.</param>

@@ -91,6 +91,17 @@ public sealed partial class CrushMap
     public CrushMap WithErasureRule(string name, string root, string failureDomainType, string? deviceClass = null) =>
         Changed(b => b.AddRule(name, CrushRuleType.Erasure, root, failureDomainType, deviceClass));
 
+    /// <summary>With a rule for shards whose order does not matter, at most so many in one failure domain. It tries
+    /// longer than a rule for copies, because a wide code may need every device that there is.</summary>
+    /// <exception cref="ArgumentException">What was wrong.</exception>
+    public CrushMap WithShardRule(
+        string name,
+        string root,
+        string failureDomainType,
+        int perDomain,
+        string? deviceClass = null
+    ) => Changed(b => b.AddShardRule(name, root, failureDomainType, perDomain, deviceClass));
+
     /// <summary>With a rule for so many copies below each of some buckets, in their order. It takes the place of a rule
     /// of that name.</summary>
     /// <exception cref="ArgumentException">What was wrong.</exception>

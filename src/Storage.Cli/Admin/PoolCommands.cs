@@ -4,6 +4,7 @@ using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
+using StripeLayout = Storage.Cluster.StripeLayout;
 
 namespace Storage.Cli.Admin;
 
@@ -13,7 +14,7 @@ internal static class PoolCommands
     public static Command Build() =>
         StorageCommand.Group(
             "pool",
-            "Pools: where objects live and how many copies there are.",
+            "Pools: where objects live, as copies or erasure-coded.",
             Create(),
             List(),
             Remove(),
@@ -26,10 +27,15 @@ internal static class PoolCommands
     private static Verb Create()
     {
         var name = new Argument<string>("POOL") { Description = "The new pool's name." };
-        var size = new Option<uint>("--size") { Description = "Copies of each object; default 3." };
+        var redundancy = new Option<string?>("--redundancy")
+        {
+            Description = "A number of copies, or an erasure code as data+parity shards, such as 4+2; default 3.",
+        };
+        var size = new Option<uint>("--size") { Description = "Copies of each object: the same as --redundancy N." };
         var minSize = new Option<uint>("--min-size")
         {
-            Description = "Copies that must be there to serve I/O; default one less.",
+            Description =
+                "Copies or shards that a write needs; default: half of the copies or more, or data shards + 1.",
         };
         var pgs = new Option<uint>("--pg-num")
         {
@@ -39,23 +45,29 @@ internal static class PoolCommands
         var rule = new Option<string?>("--rule") { Description = "A CRUSH rule, by name." };
         var domain = new Option<string?>("--failure-domain")
         {
-            Description = "No two copies share one of these: osd, host, rack, … Default: host, if there are enough.",
+            Description =
+                "The pool survives the loss of one of these: osd, host, rack, … Default: host, if there are enough.",
         };
         var deviceClass = new Option<string?>("--device-class") { Description = "Only OSDs of this class." };
-        var application = new Option<string?>("--application") { Description = "What it is for: block, object, …" };
+        var application = new Option<string?>("--application")
+        {
+            Description = "What it is for: block (volumes; the default with an erasure code), object (buckets), …",
+        };
         var lenient = new Option<bool>("--if-not-exists") { Description = "An existing pool of that name is success." };
         var sure = new Option<bool>("--yes-i-really-mean-it")
         {
-            Description = "Create it also if there are fewer places than copies.",
+            Description = "Create it also if there are fewer places than copies or shards.",
         };
         return new Verb(
             "create",
             "Creates a pool.",
             "storage pool create vms --size 3 --pg-num 64 --application block",
+            "storage pool create cold --redundancy 4+2",
             "storage pool create scratch --size 2 --min-size 1 --failure-domain osd"
         )
         {
             name,
+            redundancy,
             size,
             minSize,
             pgs,
@@ -78,20 +90,30 @@ internal static class PoolCommands
                     }
                 }
 
+                if (run.Has(redundancy) && run.Has(size))
+                {
+                    throw new OperatorException("--redundancy and --size say the same thing; give only one of them.");
+                }
+
+                (uint copies, StripeLayout? code) = run.Get(redundancy) is { } text
+                    ? ParseRedundancy(text)
+                    : (run.Get(size), null);
                 PoolCreateReply reply = await run
                     .Admin.PoolCreateAsync(
                         new PoolCreateRequest
                         {
                             Name = run.Get(name),
-                            Size = run.Get(size),
+                            Size = copies,
+                            DataChunks = (uint)(code?.DataShards ?? 0),
+                            CodingChunks = (uint)(code?.ParityShards ?? 0),
                             MinSize = run.Get(minSize),
                             PgNum = run.Get(pgs),
                             Rule = run.Get(rule) ?? "",
                             FailureDomain = run.Get(domain) ?? "",
                             DeviceClass = run.Get(deviceClass) ?? "",
-                            Application = run.Get(application) ?? "",
+                            Application = run.Get(application) ?? (code is null ? "" : "block"),
                             IfNotExists = run.Get(lenient),
-                            Type = PoolType.Replicated,
+                            Type = code is null ? PoolType.Replicated : PoolType.Erasure,
                             Confirmed = run.Get(sure),
                         },
                         cancellationToken: cancellation
@@ -103,9 +125,34 @@ internal static class PoolCommands
                         ? $"pool {run.Get(name)} created, id {reply.PoolId} (epoch {reply.Epoch})"
                         : $"pool {run.Get(name)} exists, id {reply.PoolId}"
                 );
+
+                // Scripts that are older than --redundancy expect one line.
+                if (run.Has(redundancy) && !run.Json)
+                {
+                    foreach (string sentence in reply.Summary.Concat(reply.Warnings.Select(one => "Warning: " + one)))
+                    {
+                        Console.Out.WriteLine(sentence);
+                    }
+
+                    if (reply.Created && code is not null && !run.Has(application))
+                    {
+                        Console.Out.WriteLine(
+                            $"The pool is for volumes. For buckets, run 'storage pool set {run.Get(name)} application "
+                                + "object'."
+                        );
+                    }
+                }
             }
         );
     }
+
+    private static (uint Copies, StripeLayout? Code) ParseRedundancy(string text) =>
+        StripeLayout.Parse(text) is { } code ? (0, code)
+        : uint.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out uint copies) && copies > 0
+            ? (copies, null)
+        : throw new OperatorException(
+            $"--redundancy {text}: give a number of copies, as in 3, or data and parity shards, as in 4+2."
+        );
 
     private static Verb List() =>
         new Verb("ls", "Pools with settings and usage.", "storage pool ls", "storage pool ls --json").Does(
@@ -135,7 +182,7 @@ internal static class PoolCommands
                         table.Row(
                             pool.Id,
                             pool.Name,
-                            pool.Size,
+                            SizeOf(pool),
                             pool.MinSize,
                             pool.PgNum,
                             pool.Rule,
@@ -159,6 +206,10 @@ internal static class PoolCommands
                 });
             }
         );
+
+    /// <summary>What the column SIZE shows: the number of copies, or the erasure code.</summary>
+    public static string SizeOf(PoolInfo pool) =>
+        pool.Type == PoolType.Erasure ? pool.Redundancy : pool.Size.ToString(CultureInfo.InvariantCulture);
 
     // Bytes that lie compressed to what they take, where there are any.
     private static string CompressionOf(PoolInfo pool) =>
@@ -268,8 +319,8 @@ internal static class PoolCommands
         {
             Description =
                 "size, min_size, pg_num, pg_autoscale_mode, target_size_ratio, compression, "
-                + "compression_required_ratio, compression_level, rule, quota_bytes, quota_objects, application "
-                + "or name.",
+                + "compression_required_ratio, compression_level, rule, failure_domain, quota_bytes, quota_objects, "
+                + "application or name.",
         };
         var value = new Argument<string>("VALUE") { Description = "The new value." };
         var sure = new Option<bool>("--yes-i-really-mean-it")

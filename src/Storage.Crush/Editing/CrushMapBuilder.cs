@@ -346,6 +346,31 @@ public sealed partial class CrushMapBuilder
         _data.Put(new CrushRule(id, CrushRuleType.Replicated, 1, 10, [.. steps]));
     }
 
+    internal void AddShardRule(string name, string root, string failureDomain, int perDomain, string? deviceClass)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(perDomain, 1);
+        int id = AddRule(name, CrushRuleType.Replicated, root, failureDomain, deviceClass);
+        CrushStep[] steps = _data.Rules[id]!.StepArray;
+        if (perDomain > 1)
+        {
+            // All failure domains are put in order, so that the next one makes up for one with too few devices.
+            steps =
+            [
+                steps[0],
+                new CrushStep(CrushStepKind.ChooseFirstN, 0, TypeId(failureDomain)),
+                new CrushStep(CrushStepKind.ChooseFirstN, perDomain),
+                new CrushStep(CrushStepKind.Emit),
+            ];
+        }
+
+        // The last of 20 shards on 20 devices misses the free one in 19 draws of 20. The usual 50 tries would leave
+        // one PG in 13 without it; these leave fewer than one in 10^11.
+        const int Tries = 500;
+        _data.Put(
+            new CrushRule(id, CrushRuleType.Replicated, 1, 20, [new(CrushStepKind.SetChooseTries, Tries), .. steps])
+        );
+    }
+
     /// <summary>Removes a rule. That no pool uses it is for the caller to know.</summary>
     public void RemoveRule(string name)
     {

@@ -2,6 +2,7 @@ using System.Globalization;
 using Storage.Cluster;
 using Storage.Crush;
 using Storage.Monitor.Core;
+using Storage.Monitor.Pools;
 using Storage.Monitor.Sites;
 using Storage.Rpc.Admin;
 using PoolInfo = Storage.Cluster.PoolInfo;
@@ -21,6 +22,7 @@ internal sealed partial class AdminChanges
     private static readonly string[] s_settings =
     [
         "size",
+        "redundancy",
         "min_size",
         "pg_num",
         "pgp_num",
@@ -30,31 +32,17 @@ internal sealed partial class AdminChanges
         "compression_required_ratio",
         "compression_level",
         "rule",
+        "failure_domain",
         "quota_bytes",
         "quota_objects",
         "application",
         "name",
     ];
 
-    // How many machines have OSDs of a class.
-    private static int HostsOf(MapDraft draft, string deviceClass)
-    {
-        var domains = new FailureDomains(draft.Crush);
-        return draft
-            .Osds.Where(osd => deviceClass.Length == 0 || draft.Crush.GetDeviceClass(osd.Id.Value) == deviceClass)
-            .SelectMany(osd => domains.LocationOf(osd.Id).Where(above => above.Type == "host").Take(1))
-            .Distinct()
-            .Count();
-    }
-
     private void CreatePool(PoolCreateRequest request, AdminReplyTo reply)
     {
         JudgeName(request.Name);
-        if (request.Type == PoolType.Erasure || request.DataChunks != 0 || request.CodingChunks != 0)
-        {
-            throw new RefusedException(RefusalReason.NotSupported, "erasure-coded pools are not supported yet");
-        }
-
+        StripeLayout? layout = ErasurePools.LayoutOf(request);
         if (request.Rule.Length > 0 && (request.FailureDomain.Length > 0 || request.DeviceClass.Length > 0))
         {
             throw new RefusedException(
@@ -65,10 +53,13 @@ internal sealed partial class AdminChanges
         }
 
         JudgeApplication(request.Application);
-        int size = request.Size == 0 ? 3 : (int)Math.Min(request.Size, int.MaxValue);
-        int minSize = request.MinSize == 0 ? size - (size / 2) : (int)Math.Min(request.MinSize, int.MaxValue);
-        int groups = request.PgNum == 0 ? DefaultGroups : (int)Math.Min(request.PgNum, int.MaxValue);
-        JudgeSizes(size, minSize, groups);
+        int size = layout?.Shards ?? (request.Size == 0 ? 3 : int.CreateSaturating(request.Size));
+        int minSize =
+            request.MinSize != 0 ? int.CreateSaturating(request.MinSize)
+            : layout is null ? size - (size / 2)
+            : ErasurePools.DefaultMinSize(layout);
+        int groups = request.PgNum == 0 ? DefaultGroups : int.CreateSaturating(request.PgNum);
+        JudgeSizes(size, minSize, groups, layout is null ? MostCopies : StripeLayout.MostShards);
         long id = 0;
         leader.Request(
             new MapChange(
@@ -82,57 +73,52 @@ internal sealed partial class AdminChanges
                             : change.Refuse(RefusalReason.AlreadyExists, $"pool '{request.Name}' exists");
                     }
 
+                    if (layout is not null && ErasurePools.FindObstacle(draft) is { } obstacle)
+                    {
+                        return change.Refuse(RefusalReason.NotAllowedNow, obstacle);
+                    }
+
                     if (TooManyGroups(draft, (long)groups * size) is { } many)
                     {
                         return change.Refuse(
                             RefusalReason.NotAllowedNow,
-                            $"{groups} pgs of {size} copies: {many}; take fewer, or add OSDs"
+                            $"{groups} pgs of {size} {(layout is null ? "copies" : "shards")}: {many}; take fewer, or "
+                                + "add OSDs"
                         );
-                    }
-
-                    string domain =
-                        request.FailureDomain.Length > 0 ? request.FailureDomain
-                        : HostsOf(draft, request.DeviceClass) >= size ? "host"
-                        : "osd";
-                    string rule =
-                        request.Rule.Length > 0 ? request.Rule : CrushPlan.RuleName(domain, request.DeviceClass);
-                    CrushMap crush = draft.Crush;
-                    if (crush.FindRule(rule) < 0)
-                    {
-                        if (request.Rule.Length > 0)
-                        {
-                            return change.Refuse(RefusalReason.NotFound, $"there is no CRUSH rule '{rule}'");
-                        }
-
-                        try
-                        {
-                            crush = crush.WithReplicatedRule(
-                                rule,
-                                CrushPlan.Root,
-                                domain,
-                                request.DeviceClass.Length > 0 ? request.DeviceClass : null
-                            );
-                        }
-                        catch (Exception e) when (e is ArgumentException or CrushFormatException)
-                        {
-                            return RefuseCrush(change, e);
-                        }
                     }
 
                     var pool = new PoolInfo
                     {
                         Id = draft.NextPoolId,
                         Name = request.Name,
+                        Layout = layout,
                         Size = size,
                         MinSize = minSize,
                         PgCount = groups,
                         // Who names a number wants that number.
                         Autoscale = request.PgNum == 0 ? PgAutoscale.On : PgAutoscale.Off,
-                        RuleId = crush.FindRule(rule),
                         Application = request.Application,
                         Created = draft.Epoch,
                     };
+                    (CrushMap crush, string rule) = (draft.Crush, request.Rule);
+                    try
+                    {
+                        if (rule.Length == 0)
+                        {
+                            (crush, rule) = PoolRules.Choose(draft, pool, request.FailureDomain, request.DeviceClass);
+                        }
+                    }
+                    catch (Exception e) when (e is ArgumentException or CrushFormatException)
+                    {
+                        return RefuseCrush(change, e);
+                    }
 
+                    if (crush.FindRule(rule) < 0)
+                    {
+                        return change.Refuse(RefusalReason.NotFound, $"there is no CRUSH rule '{rule}'");
+                    }
+
+                    pool = pool with { RuleId = crush.FindRule(rule) };
                     if (StretchLayout.Of(draft) is { } stretch)
                     {
                         try
@@ -160,12 +146,13 @@ internal sealed partial class AdminChanges
                     if (
                         !request.Confirmed
                         && PlacementRoom.Judge(draft, null, pool, crush) is { } shortage
-                        && (request.Size != 0 || shortage.StopsIo)
+                        && (request.Size != 0 || layout is not null || shortage.StopsIo)
                     )
                     {
                         return change.Refuse(
                             RefusalReason.NotAllowedNow,
-                            $"{shortage.Text}; take a smaller size, add OSDs (rule '{rule}' says which count), or "
+                            $"{shortage.Text}; take {(layout is null ? "a smaller size" : "fewer shards")}, "
+                                + $"add OSDs (rule '{rule}' says which count), or "
                                 + "confirm (--yes-i-really-mean-it)"
                         );
                     }
@@ -180,20 +167,28 @@ internal sealed partial class AdminChanges
                     draft.Log(
                         EventLevel.Info,
                         "admin",
-                        $"pool '{request.Name}' created: size {size}, min_size {minSize}, {groups} pgs, rule {rule}"
+                        $"pool '{request.Name}' created: {(layout is null ? "size" : "code")} {pool.Redundancy}, "
+                            + $"min_size {minSize}, {groups} pgs, rule {rule}"
                     );
                     return Verdict.Drafted;
                 },
                 outcome =>
-                    reply(
-                        outcome.Failure,
-                        new PoolCreateReply
-                        {
-                            Epoch = outcome.Epoch.Value,
-                            PoolId = id,
-                            Created = outcome.Changed,
-                        }
-                    )
+                {
+                    var created = new PoolCreateReply
+                    {
+                        Epoch = outcome.Epoch.Value,
+                        PoolId = id,
+                        Created = outcome.Changed,
+                    };
+                    if (leader.Map?.FindPool(id) is { } pool)
+                    {
+                        var description = new PoolDescription(leader.Map, pool);
+                        created.Summary.Add(description.Summarize());
+                        created.Warnings.Add(description.Warn());
+                    }
+
+                    reply(outcome.Failure, created);
+                }
             )
         );
     }
@@ -242,9 +237,23 @@ internal sealed partial class AdminChanges
                 }
 
                 PoolInfo next;
+                CrushMap crush = draft.Crush;
                 try
                 {
-                    next = With(draft, pool, request.Key, request.Value, out message);
+                    if (request.Key == "failure_domain")
+                    {
+                        string deviceClass = StretchLayout.RootOf(crush, pool).Class ?? "";
+                        (crush, string rule) = PoolRules.Choose(draft, pool, request.Value, deviceClass);
+                        (next, message) = (pool with { RuleId = crush.FindRule(rule) }, $"its rule is {rule}");
+                    }
+                    else
+                    {
+                        next = With(draft, pool, request.Key, request.Value, out message);
+                    }
+                }
+                catch (Exception e) when (e is ArgumentException or CrushFormatException)
+                {
+                    return RefuseCrush(change, e);
                 }
                 catch (RefusedException e)
                 {
@@ -269,13 +278,18 @@ internal sealed partial class AdminChanges
                     !request.Confirmed
                     && (
                         Danger(pool, next)
-                        ?? PlacementRoom.Judge(draft, pool, next, draft.Crush)?.Text
+                        ?? PlacementRoom.Judge(draft, pool, next, crush)?.Text
                         ?? (more > 0 ? TooManyGroups(draft, more) : null)
                     )
                         is { } danger
                 )
                 {
                     return change.Refuse(RefusalReason.NotAllowedNow, $"{danger}; confirm (--yes-i-really-mean-it)");
+                }
+
+                if (!ReferenceEquals(crush, draft.Crush))
+                {
+                    draft.SetCrush(crush);
                 }
 
                 draft.Set(next);
@@ -327,7 +341,7 @@ internal sealed partial class AdminChanges
         return after.MinSize == 1 && before.MinSize > 1 && after.Size > 1
             ? $"with min_size 1 pool '{before.Name}' acknowledges writes that are on one disk only, and they are "
                 + "lost if it fails before the others are back"
-            : null;
+            : ErasurePools.FindDanger(before, after);
     }
 
     private static PoolInfo With(MapDraft draft, PoolInfo pool, string key, string value, out string message)
@@ -335,11 +349,13 @@ internal sealed partial class AdminChanges
         message = "";
         switch (key)
         {
-            case "size":
+            case "size" or "redundancy" when pool.Layout is not null || StripeLayout.Parse(value) is not null:
+                return value == pool.Redundancy ? pool : throw ErasurePools.RefuseConversion(pool);
+            case "size" or "redundancy":
                 int size = Number(key, value, 1, MostCopies);
                 return pool with { Size = size, MinSize = Math.Min(pool.MinSize, size) };
             case "min_size":
-                return pool with { MinSize = Number(key, value, 1, pool.Size) };
+                return pool with { MinSize = Number(key, value, pool.Layout?.DataShards ?? 1, pool.Size) };
             case "pg_num":
                 return WithGroups(pool, Number(key, value, 1, MostGroups), out message);
             case "pg_autoscale_mode":
@@ -520,11 +536,11 @@ internal sealed partial class AdminChanges
         }
     }
 
-    private static void JudgeSizes(int size, int minSize, int groups)
+    private static void JudgeSizes(int size, int minSize, int groups, int largest)
     {
-        if (size is < 1 or > MostCopies)
+        if (size < 1 || size > largest)
         {
-            throw new RefusedException(RefusalReason.InvalidRequest, $"size is from 1 to {MostCopies}, not {size}");
+            throw new RefusedException(RefusalReason.InvalidRequest, $"size is from 1 to {largest}, not {size}");
         }
 
         if (minSize < 1 || minSize > size)

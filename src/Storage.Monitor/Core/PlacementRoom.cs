@@ -99,10 +99,12 @@ internal static class PlacementRoom
             return null;
         }
 
+        string members = pool.Layout is null ? "copies" : "shards";
         string cost =
-            least == 0 ? "all copies of its data would have no place"
-            : least < pool.MinSize ? $"its I/O would stop once its data has moved (min_size {pool.MinSize})"
-            : $"{pool.Size - least} of {pool.Size} copies of its data would have no place";
+            least == 0 ? $"all {members} of its data would have no place"
+            : least < pool.MinSizeToRead ? $"its I/O would stop once its data has moved (min_size {pool.MinSize})"
+            : least < pool.MinSize ? $"its writes would stop once its data has moved (min_size {pool.MinSize})"
+            : $"{pool.Size - least} of {pool.Size} {members} of its data would have no place";
         string share =
             worse == tried
                 ? ""

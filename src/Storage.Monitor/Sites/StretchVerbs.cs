@@ -89,6 +89,12 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
             map.Level >= FormatLevel.Sites,
             "the cluster still writes the formats of an older release: run 'storage upgrade finish' first"
         );
+        string? coded = draft.Pools.FirstOrDefault(pool => pool.Layout is not null)?.Name;
+        Expect(
+            coded is null,
+            $"pool '{coded}' is erasure-coded, and a stretched cluster keeps whole copies at each site: move its data "
+                + "to a pool of copies and remove it, or use 'storage mirror' instead"
+        );
         Expect(request.Sites is [var one, var other] && one != other, "name two sites, as in --sites dc1,dc2");
         Expect(request.OnSiteLoss is "" or "pause" or "protect", "--on-site-loss is pause or protect");
         Expect(

@@ -1,0 +1,105 @@
+using System.Globalization;
+using Storage.Cluster;
+using Storage.Crush;
+using Storage.Monitor.Sites;
+using Storage.Monitor.Status;
+
+namespace Storage.Monitor.Pools;
+
+/// <summary>Says in sentences what a pool takes and which failures it survives.</summary>
+internal sealed class PoolDescription
+{
+    private readonly PoolInfo _pool;
+    private readonly string _domain = "host";
+    private readonly int _perDomain;
+
+    // Members of a PG that may be lost without losing data, and that may be down while writes go on.
+    private readonly int _mayLose;
+    private readonly int _mayLack;
+
+    public PoolDescription(ClusterMap map, PoolInfo pool)
+    {
+        _pool = pool;
+        _mayLose = pool.Layout?.ParityShards ?? (pool.Size - 1);
+        _mayLack = pool.Size - pool.MinSize;
+        CrushMap crush = map.Crush;
+        RuleShape? shape = RuleShape.Of(crush, pool.RuleId) ?? RuleShape.OfSite(crush, pool.RuleId, 0)?.Shape;
+        if (shape is { DomainType: > 0 })
+        {
+            _domain = crush.Types.GetValueOrDefault(shape.DomainType, "failure domain");
+            _perDomain = shape.PerDomain;
+        }
+        else
+        {
+            // The rule promises nothing about hosts, so a host may hold as many members as it has OSDs.
+            int[] hosts = PoolRules.CountOsds(crush, map.Osds, _domain, StretchLayout.RootOf(crush, pool).Class);
+            _perDomain = Math.Min(pool.Size, hosts.DefaultIfEmpty(pool.Size).Max());
+        }
+    }
+
+    /// <summary>What the pool stores, takes and survives.</summary>
+    public IEnumerable<string> Summarize()
+    {
+        string spread = _perDomain < _pool.Size ? $", at most {_perDomain} in one {_domain}" : "";
+        if (_pool.Layout is { } layout)
+        {
+            yield return $"Objects are stored as {layout.DataShards} data shards and "
+                + $"{HealthReport.Plural(layout.ParityShards, "parity shard")} on {_pool.Size} OSDs{spread}.";
+            yield return string.Create(
+                CultureInfo.InvariantCulture,
+                $"A byte takes {(double)layout.Shards / layout.DataShards:0.##} bytes of disk in large objects, and up "
+                    + $"to {layout.ParityShards + 1} in small or sparse ones."
+            );
+        }
+        else
+        {
+            yield return $"Objects are stored whole on {HealthReport.Plural(_pool.Size, "OSD")}{spread}.";
+            yield return $"A byte takes {HealthReport.Plural(_pool.Size, "byte")} of disk.";
+        }
+
+        if (_mayLose > 0)
+        {
+            yield return $"The data survives the loss of {Failures(_mayLose)}.";
+            yield return _mayLack > 0
+                ? $"Reads and writes go on without {Failures(_mayLack)}."
+                : "Writes wait whenever one of their OSDs is down.";
+        }
+
+        if (_pool.Layout is not null && _mayLose > _mayLack)
+        {
+            yield return $"Without {Failures(_mayLose)}, reads go on, but writes wait until {_pool.MinSize} shards are "
+                + "there again (min_size).";
+        }
+    }
+
+    /// <summary>What an operator may not expect of the pool.</summary>
+    public IEnumerable<string> Warn()
+    {
+        if (_mayLose == 0)
+        {
+            yield return "The loss of any OSD loses data.";
+            yield break;
+        }
+
+        if (_perDomain > _mayLose)
+        {
+            yield return $"The data does not survive the loss of a {_domain}. When there are enough of them, run "
+                + $"'storage pool set {_pool.Name} failure_domain {_domain}'.";
+        }
+        else if (_perDomain > _mayLack && _mayLack > 0)
+        {
+            yield return $"Writes wait while a {_domain} is down, also for a reboot. They would go on with "
+                + $"{(_pool.Size + _mayLack - 1) / _mayLack} {_domain}s.";
+        }
+
+        if (_mayLack == _mayLose)
+        {
+            yield return $"What is written while {HealthReport.Plural(_mayLose, "OSD")} "
+                + $"{(_mayLose == 1 ? "is" : "are")} down has no redundancy: one more failure loses it.";
+        }
+    }
+
+    private string Failures(int members) =>
+        $"any {HealthReport.Plural(members, "OSD")}"
+        + (members >= _perDomain ? $" or any {HealthReport.Plural(members / _perDomain, _domain)}" : "");
+}
