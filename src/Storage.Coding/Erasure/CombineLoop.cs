@@ -12,9 +12,6 @@ internal static unsafe class CombineLoop<TKernel, TVector>
     // of AVX2.
     private static int StepBytes => 2 * sizeof(TVector);
 
-    private static int TableBytes =>
-        TKernel.UsesBitMatrices ? GaloisTables.BitMatrixBytes : GaloisTables.NibbleProductsBytes;
-
     public static void Run(ReadOnlySpan<byte> matrix, ReadOnlySpan<nint> inputs, ReadOnlySpan<nint> outputs, int length)
     {
         switch (length < StepBytes ? 0 : outputs.Length)
@@ -51,8 +48,8 @@ internal static unsafe class CombineLoop<TKernel, TVector>
     {
         // The inputs that count and the tables of their factors, in the order in which a step needs them.
         byte** sources = stackalloc byte*[GaloisField.MostInputs];
-        byte* tables = stackalloc byte[GaloisField.MostInputs * TOutputs.Count * TableBytes];
-        byte[] allTables = TKernel.UsesBitMatrices ? GaloisTables.BitMatrices : GaloisTables.NibbleProducts;
+        byte* tables = stackalloc byte[GaloisField.MostInputs * TOutputs.Count * TKernel.TableBytes];
+        byte[] allTables = TKernel.Tables;
         int used = 0;
         for (int input = 0; input < inputs.Length; input++)
         {
@@ -61,8 +58,12 @@ internal static unsafe class CombineLoop<TKernel, TVector>
             {
                 byte factor = matrix[(output * inputs.Length) + input];
                 anyFactor |= factor;
-                ref byte table = ref tables[((used * TOutputs.Count) + output) * TableBytes];
-                Unsafe.CopyBlockUnaligned(ref table, ref allTables[factor * TableBytes], (uint)TableBytes);
+                ref byte table = ref tables[((used * TOutputs.Count) + output) * TKernel.TableBytes];
+                Unsafe.CopyBlockUnaligned(
+                    ref table,
+                    ref allTables[factor * TKernel.TableBytes],
+                    (uint)TKernel.TableBytes
+                );
             }
 
             sources[used] = (byte*)inputs[input];
@@ -87,24 +88,24 @@ internal static unsafe class CombineLoop<TKernel, TVector>
             Sum third = default;
             Sum fourth = default;
             byte* table = tables;
-            for (byte** source = sources; source < sourcesEnd; source++, table += TOutputs.Count * TableBytes)
+            for (byte** source = sources; source < sourcesEnd; source++, table += TOutputs.Count * TKernel.TableBytes)
             {
                 (TVector, TVector) front = TKernel.LoadOperand(*source + at);
                 (TVector, TVector) back = TKernel.LoadOperand(*source + at + sizeof(TVector));
                 first.Add(table, front, back);
                 if (TOutputs.Count > 1)
                 {
-                    second.Add(table + TableBytes, front, back);
+                    second.Add(table + TKernel.TableBytes, front, back);
                 }
 
                 if (TOutputs.Count > 2)
                 {
-                    third.Add(table + (2 * TableBytes), front, back);
+                    third.Add(table + (2 * TKernel.TableBytes), front, back);
                 }
 
                 if (TOutputs.Count > 3)
                 {
-                    fourth.Add(table + (3 * TableBytes), front, back);
+                    fourth.Add(table + (3 * TKernel.TableBytes), front, back);
                 }
             }
 

@@ -20,9 +20,11 @@ internal enum GaloisKernel
 internal unsafe interface IGaloisKernel<TVector>
     where TVector : unmanaged
 {
-    /// <summary>Whether a factor is given by <see cref="GaloisTables.BitMatrices"/>, and not by
-    /// <see cref="GaloisTables.NibbleProducts"/>.</summary>
-    static abstract bool UsesBitMatrices { get; }
+    /// <summary>One of <see cref="GaloisTables"/>, with a table for each factor.</summary>
+    static abstract byte[] Tables { get; }
+
+    /// <summary>Bytes of one factor's table.</summary>
+    static abstract int TableBytes { get; }
 
     /// <summary>Loads a factor's table into every lane.</summary>
     static abstract (TVector Low, TVector High) LoadFactor(byte* table);
@@ -41,7 +43,9 @@ internal unsafe interface IGaloisKernel<TVector>
 /// <summary>One affine transformation for 64 bytes.</summary>
 internal readonly unsafe struct Gfni512Kernel : IGaloisKernel<Vector512<byte>>
 {
-    public static bool UsesBitMatrices => true;
+    public static byte[] Tables => GaloisTables.BitMatrices;
+
+    public static int TableBytes => GaloisTables.BitMatrixBytes;
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static (Vector512<byte> Low, Vector512<byte> High) LoadFactor(byte* table) =>
@@ -62,7 +66,9 @@ internal readonly unsafe struct Gfni512Kernel : IGaloisKernel<Vector512<byte>>
 /// <summary>One affine transformation for 32 bytes, for processors that have GFNI but no AVX-512.</summary>
 internal readonly unsafe struct Gfni256Kernel : IGaloisKernel<Vector256<byte>>
 {
-    public static bool UsesBitMatrices => true;
+    public static byte[] Tables => GaloisTables.BitMatrices;
+
+    public static int TableBytes => GaloisTables.BitMatrixBytes;
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static (Vector256<byte> Low, Vector256<byte> High) LoadFactor(byte* table) =>
@@ -83,7 +89,9 @@ internal readonly unsafe struct Gfni256Kernel : IGaloisKernel<Vector256<byte>>
 /// <summary>Two shuffles for 64 bytes.</summary>
 internal readonly unsafe struct Avx512Kernel : IGaloisKernel<Vector512<byte>>
 {
-    public static bool UsesBitMatrices => false;
+    public static byte[] Tables => GaloisTables.NibbleProducts;
+
+    public static int TableBytes => GaloisTables.NibbleProductsBytes;
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static (Vector512<byte> Low, Vector512<byte> High) LoadFactor(byte* table) =>
@@ -111,7 +119,9 @@ internal readonly unsafe struct Avx512Kernel : IGaloisKernel<Vector512<byte>>
 /// <summary>Two shuffles for 32 bytes.</summary>
 internal readonly unsafe struct Avx2Kernel : IGaloisKernel<Vector256<byte>>
 {
-    public static bool UsesBitMatrices => false;
+    public static byte[] Tables => GaloisTables.NibbleProducts;
+
+    public static int TableBytes => GaloisTables.NibbleProductsBytes;
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static (Vector256<byte> Low, Vector256<byte> High) LoadFactor(byte* table) =>
@@ -136,7 +146,9 @@ internal readonly unsafe struct Avx2Kernel : IGaloisKernel<Vector256<byte>>
 /// <summary>Two shuffles for 16 bytes on any processor: TBL on ARM, PSHUFB on x86.</summary>
 internal readonly unsafe struct PortableKernel : IGaloisKernel<Vector128<byte>>
 {
-    public static bool UsesBitMatrices => false;
+    public static byte[] Tables => GaloisTables.NibbleProducts;
+
+    public static int TableBytes => GaloisTables.NibbleProductsBytes;
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public static (Vector128<byte> Low, Vector128<byte> High) LoadFactor(byte* table) =>
