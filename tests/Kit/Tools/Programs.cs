@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace Storage.Tests.Kit.Tools;
 
 /// <summary>The foreign programs that tests run.</summary>
@@ -13,6 +15,7 @@ internal static class Programs
         ["cryptsetup"] = "cryptsetup-bin",
         ["fio"] = "fio",
         ["git"] = "git",
+        ["libisal.so.2"] = "libisal2",
         ["mkfs.ext4"] = "e2fsprogs",
         ["nbdcopy"] = "libnbd-bin",
         ["nbdfuse"] = "libnbd-bin",
@@ -43,7 +46,8 @@ internal static class Programs
     private static bool IsThere(string program) =>
         program.StartsWith("python:", StringComparison.Ordinal)
             ? Directory.Exists(Path.Combine("/usr/lib/python3/dist-packages", program[7..]))
-            : $"{Environment.GetEnvironmentVariable("PATH")}:/sbin:/usr/sbin"
-                .Split(':', StringSplitOptions.RemoveEmptyEntries)
-                .Any(folder => File.Exists(Path.Combine(folder, program)));
+        : program.Contains(".so.", StringComparison.Ordinal) ? NativeLibrary.TryLoad(program, out _)
+        : $"{Environment.GetEnvironmentVariable("PATH")}:/sbin:/usr/sbin"
+            .Split(':', StringSplitOptions.RemoveEmptyEntries)
+            .Any(folder => File.Exists(Path.Combine(folder, program)));
 }
