@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Rpc.Admin;
@@ -13,7 +14,8 @@ public static class ScrubOrders
     /// PG or an OSD is not taken for a pool.</param>
     /// <param name="request">The kind of scrub, and whom a repair trusts. The targets are added to it.</param>
     /// <param name="cancellation">Ends the wait for the monitors.</param>
-    /// <exception cref="OperatorException">A target is none of these; nothing was ordered.</exception>
+    /// <exception cref="OperatorException">A target is none of these, or trusting that OSD cannot repair any of the
+    /// shards that were found wrong; nothing was ordered.</exception>
     public static async Task<PgScrubReply> OrderAsync(
         AdminClient admin,
         IEnumerable<string> targets,
@@ -54,6 +56,11 @@ public static class ScrubOrders
             }
         }
 
+        if (request is { HasTrustedOsd: true, Pgids: [string group] })
+        {
+            await RefuseUselessTrustAsync(admin, group, request.TrustedOsd, cancellation);
+        }
+
         request.Pool = pools.FirstOrDefault() ?? "";
         PgScrubReply reply = await admin.PgScrubAsync(request, cancellationToken: cancellation);
         foreach (string pool in pools.Skip(1))
@@ -67,5 +74,37 @@ public static class ScrubOrders
         }
 
         return reply;
+    }
+
+    // An order gets no answer from the PG, so the operator would not learn that the repair left everything as it was.
+    private static async Task RefuseUselessTrustAsync(
+        AdminClient admin,
+        string group,
+        int trusted,
+        CancellationToken cancellation
+    )
+    {
+        PgQueryReply reply = await admin.PgListInconsistentAsync(
+            new PgQueryRequest { Pgid = group },
+            cancellationToken: cancellation
+        );
+        JsonArray findings = JsonNode.Parse(reply.Json)?["inconsistents"]?.AsArray() ?? [];
+        JsonNode?[] uncertain = [.. findings.Where(finding => !(bool)finding!["certain"]!)];
+
+        // Only findings about shards say whom to trust.
+        if (uncertain.Length == 0 || uncertain.Any(finding => finding!["trustable"] is null))
+        {
+            return;
+        }
+
+        int[] trustable = [.. uncertain.SelectMany(one => one!["trustable"]!.AsArray().GetValues<int>()).Distinct()];
+        if (!trustable.Contains(trusted))
+        {
+            throw new OperatorException(
+                $"trusting osd.{trusted} does not tell which shards of pg {group} are wrong. "
+                    + (trustable.Length == 0 ? "" : $"You can trust osd.{string.Join(" or osd.", trustable)}. ")
+                    + $"'storage pg list-inconsistent {group}' says what can be done for each object."
+            );
+        }
     }
 }

@@ -16,13 +16,15 @@ internal static class ScrubComparison
     /// <param name="deep">Whether data and omap were read.</param>
     /// <param name="expected">What the PG log says of the objects that it knows: the version, Zero for deleted.</param>
     /// <param name="trusted">An OSD whose copy the operator trusts where none is certain, or none.</param>
+    /// <param name="shards">Judges each object if the members hold shards; null if they hold copies.</param>
     /// <returns>Objects with errors, in order.</returns>
     public static List<ScrubFinding> Compare(
         IReadOnlyList<(OsdId Osd, ScrubMap Map)> copies,
         OsdId primary,
         bool deep,
         IReadOnlyDictionary<ObjectId, PgVersion> expected,
-        OsdId trusted
+        OsdId trusted,
+        ShardComparison? shards
     )
     {
         var findings = new List<ScrubFinding>();
@@ -52,7 +54,10 @@ internal static class ScrubComparison
             }
 
             PgVersion? log = expected.TryGetValue(next, out PgVersion version) ? version : null;
-            if (Judge(next, copies, row, primary, deep, log, trusted) is { } finding)
+            ScrubFinding? finding = shards is null
+                ? Judge(next, copies, row, primary, deep, log, trusted)
+                : shards.Judge(next, row, log, trusted);
+            if (finding is not null)
             {
                 findings.Add(finding);
             }
@@ -99,7 +104,8 @@ internal static class ScrubComparison
         return false;
     }
 
-    private static ScrubFinding? Judge(
+    /// <summary>Compares what the members have of one object; null if all is right.</summary>
+    public static ScrubFinding? Judge(
         ObjectId id,
         IReadOnlyList<(OsdId Osd, ScrubMap Map)> copies,
         ScrubEntry?[] row,
@@ -119,7 +125,9 @@ internal static class ScrubComparison
         {
             for (int i = 0; i < row.Length; i++)
             {
-                if (copies[i].Osd == trusted && row[i] is null or { IsReadable: true })
+                // A copy that its checksums or the log prove wrong cannot be trusted.
+                bool mayBeRight = row[i] is not { } copy || (copy.IsReadable && (log is null || copy.Version == log));
+                if (copies[i].Osd == trusted && mayBeRight)
                 {
                     (good, certain) = (row[i] is null ? -1 : i, true);
                 }
@@ -261,6 +269,7 @@ internal static class ScrubComparison
         ScrubErrors errors =
             ((have.Flags & ScrubEntryFlags.ReadError) != 0 ? ScrubErrors.ReadError : 0)
             | ((have.Flags & ScrubEntryFlags.NoVersion) != 0 ? ScrubErrors.NoVersion : 0)
+            | ((have.Flags & ScrubEntryFlags.WrongShard) != 0 ? ScrubErrors.WrongShard : 0)
             | (log is { } version && have.Version != version ? ScrubErrors.Log : 0);
         if (good is not { } want)
         {

@@ -43,6 +43,12 @@ internal enum ScrubErrors : ushort
 
     /// <summary>Its snapshots do not fit its clones.</summary>
     Snapshots = 1024,
+
+    /// <summary>Its block map is garbled, or names another shard than the member's own.</summary>
+    WrongShard = 2048,
+
+    /// <summary>It is one of several shards that do not fit together, and any of them may be the wrong one.</summary>
+    Parity = 4096,
 }
 
 /// <summary>One copy of an object with errors.</summary>
@@ -65,11 +71,25 @@ internal sealed record ScrubFinding(
 )
 {
     private const byte FormatVersion = 1;
+    private const byte WithTrustable = 2;
 
     /// <summary>Fewest bytes of an encoded finding.</summary>
     public const int SmallestLength = 39;
 
-    private const ScrubErrors DeepErrors = ScrubErrors.ReadError | ScrubErrors.Omap | ScrubErrors.Data;
+    private const ScrubErrors DeepErrors =
+        ScrubErrors.ReadError | ScrubErrors.Omap | ScrubErrors.Data | ScrubErrors.Parity;
+
+    /// <summary>For shards of which it is not certain what is right: the OSDs with which a repair succeeds if the
+    /// operator trusts one of them. Null otherwise.</summary>
+    public OsdId[]? Trustable { get; init; }
+
+    private string Advice =>
+        Trustable is [] ? "Too few shards are sound to repair this object. Write it anew or delete it, then deep-scrub."
+        : Bad.Any(static copy => (copy.Errors & ScrubErrors.Parity) != 0)
+            ? "The shards do not fit together, and the code cannot tell which one is wrong. 'pg repair --trust' with "
+                + "an OSD of 'trustable' keeps all data shards as they are, and computes the parity anew."
+        : "The members differ. 'pg repair --trust' with an OSD of 'trustable' rebuilds the shards that differ from "
+            + "it, or removes the object if that OSD lacks it.";
 
     /// <summary>Whether a shallow scrub of this object sees everything that is wrong with it.</summary>
     public static bool NeedsDeep(IReadOnlyList<BadCopy> bad)
@@ -87,7 +107,7 @@ internal sealed record ScrubFinding(
 
     public void Encode(WireWriter writer)
     {
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(Trustable is null ? FormatVersion : WithTrustable);
         Object.Encode(writer);
         writer.WriteInt32(Good.Value);
         writer.WriteVersion(Version);
@@ -99,11 +119,16 @@ internal sealed record ScrubFinding(
             writer.WriteInt32(copy.Osd.Value);
             writer.WriteUInt16((ushort)copy.Errors);
         }
+
+        if (Trustable is not null)
+        {
+            writer.WriteOsds(Trustable);
+        }
     }
 
     public static ScrubFinding Decode(ref WireReader reader)
     {
-        reader.ReadVersion(FormatVersion, "scrub finding");
+        byte format = reader.ReadVersion(WithTrustable, "scrub finding");
         ObjectId id = ObjectId.Decode(ref reader);
         var good = new OsdId(reader.ReadInt32());
         PgVersion version = reader.ReadPgVersion();
@@ -115,7 +140,10 @@ internal sealed record ScrubFinding(
             bad[i] = new BadCopy(new OsdId(reader.ReadInt32()), (ScrubErrors)reader.ReadUInt16());
         }
 
-        return new ScrubFinding(id, good, version, certain, deep, bad);
+        return new ScrubFinding(id, good, version, certain, deep, bad)
+        {
+            Trustable = format == WithTrustable ? reader.ReadOsds() : null,
+        };
     }
 
     public void WriteJson(Utf8JsonWriter json)
@@ -136,6 +164,14 @@ internal sealed record ScrubFinding(
         if (Good.IsSome)
         {
             json.WriteNumber("good_copy", Good.Value);
+        }
+
+        if (Trustable is not null)
+        {
+            json.WriteString("advice", Advice);
+            json.WriteStartArray("trustable");
+            Array.ForEach(Trustable, osd => json.WriteNumberValue(osd.Value));
+            json.WriteEndArray();
         }
 
         json.WriteStartArray("bad_copies");
@@ -184,5 +220,7 @@ internal sealed record ScrubFinding(
         (ScrubErrors.Data, "data_mismatch"),
         (ScrubErrors.Log, "log_mismatch"),
         (ScrubErrors.Snapshots, "snapshot_mismatch"),
+        (ScrubErrors.WrongShard, "wrong_shard"),
+        (ScrubErrors.Parity, "parity_mismatch"),
     ];
 }

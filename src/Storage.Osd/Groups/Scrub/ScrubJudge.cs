@@ -58,7 +58,8 @@ internal sealed class ScrubJudge(IGroupEnvironment host, GroupState state)
             state.Self,
             scrub.Deep,
             expected,
-            scrub.Wish.Repair ? scrub.Wish.Trusted : OsdId.None
+            scrub.Wish.Repair ? scrub.Wish.Trusted : OsdId.None,
+            null
         );
         CountObjects(scrub, findings);
         CheckSnapshots(scrub, scrub.Maps[state.Self], findings);

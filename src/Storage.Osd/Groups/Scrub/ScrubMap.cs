@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Storage.Cluster;
 using Storage.Osd.Protocol;
 using Storage.Wire;
@@ -18,16 +19,19 @@ internal enum ScrubEntryFlags : byte
 
     /// <summary>Nothing wrong: it stands for an object that is gone while clones of it are left.</summary>
     Tombstone = 4,
+
+    /// <summary>The block map is garbled, or names another shard than the member's own.</summary>
+    WrongShard = 8,
 }
 
 /// <summary>One copy of an object as scrub sees it. Digests are CRC-32C; those of omap and data are 0 unless the scrub
 /// is deep.</summary>
 /// <param name="Object">The object, or one of its clones.</param>
 /// <param name="Version">Its version; Zero with <see cref="ScrubEntryFlags.NoVersion"/>.</param>
-/// <param name="Size">Length in bytes.</param>
-/// <param name="Attributes">Of all attributes but the version, in order.</param>
+/// <param name="Size">Length in bytes; of a shard, the length of the whole object.</param>
+/// <param name="Attributes">Of all attributes but the version and the number of the shard, in order.</param>
 /// <param name="Omap">Of all omap entries, in order.</param>
-/// <param name="Data">Of the data, holes as zeroes.</param>
+/// <param name="Data">Of the data, holes as zeroes; 0 for a shard.</param>
 /// <param name="Flags">What is wrong with it by itself.</param>
 internal readonly record struct ScrubEntry(
     ObjectId Object,
@@ -42,7 +46,10 @@ internal readonly record struct ScrubEntry(
     /// <summary>Fewest bytes of an encoded entry: that of an object without a name.</summary>
     public const int SmallestLength = 49;
 
-    public bool IsReadable => (Flags & (ScrubEntryFlags.ReadError | ScrubEntryFlags.NoVersion)) == 0;
+    /// <summary>The <see cref="ShardDigest"/> of a shard in a deep scrub. It differs between members.</summary>
+    public UInt128 ShardData { get; init; }
+
+    public bool IsReadable => (Flags & ~ScrubEntryFlags.Tombstone) == 0;
 
     /// <summary>Whether two copies are the same as far as this scrub looked.</summary>
     public bool Agrees(in ScrubEntry other) =>
@@ -83,22 +90,30 @@ internal readonly record struct ScrubEntry(
 internal sealed record ScrubMap(List<ScrubEntry> Entries, ObjectId? End)
 {
     private const byte FormatVersion = 1;
+    private const byte WithShardDigests = 2;
+
+    /// <summary>Whether the entries have <see cref="ScrubEntry.ShardData"/>.</summary>
+    public bool HasShardDigests { get; init; }
 
     public void Encode(WireWriter writer)
     {
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(HasShardDigests ? WithShardDigests : FormatVersion);
         writer.WriteBoolean(End is not null);
         End?.Encode(writer);
         writer.WriteInt32(Entries.Count);
         foreach (ScrubEntry entry in Entries)
         {
             entry.Encode(writer);
+            if (HasShardDigests)
+            {
+                BinaryPrimitives.WriteUInt128LittleEndian(writer.Reserve(ShardDigest.Length), entry.ShardData);
+            }
         }
     }
 
     public static ScrubMap Decode(ref WireReader reader)
     {
-        reader.ReadVersion(FormatVersion, "scrub map");
+        bool hasShardDigests = reader.ReadVersion(WithShardDigests, "scrub map") == WithShardDigests;
         ObjectId? end = reader.ReadBoolean() ? ObjectId.Decode(ref reader) : null;
         int count = reader.ReadCount(ScrubEntry.SmallestLength);
         var entries = new List<ScrubEntry>(count);
@@ -110,9 +125,12 @@ internal sealed record ScrubMap(List<ScrubEntry> Entries, ObjectId? End)
                 throw new MalformedDataException($"scrub map with {entry.Object} out of order");
             }
 
-            entries.Add(entry);
+            UInt128 digest = hasShardDigests
+                ? BinaryPrimitives.ReadUInt128LittleEndian(reader.ReadRaw(ShardDigest.Length))
+                : 0;
+            entries.Add(entry with { ShardData = digest });
         }
 
-        return new ScrubMap(entries, end);
+        return new ScrubMap(entries, end) { HasShardDigests = hasShardDigests };
     }
 }

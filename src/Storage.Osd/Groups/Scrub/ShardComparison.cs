@@ -1,0 +1,133 @@
+using Storage.Cluster;
+
+namespace Storage.Osd;
+
+/// <summary>
+/// Compares the shards of objects of an erasure-coded pool. Pure. All members have an object's metadata, so that is
+/// compared as between copies. The data of the members that pass is checked by the parity equations. A finding is
+/// certain only if k shards are left that nothing speaks against, because the bad ones are rebuilt from those.
+/// </summary>
+/// <param name="layout">The pool's.</param>
+/// <param name="copies">Each member's map of the same range, in order of OSD.</param>
+/// <param name="shards">Each member's shard, in the same order.</param>
+/// <param name="primary">Whom differences are told against where no shard is certain.</param>
+/// <param name="deep">Whether data and omap were read.</param>
+internal sealed class ShardComparison(
+    StripeLayout layout,
+    IReadOnlyList<(OsdId Osd, ScrubMap Map)> copies,
+    int[] shards,
+    OsdId primary,
+    bool deep
+)
+{
+    /// <summary>Finds what is wrong with one object.</summary>
+    /// <param name="id">The object.</param>
+    /// <param name="row">What each member has of it; null for nothing.</param>
+    /// <param name="log">The version that the PG log names, if it knows the object.</param>
+    /// <param name="trusted">An OSD that the operator trusts where nothing is certain, or none.</param>
+    /// <returns>Null if all is right.</returns>
+    public ScrubFinding? Judge(ObjectId id, ScrubEntry?[] row, PgVersion? log, OsdId trusted)
+    {
+        ScrubFinding? finding = JudgeTrusting(id, row, log, trusted);
+        if (finding is not { IsCertain: false })
+        {
+            return finding;
+        }
+
+        IEnumerable<OsdId> members = copies.Select(copy => copy.Osd);
+        return finding with { Trustable = [.. members.Where(osd => JudgeTrusting(id, row, log, osd)!.IsCertain)] };
+    }
+
+    private ScrubFinding? JudgeTrusting(ObjectId id, ScrubEntry?[] row, PgVersion? log, OsdId trusted)
+    {
+        // A member that cannot read its data still has a say on the metadata.
+        ScrubEntry?[] metadata = Array.ConvertAll(row, static entry =>
+            entry is { } one ? one with { Flags = one.Flags & ~ScrubEntryFlags.ReadError } : entry
+        );
+        ScrubFinding? byMetadata = ScrubComparison.Judge(id, copies, metadata, primary, deep, log, trusted);
+        if (byMetadata is { IsCertain: true } && byMetadata.Version == PgVersion.Zero)
+        {
+            return byMetadata; // the object should not exist
+        }
+
+        var errors = new ScrubErrors[row.Length];
+        for (int i = 0; i < row.Length; i++)
+        {
+            OsdId osd = copies[i].Osd;
+            errors[i] = byMetadata?.Bad.FirstOrDefault(bad => bad.Osd == osd).Errors ?? ScrubErrors.None;
+            errors[i] |= row[i]?.Flags.HasFlag(ScrubEntryFlags.ReadError) == true ? ScrubErrors.ReadError : 0;
+        }
+
+        bool isCertain = byMetadata is not { IsCertain: false } && CheckParity(row, errors, trusted);
+        List<BadCopy> bad =
+        [
+            .. Enumerable
+                .Range(0, row.Length)
+                .Where(i => errors[i] != ScrubErrors.None)
+                .Select(i => new BadCopy(copies[i].Osd, errors[i])),
+        ];
+        if (bad.Count == 0)
+        {
+            return null;
+        }
+
+        int good = isCertain ? Array.IndexOf(errors, ScrubErrors.None) : -1;
+        return new ScrubFinding(
+            id,
+            good >= 0 ? copies[good].Osd : OsdId.None,
+            good >= 0 ? row[good]!.Value.Version : PgVersion.Zero,
+            isCertain,
+            deep && ScrubFinding.NeedsDeep(bad),
+            bad
+        );
+    }
+
+    // Adds errors for the members whose data does not fit. Returns whether k members are certainly right.
+    private bool CheckParity(ScrubEntry?[] row, ScrubErrors[] errors, OsdId trusted)
+    {
+        var digests = new UInt128[layout.Shards];
+        uint sound = 0;
+        bool trustsData = false;
+        for (int i = 0; i < row.Length; i++)
+        {
+            if (errors[i] == ScrubErrors.None)
+            {
+                digests[shards[i]] = row[i]!.Value.ShardData;
+                sound |= 1u << shards[i];
+                trustsData |= copies[i].Osd == trusted && shards[i] < layout.DataShards;
+            }
+        }
+
+        bool areEnough = uint.PopCount(sound) >= layout.DataShards;
+        if (!areEnough || !deep)
+        {
+            return areEnough;
+        }
+
+        var parity = new ParityCheck(layout.DataShards, digests);
+        if (!parity.TryLocate(sound, out uint wrong))
+        {
+            // One trusted shard does not tell which other one is wrong. The operator can only decide for the data
+            // shards as a whole, which are what clients read.
+            uint data = (1u << layout.DataShards) - 1;
+            if (!trustsData || (sound & data) != data)
+            {
+                Blame(errors, sound, ScrubErrors.Parity);
+                return false;
+            }
+
+            wrong = parity.Misfits(sound);
+        }
+
+        Blame(errors, wrong, ScrubErrors.Data);
+        return true;
+    }
+
+    private void Blame(ScrubErrors[] errors, uint blamed, ScrubErrors error)
+    {
+        for (int i = 0; i < errors.Length; i++)
+        {
+            errors[i] |= (blamed & (1u << shards[i])) != 0 ? error : 0;
+        }
+    }
+}
