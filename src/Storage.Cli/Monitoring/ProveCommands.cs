@@ -14,7 +14,8 @@ internal static class ProveCommands
     public static Command Build() =>
         StorageCommand.Group(
             "prove",
-            "Since when all copies are known to be equal, and what is not known. Exit code 1 if something is not.",
+            "Since when all copies are known to be equal, or all shards to fit their parity, and what is not known. "
+                + "Exit code 1 if something is not.",
             Of(ProofSubject.Volume, "vm1", "The PGs that may hold a volume, its snapshots and its parents."),
             Of(ProofSubject.Bucket, "photos", "The PGs that may hold a bucket: those of all pools of S3."),
             Of(ProofSubject.Pool, "volumes", "The PGs of a pool."),
@@ -71,7 +72,8 @@ internal static class ProveCommands
 
     private static Table TableOf(IReadOnlyList<PgReceipt> receipts)
     {
-        Table table = Terminal.Table(">NUMBER", "TIME", ">EPOCH", "AFTER", ">OBJECTS", ">BYTES", ">EQUAL ON", "HASH");
+        string members = receipts.Any(one => one.Code.Length > 0) ? ">SHARDS THAT FIT" : ">EQUAL ON";
+        Table table = Terminal.Table(">NUMBER", "TIME", ">EPOCH", "AFTER", ">OBJECTS", ">BYTES", members, "HASH");
         foreach (PgReceipt one in receipts)
         {
             table.Row(

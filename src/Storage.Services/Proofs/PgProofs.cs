@@ -21,14 +21,19 @@ internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
                 .Select(group => group.Proof is null ? throw TooOld() : group),
         ];
 
-    /// <summary>Has each PG compared anew, and waits until it has a receipt for that, or cannot get one.</summary>
-    public async Task RenewAsync(Action<double> progress, CancellationToken cancellation)
+    public async Task<ClusterMap> GetMapAsync(CancellationToken cancellation)
     {
         MapGetReply map = await admin.MapGetAsync(
             new MapGetRequest { Level = FormatLevel.Newest },
             cancellationToken: cancellation
         );
-        if (ClusterMap.Decode(map.Map.Span).Level < FormatLevel.Receipts)
+        return ClusterMap.Decode(map.Map.Span);
+    }
+
+    /// <summary>Has each PG compared anew, and waits until it has a receipt for that, or cannot get one.</summary>
+    public async Task RenewAsync(Action<double> progress, CancellationToken cancellation)
+    {
+        if ((await GetMapAsync(cancellation)).Level < FormatLevel.Receipts)
         {
             throw TooOld();
         }

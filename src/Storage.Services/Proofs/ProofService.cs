@@ -23,7 +23,8 @@ public enum ProofSubject
     Pool,
 }
 
-/// <summary>Tells since when all copies of something are known to be equal. Only operators may call it.</summary>
+/// <summary>Tells since when all copies of something are known to be equal, or its shards to fit their parity. Only
+/// operators may call it.</summary>
 /// <param name="context">What it takes from the process.</param>
 public sealed class ProofService(ServiceContext context)
 {
@@ -58,7 +59,7 @@ public sealed class ProofService(ServiceContext context)
             await proofs.RenewAsync(caller.Progress, cancellation);
         }
 
-        return Describe(await proofs.ListAsync(cancellation));
+        return Describe(await proofs.ListAsync(cancellation), await proofs.GetMapAsync(cancellation));
     }
 
     /// <summary>Asks a PG's primary for its newest receipts, oldest first.</summary>
@@ -75,8 +76,11 @@ public sealed class ProofService(ServiceContext context)
         return s_parser.Parse<PgReceipts>(reply.Json).Receipts;
     }
 
-    private static ProofReport Describe(PgInfo[] pgs)
+    private static ProofReport Describe(PgInfo[] pgs, ClusterMap map)
     {
+        ILookup<bool, PgInfo> byIsCoded = pgs.ToLookup(pg =>
+            PgId.TryParse(pg.Pgid, out PgId id) && map.FindPool(id.Pool)?.Layout is not null
+        );
         var sum = new ProofSummary();
         Array.ForEach(pgs, pg => sum.Add(pg.Proof));
         return new ProofReport
@@ -87,7 +91,9 @@ public sealed class ProofService(ServiceContext context)
             TimeUnixMs = sum.TimeUnixMs,
             Epoch = sum.Epoch,
             Verified = sum.UnknownPgs.Count == 0,
-            Copies = pgs.Select(pg => pg.Acting.Count).DefaultIfEmpty().Min(),
+            Copies = byIsCoded[false].Select(pg => pg.Acting.Count).DefaultIfEmpty().Min(),
+            CodedPgs = (ulong)byIsCoded[true].Count(),
+            VerifiedCodedPgs = (ulong)byIsCoded[true].Count(pg => pg.Proof.Unknown.Length == 0),
             Unknown =
             {
                 pgs.Where(pg => pg.Proof.Unknown.Length > 0)

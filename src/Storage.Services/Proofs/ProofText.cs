@@ -20,8 +20,19 @@ public static class ProofText
             Epoch = report.Epoch,
         };
         yield return $"{subject}: {sum.Describe(Amount.LocalTime)}";
-        yield return $"  {report.VerifiedPgs} of {(long)report.VerifiedPgs + report.Unknown.Count} pgs were equal on "
-            + $"{(report.Verified ? report.Copies : "all")} copies";
+        ulong withCopies = report.VerifiedPgs + (ulong)report.Unknown.Count - report.CodedPgs;
+        if (withCopies > 0 || report.CodedPgs == 0)
+        {
+            yield return $"  {report.VerifiedPgs - report.VerifiedCodedPgs} of {withCopies} pgs were equal on "
+                + $"{(report.Verified ? report.Copies : "all")} copies";
+        }
+
+        if (report.CodedPgs > 0)
+        {
+            yield return $"  {report.VerifiedCodedPgs} of {report.CodedPgs} erasure-coded pgs had all shards, "
+                + "and these fit their parity";
+        }
+
         foreach (UnverifiedPg pg in report.Unknown.Take(MostListed))
         {
             yield return $"  pg {pg.Pgid} is {pg.State}: {pg.Why}"

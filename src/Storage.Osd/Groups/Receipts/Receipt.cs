@@ -27,7 +27,8 @@ public enum ReceiptCause : byte
     Repair,
 }
 
-/// <summary>Says that a PG's copies were read and found equal.</summary>
+/// <summary>Says that a PG's copies were read and found equal, or that its shards were read and fit their
+/// parity.</summary>
 /// <param name="Group">The PG; after a split, older receipts name its parent.</param>
 /// <param name="Number">From 1.</param>
 /// <param name="Cause">Why.</param>
@@ -52,6 +53,10 @@ public sealed record Receipt(
 )
 {
     private const byte FormatVersion = 1;
+    private const byte WithCode = 2;
+
+    /// <summary>The erasure code whose parity was checked, such as <c>4+2</c>; empty for copies.</summary>
+    public string Code { get; init; } = "";
 
     /// <summary>All that it says, in the line that is hashed.</summary>
     public string Text =>
@@ -59,7 +64,7 @@ public sealed record Receipt(
             CultureInfo.InvariantCulture,
             $"pg={Group} number={Number} cause={CauseName} objects={Objects} bytes={Bytes} "
                 + $"copies={string.Join(',', Copies)} epoch={Epoch.Value} since={Since} time={Time} previous={Previous}"
-        );
+        ) + (Code.Length == 0 ? "" : $" code={Code}");
 
     /// <summary>SHA-256 of <see cref="Text"/>.</summary>
     public string Hash => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Text)));
@@ -68,7 +73,7 @@ public sealed record Receipt(
 
     internal static Receipt Decode(ref WireReader reader)
     {
-        WireReader record = GrowingRecord.Read(ref reader, FormatVersion, "receipt", out _);
+        WireReader record = GrowingRecord.Read(ref reader, WithCode, "receipt", out byte version);
         return new Receipt(
             new PgId(record.ReadInt64(), record.ReadUInt32()),
             record.ReadInt64(),
@@ -80,7 +85,10 @@ public sealed record Receipt(
             record.ReadInt64(),
             record.ReadInt64(),
             Convert.ToHexStringLower(record.ReadBytes())
-        );
+        )
+        {
+            Code = version >= WithCode ? record.ReadString() : "",
+        };
     }
 
     /// <summary>Whether it is the next link of the chain after another receipt.</summary>
@@ -88,7 +96,8 @@ public sealed record Receipt(
 
     internal void Encode(WireWriter writer)
     {
-        int start = GrowingRecord.Begin(writer, FormatVersion, FormatVersion);
+        byte version = Code.Length == 0 ? FormatVersion : WithCode; // the hash needs the code
+        int start = GrowingRecord.Begin(writer, version, version);
         writer.WriteInt64(Group.Pool);
         writer.WriteUInt32(Group.Seed);
         writer.WriteInt64(Number);
@@ -100,6 +109,11 @@ public sealed record Receipt(
         writer.WriteInt64(Since);
         writer.WriteInt64(Time);
         writer.WriteBytes(Convert.FromHexString(Previous));
+        if (version == WithCode)
+        {
+            writer.WriteString(Code);
+        }
+
         GrowingRecord.End(writer, start);
     }
 
@@ -111,6 +125,11 @@ public sealed record Receipt(
         json.WriteNumber("objects", Objects);
         json.WriteNumber("bytes", Bytes);
         json.WriteNumber("copies", Copies.Length);
+        if (Code.Length > 0)
+        {
+            json.WriteString("code", Code);
+        }
+
         json.WriteNumber("epoch", Epoch.Value);
         json.WriteNumber("time_unix_ms", Time);
         json.WriteString("text", Text);

@@ -202,7 +202,10 @@ internal sealed class ReceiptBook(IPlacementGroupHost host, GroupState state)
                 since,
                 host.UnixMilliseconds,
                 Last?.Hash ?? ""
-            );
+            )
+            {
+                Code = state.Pool.Layout?.ToString() ?? "",
+            };
             _doubts.Clear();
             Persist([.. _receipts.TakeLast(Kept - 1), receipt]);
         }
