@@ -65,8 +65,9 @@ public sealed class ShardDigestTests
 
             UInt128[] digests =
             [
-                .. right.Select((digest, i) =>
-                    (harmed >> i & 1) == 0 ? digest : digest ^ ShardDigest.Of(0, RandomBytes(100 + i, 16))
+                .. right.Select(
+                    (digest, i) =>
+                        (harmed >> i & 1) == 0 ? digest : digest ^ ShardDigest.Of(0, RandomBytes(100 + i, 16))
                 ),
             ];
             bool isLocated = new ParityCheck(k, digests).TryLocate(all, out uint wrong);

@@ -9,6 +9,7 @@ using Storage.Nodes.Osds;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Disk;
 using Storage.ObjectStore.Offline;
+using Storage.Osd;
 
 namespace Storage.Cli.Offline;
 
@@ -23,12 +24,13 @@ internal static class StoreCommands
     public static Command Build() =>
         StorageCommand.Group(
             "store",
-            "Looks into the store of a stopped OSD: check, list, dump, export and import placement groups, grow.",
+            "Looks into the store of a stopped OSD: check, list, dump, export, import and remove placement groups, grow.",
             Fsck(),
             List(),
             Dump(),
             ExportGroup(),
             ImportGroup(),
+            RemoveGroup(),
             Grow()
         );
 
@@ -195,7 +197,7 @@ internal static class StoreCommands
         }.Does((run, _) => WithStoreAsync(run, async store =>
                 {
                     using FileStream stream = UserText.OpenFileOrInput(run.Get(file), bufferBytes: 1 << 20);
-                    (CollectionId collection, long objects, long bytes) = await CollectionArchive.ImportAsync(
+                    (CollectionId collection, long objects, long bytes) = await OfflineGroups.ImportAsync(
                         store,
                         stream
                     );
@@ -204,6 +206,40 @@ internal static class StoreCommands
                             CultureInfo.InvariantCulture,
                             $"{collection}: {objects} objects, {bytes} bytes of data"
                         )
+                    );
+                    return 0;
+                }));
+    }
+
+    private static Verb RemoveGroup()
+    {
+        var sure = new Option<bool>("--yes-i-really-mean-it")
+        {
+            Description = "Confirm: what only this OSD has of the placement group is lost for good.",
+        };
+        return new Verb(
+            "remove-pg",
+            "Removes this OSD's copy or shard of a placement group.",
+            "storage store remove-pg 2.1f --data osd.3 --yes-i-really-mean-it"
+        )
+        {
+            s_group,
+            sure,
+        }.Does((run, _) => WithStoreAsync(run, async store =>
+                {
+                    CollectionId collection = OfflineStore.FindGroup(store, run.Get(s_group));
+                    if (!run.Get(sure))
+                    {
+                        throw new OperatorException(
+                            $"this removes all that this OSD has of {collection}. Save it with 'storage store "
+                                + "export-pg' first, then confirm with --yes-i-really-mean-it."
+                        );
+                    }
+
+                    await FinishSplitsAsync(store);
+                    long objects = await OfflineGroups.RemoveAsync(store, collection);
+                    Console.Out.WriteLine(
+                        string.Create(CultureInfo.InvariantCulture, $"{collection}: {objects} objects removed")
                     );
                     return 0;
                 }));
@@ -241,7 +277,7 @@ internal static class StoreCommands
     private static Task FinishSplitsAsync(DiskObjectStore store)
     {
         int told = 0;
-        return Storage.Osd.OfflineSplits.FinishAsync(store, left =>
+        return OfflineSplits.FinishAsync(store, left =>
         {
             if (left != told)
             {

@@ -137,16 +137,46 @@ public static class CollectionArchive
         }
     }
 
+    /// <summary>Reads the attributes of a file's first object, which holds the placement group's own records.</summary>
+    /// <param name="file">The file, at its start; left there.</param>
+    /// <returns>The collection, and the attributes by name.</returns>
+    /// <exception cref="MalformedDataException">See <see cref="Check"/>.</exception>
+    public static (CollectionId Collection, Dictionary<string, byte[]> Attributes) ReadFirstObject(Stream file)
+    {
+        ArgumentNullException.ThrowIfNull(file);
+        CollectionId collection = ReadStart(file);
+        var attributes = new Dictionary<string, byte[]>(StringComparer.Ordinal);
+        for (int objects = 0; objects < 2; )
+        {
+            var reader = new WireReader(ReadRecord(file));
+            Kind kind = ReadKind(ref reader);
+            if (kind == Kind.Attribute)
+            {
+                attributes[reader.ReadString()] = reader.ReadBytes().ToArray();
+            }
+
+            objects +=
+                kind == Kind.Object ? 1
+                : kind == Kind.End ? 2
+                : 0;
+        }
+
+        file.Position = 0;
+        return (collection, attributes);
+    }
+
     /// <summary>Makes the collection of a file in a store that does not have it. All or nothing as far as the store
     /// stays up.</summary>
     /// <param name="store">The store.</param>
     /// <param name="file">The file, at its start.</param>
+    /// <param name="onCreated">Adds steps to the transaction that makes the collection; may be null.</param>
     /// <returns>The collection, and what was written.</returns>
     /// <exception cref="MalformedDataException">See <see cref="Check"/>; nothing was changed.</exception>
     /// <exception cref="InvalidOperationException">The store has this collection; nothing was changed.</exception>
     public static async Task<(CollectionId Collection, long Objects, long Bytes)> ImportAsync(
         IObjectStore store,
-        Stream file
+        Stream file,
+        Action<Transaction>? onCreated = null
     )
     {
         ArgumentNullException.ThrowIfNull(store);
@@ -159,6 +189,7 @@ public static class CollectionArchive
 
         var transaction = new Transaction();
         transaction.CreateCollection(collection);
+        onCreated?.Invoke(transaction);
         try
         {
             await ImportRecordsAsync(store, collection, transaction, file);

@@ -27,7 +27,7 @@ internal sealed class GroupStore(
 
     public const string InfoAttribute = "info";
     public const string HistoryAttribute = "history";
-    private const string RemovingAttribute = "removing";
+    public const string RemovingAttribute = "removing";
 
     /// <summary>Holds info, history and missing set; the log is the collection's. Client objects have a name, so this
     /// id is free; it sorts first.</summary>
