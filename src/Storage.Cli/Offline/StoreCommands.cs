@@ -24,7 +24,7 @@ internal static class StoreCommands
     public static Command Build() =>
         StorageCommand.Group(
             "store",
-            "Looks into the store of a stopped OSD: check, list, dump, export, import and remove placement groups, grow.",
+            "Looks into the store of a stopped OSD: check, list, dump, move and remove placement groups, grow.",
             Fsck(),
             List(),
             Dump(),
