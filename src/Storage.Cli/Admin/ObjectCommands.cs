@@ -150,7 +150,8 @@ internal static class ObjectCommands
                 run.Print(
                     found,
                     $"{found.Name}: {Amount.Bytes(found.Size)} ({found.Size} bytes), version {found.Version}, pg "
-                        + $"{found.Pgid} on [{string.Join(',', found.Acting)}], primary {new OsdId(found.Primary)}"
+                        + $"{found.Pgid} on {PgCommands.Members(found.Acting, found.Shards)}, "
+                        + $"primary {new OsdId(found.Primary)}"
                 );
             }
         );

@@ -23,6 +23,19 @@ internal static class PgCommands
             ScrubCommands.MarkUnfoundLost()
         );
 
+    /// <summary>Writes a set of OSDs: <c>[3,0,5]</c> for copies, <c>[3s2,0s0,5s1]</c> with each OSD's shard.</summary>
+    /// <param name="osds">Their numbers.</param>
+    /// <param name="shards">In the same order, -1 where one is not known; empty for copies.</param>
+    public static string Members(IList<int> osds, IList<int> shards)
+    {
+        return $"[{string.Join(',', osds.Select((osd, at) => $"{osd}{Suffix(at)}"))}]";
+
+        string Suffix(int at) =>
+            at >= shards.Count ? ""
+            : shards[at] < 0 ? "s?"
+            : $"s{shards[at]}";
+    }
+
     private static Verb List(string name)
     {
         bool dump = name == "dump";
@@ -115,8 +128,8 @@ internal static class PgCommands
                                 pg.Unfound,
                                 pg.LogEntries,
                                 Terminal.Colored(pg.State, good),
-                                Set(pg.Up),
-                                Set(pg.Acting),
+                                Members(pg.Up, []),
+                                Members(pg.Acting, pg.Shards),
                                 primaryName,
                                 pg.Version,
                                 pg.IntervalSince,
@@ -135,8 +148,8 @@ internal static class PgCommands
                                 Amount.Bytes(pg.Bytes),
                                 pg.Degraded,
                                 Terminal.Colored(pg.State, good),
-                                Set(pg.Up),
-                                Set(pg.Acting),
+                                Members(pg.Up, []),
+                                Members(pg.Acting, pg.Shards),
                                 primaryName,
                                 pg.Version
                             );
@@ -166,7 +179,4 @@ internal static class PgCommands
 
     private static string Time(long unixMilliseconds) =>
         unixMilliseconds == 0 ? "never" : Amount.LocalTime(unixMilliseconds);
-
-    private static string Set(IEnumerable<int> osds) =>
-        $"[{string.Join(',', osds.Select(id => id < 0 ? "none" : $"{id}"))}]";
 }

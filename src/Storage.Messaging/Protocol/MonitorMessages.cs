@@ -1,3 +1,4 @@
+using System.Collections.ObjectModel;
 using Storage.Cluster;
 using Storage.Wire;
 
@@ -245,7 +246,8 @@ public sealed record PgTempRequest(OsdId Osd, PgId Group, IReadOnlyList<OsdId> A
 /// <param name="LastUpdate">Newest log entry.</param>
 /// <param name="Objects">Objects in the PG.</param>
 /// <param name="Bytes">Data in the PG, as it was written: in whole blocks, without holes, once where clones share
-/// it.</param>
+/// it. The primary of an erasure-coded PG knows only an upper limit; the monitors put the sum of the members'
+/// <see cref="ShardStatistics"/> in its place.</param>
 /// <param name="MissingCopies">Copies of objects that are missing on members of the acting set.</param>
 /// <param name="MisplacedCopies">Copies that are not where CRUSH wants them.</param>
 /// <param name="UnfoundObjects">Objects of which no copy was found.</param>
@@ -412,6 +414,11 @@ public sealed record OsdStatistics(
     /// <summary>What SMART says of the disks under it; sent only together with <see cref="Database"/>.</summary>
     public IReadOnlyList<DiskHealth> Disks { get; init; } = [];
 
+    /// <summary>Its complete shards of erasure-coded PGs, whether it leads them or not; sent only together with
+    /// <see cref="Database"/>.</summary>
+    public IReadOnlyDictionary<PgId, ShardStatistics> Shards { get; init; } =
+        ReadOnlyDictionary<PgId, ShardStatistics>.Empty;
+
     /// <summary>Per pool with compressed data on this OSD: the data as it was written, and what it takes, in
     /// bytes.</summary>
     public IReadOnlyList<(long Pool, long OriginalBytes, long StoredBytes)> Compression { get; init; } = [];
@@ -478,6 +485,10 @@ public sealed record OsdStatistics(
         {
             Database.Encode(writer);
             DiskHealth.EncodeAll(writer, Disks);
+            if (Shards.Count > 0)
+            {
+                ShardStatistics.EncodeAll(writer, Shards);
+            }
         }
     }
 
@@ -577,6 +588,7 @@ public sealed record OsdStatistics(
             Device = reader.ReadString(),
             Database = reader.Remaining > 0 ? DatabaseSpace.Decode(ref reader) : null,
             Disks = reader.Remaining > 0 ? DiskHealth.DecodeAll(ref reader) : [],
+            Shards = reader.Remaining > 0 ? ShardStatistics.DecodeAll(ref reader) : Shards,
         };
     }
 }

@@ -273,6 +273,7 @@ internal sealed partial class AdminQueries(
         };
         info.Up.Add(view.Mapping.Up.Select(osd => osd.Value));
         info.Acting.Add(view.Mapping.Acting.Select(osd => osd.Value));
+        info.Shards.Add(view.Shards);
         if (view.Report is { } report)
         {
             info.Objects = (ulong)report.Objects;

@@ -46,6 +46,10 @@ public readonly record struct PgView(
     Epoch ReportEpoch
 )
 {
+    /// <summary>In an erasure-coded pool: the shard of each OSD of the acting set, in its order; -1 where an OSD has
+    /// not reported one yet. Empty in a pool of copies.</summary>
+    public IReadOnlyList<int> Shards { get; init; } = [];
+
     /// <summary>Whether the state has a word.</summary>
     /// <param name="word">As in <c>degraded</c>.</param>
     /// <returns>True if so.</returns>
@@ -151,6 +155,10 @@ public sealed class ClusterStatistics
     /// <returns>The report, or null.</returns>
     public OsdStatistics? Of(OsdId osd) => _osds.GetValueOrDefault(osd.Value)?.Statistics;
 
+    /// <summary>The shard of an erasure-coded PG that an OSD has reported; null if it has reported none.</summary>
+    public ShardStatistics? ShardOn(OsdId osd, PgId group) =>
+        Of(osd) is { } report && report.Shards.TryGetValue(group, out ShardStatistics held) ? held : null;
+
     /// <summary>Used share of an OSD's disk.</summary>
     /// <param name="osd">The OSD.</param>
     /// <returns>0 to 1, or null if it has not reported.</returns>
@@ -201,7 +209,8 @@ public sealed class ClusterStatistics
             !mapping.Primary.IsSome || now - report.At > staleAfter ? "stale+" + report.Statistics.State
             : report.Reporter != mapping.Primary ? "peering"
             : report.Statistics.State;
-        return new PgView(group, state, mapping, report.Statistics, report.Epoch);
+        var view = new PgView(group, state, mapping, report.Statistics, report.Epoch);
+        return map.FindPool(group.Pool)?.Layout is { } layout ? WithShards(view, layout) : view;
     }
 
     /// <summary>The removed snapshots of a pool of which no PG holds a clone any more. A report is true for ever,
@@ -236,6 +245,13 @@ public sealed class ClusterStatistics
             }
         }
     }
+
+    private PgView WithShards(PgView view, StripeLayout layout) =>
+        view with
+        {
+            Report = view.Report! with { Bytes = ShardSum.Of(layout, view.Report, this) },
+            Shards = [.. view.Mapping.Acting.Select(osd => ShardOn(osd, view.Group)?.Shard ?? -1)],
+        };
 
     private void RecordGroups(OsdStatistics statistics, ClusterMap map, TimeSpan now)
     {

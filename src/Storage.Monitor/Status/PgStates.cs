@@ -19,6 +19,7 @@ public static class PgStates
         "inconsistent",
         "peered",
         "peering",
+        "readonly",
         "recovering",
         "recovery_toofull",
         "recovery_unfound",

@@ -1,3 +1,4 @@
+using Grpc.Core;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Contracts;
@@ -139,7 +140,32 @@ public sealed class ObjectService(ServiceContext context)
             Primary = mapping.Primary.Value,
         };
         description.Acting.Add(mapping.Acting.Select(osd => osd.Value));
+        if (map.FindPool(id)!.Layout is not null)
+        {
+            Dictionary<int, int> shards = await FindShardsAsync(pool, description, cancellation);
+            description.Shards.Add(description.Acting.Select(osd => shards.GetValueOrDefault(osd, -1)));
+        }
+
         return description;
+    }
+
+    // The map does not say which OSD has which shard. The OSDs report that to the monitors.
+    private async Task<Dictionary<int, int>> FindShardsAsync(
+        string pool,
+        ObjectDescription place,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            var request = new Rpc.Admin.PgListRequest { Pool = pool, Primary = place.Primary };
+            Rpc.Admin.PgListReply led = await context.Admin().PgListAsync(request, cancellationToken: cancellation);
+            return led.Pgs.Where(pg => pg.Pgid == place.Pgid).SelectMany(pg => pg.Acting.Zip(pg.Shards)).ToDictionary();
+        }
+        catch (RpcException refusal) when (refusal.StatusCode == StatusCode.PermissionDenied)
+        {
+            return []; // an identity may read a pool's objects without the right to see the cluster's state
+        }
     }
 
     /// <summary>Measures a pool with objects of its own, and removes them. <see cref="Caller.Warn"/> hears of each
