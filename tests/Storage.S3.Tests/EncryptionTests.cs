@@ -116,7 +116,8 @@ public sealed class EncryptionTests(GatewayFixture gateway) : IClassFixture<Gate
         var segment = new Segment { Id = "s", Key = SegmentCipher.NewKey(s_key) };
         SegmentCipher cipher = SegmentCipher.Of(segment, s_key)!;
         var data = new byte[10_000];
-        byte[] tags = cipher.Encrypt(8192, data);
+        var tags = new byte[SegmentCipher.TagsOf(data.Length)];
+        cipher.Encrypt(8192, data, tags);
         data[9_999] ^= 1;
         Assert.Throws<MalformedDataException>(() => cipher.Decrypt(8192, data, tags, new byte[data.Length]));
         data[9_999] ^= 1;

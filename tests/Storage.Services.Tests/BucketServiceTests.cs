@@ -56,7 +56,7 @@ public sealed class BucketServiceTests
     {
         Caller stranger = Identity(rights);
         List<Func<Task>> calls = [.. AllCalls(stranger, _ => { })];
-        Assert.Equal(26, calls.Count);
+        Assert.Equal(27, calls.Count);
         foreach (Func<Task> call in calls)
         {
             Assert.Equal(ErrorCode.NotPermitted, await CodeAsync(call));

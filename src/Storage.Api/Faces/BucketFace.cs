@@ -31,6 +31,9 @@ internal sealed class BucketFace(ApiCalls calls) : BucketApi.BucketApiBase
             services.Buckets.SetQuotaAsync
         );
 
+    public override Task<BucketInfo> SetBucketPool(SetBucketPoolRequest request, ServerCallContext context) =>
+        calls.RunAsync<SetBucketPoolRequest, BucketInfo>(request, context, services => services.Buckets.SetPoolAsync);
+
     public override Task<BucketCount> RecountBucket(RecountBucketRequest request, ServerCallContext context) =>
         calls.RunAsync<RecountBucketRequest, BucketCount>(request, context, services => services.Buckets.RecountAsync);
 }

@@ -17,6 +17,7 @@ internal static class S3BucketCommands
             "Buckets of all users.",
             List(),
             Create(),
+            SetPool(),
             Remove(),
             RemoveObject(),
             S3RecountCommand.Build()
@@ -39,10 +40,10 @@ internal static class S3BucketCommands
                 );
                 run.Print(buckets, console =>
                 {
-                    Table table = Terminal.Table("NAME", "OWNER", "CREATED");
+                    Table table = Terminal.Table("NAME", "OWNER", "CREATED", "POOL");
                     foreach (BucketInfo bucket in buckets)
                     {
-                        table.Row(bucket.Name, bucket.Owner, bucket.Created);
+                        table.Row(bucket.Name, bucket.Owner, bucket.Created, bucket.HasPool ? bucket.Pool : "-");
                     }
 
                     console.Write(table);
@@ -53,19 +54,63 @@ internal static class S3BucketCommands
     private static Verb Create()
     {
         var owner = new Option<string>("--owner") { Description = "The user whose it is.", Required = true };
-        return new Verb("create", "Creates a bucket.", "storage s3 bucket create photos --owner alice")
+        var pool = new Option<string?>("--pool") { Description = "The pool for its objects; see 'set-pool'." };
+        return new Verb(
+            "create",
+            "Creates a bucket.",
+            "storage s3 bucket create photos --owner alice",
+            "storage s3 bucket create archive --owner alice --pool cold"
+        )
         {
             s_bucket,
             owner,
+            pool,
         }.Does(
             async (run, cancellation) =>
             {
-                var request = new CreateBucketRequest { Bucket = run.Get(s_bucket), Owner = run.Get(owner) };
+                var request = new CreateBucketRequest
+                {
+                    Bucket = run.Get(s_bucket),
+                    Owner = run.Get(owner),
+                    Pool = run.Get(pool) ?? "",
+                };
                 BucketChange change = await run.CallAsync(
                     (services, caller) => services.Buckets.CreateAsync(request, caller, cancellation),
                     cancellation
                 );
                 run.Print(change, $"bucket {change.Bucket} belongs to {change.Owner}");
+            }
+        );
+    }
+
+    private static Verb SetPool()
+    {
+        var pool = new Argument<string?>("POOL")
+        {
+            Description = "A pool of the application 'object'; without it, the cluster's default.",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        return new Verb(
+            "set-pool",
+            "Stores a bucket's new objects in another pool. Its index and its stored objects stay where they are.",
+            "storage s3 bucket set-pool photos cold"
+        )
+        {
+            s_bucket,
+            pool,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new SetBucketPoolRequest { Bucket = run.Get(s_bucket), Pool = run.Get(pool) ?? "" };
+                BucketInfo bucket = await run.CallAsync(
+                    (services, caller) => services.Buckets.SetPoolAsync(request, caller, cancellation),
+                    cancellation
+                );
+                string where = bucket.HasPool ? $"the pool {bucket.Pool}" : "the cluster's default pool";
+                run.Print(
+                    bucket,
+                    $"new objects of bucket {bucket.Name} go to {where}; stored ones stay where they are"
+                );
             }
         );
     }

@@ -216,13 +216,11 @@ public static class KnownSettings
             .Split(',')
             .All(pair =>
                 pair.Split('=', StringSplitOptions.TrimEntries) is [{ Length: > 0 } name, { Length: > 0 }]
-                && name != "STANDARD"
                 && name.All(c => char.IsAsciiLetterUpper(c) || char.IsAsciiDigit(c) || c == '_')
                 && names.Add(name)
             )
             ? null
-            : $"{key} names storage classes with their pools, as STANDARD_IA=cold,GLACIER=archive, not '{value}'; "
-                + "STANDARD is always there";
+            : $"{key} names storage classes with their pools, as STANDARD=cold,GLACIER=archive, not '{value}'";
     }
 
     private static string? JudgeMemory(string key, string value)

@@ -20,6 +20,13 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
     private bool WaitsForEver { get; init; }
 
+    /// <summary>The bytes of data in one stripe of an erasure-coded pool; 0 for a pool of copies. A write of whole
+    /// stripes needs no old blocks for its parity, and pads none.</summary>
+    internal int StripeBytes =>
+        (id != 0 ? client.Map?.FindPool(id) : client.Map?.FindPool(name))?.Layout is { } layout
+            ? layout.DataShards * layout.UnitBytes
+            : 0;
+
     internal static Pool OfIndex(IObjectClient client, S3Options options) =>
         new(client, options.IndexPool) { WaitsForEver = options.WaitsForEver };
 

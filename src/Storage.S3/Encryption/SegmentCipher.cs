@@ -81,20 +81,17 @@ internal sealed class SegmentCipher
     /// <summary>Encrypts data in place.</summary>
     /// <param name="offset">Where it begins in the segment; the beginning of a block.</param>
     /// <param name="data">Whole blocks, but for the segment's last one.</param>
-    /// <returns>Their tags.</returns>
-    internal byte[] Encrypt(long offset, Span<byte> data)
+    /// <param name="tags">Gets their tags.</param>
+    internal void Encrypt(long offset, Span<byte> data, Span<byte> tags)
     {
-        var tags = new byte[TagsOf(data.Length)];
         Span<byte> nonce = stackalloc byte[AesGcm.NonceByteSizes.MaxSize];
         using var aes = new AesGcm(_key, TagBytes);
         for (int at = 0; at < data.Length; at += BlockBytes)
         {
             Span<byte> block = data.Slice(at, Math.Min(BlockBytes, data.Length - at));
             BinaryPrimitives.WriteInt64LittleEndian(nonce, (offset + at) / BlockBytes);
-            aes.Encrypt(nonce, block, block, tags.AsSpan(at / BlockBytes * TagBytes, TagBytes));
+            aes.Encrypt(nonce, block, block, tags.Slice(at / BlockBytes * TagBytes, TagBytes));
         }
-
-        return tags;
     }
 
     /// <summary>Decrypts data.</summary>

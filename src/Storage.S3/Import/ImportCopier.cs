@@ -102,11 +102,12 @@ internal sealed class ImportCopier(
     {
         bool encrypts = entry.Encryption is not null || bucket.Settings.Documents.ContainsKey(ObjectEncryption.Setting);
         byte[]? wrap = encrypts ? await secret.GetAsync(cancellation) : null;
+        long pool = await data.PoolForAsync(bucket, default, cancellation);
         CopyDigest? before = null;
         for (int reading = 1; ; reading++)
         {
             var writer = new ObjectWriter(data, bucket.Id);
-            Segment[] segments = [.. entry.Segments.Select(_ => writer.NewSegment(wrap))];
+            Segment[] segments = [.. entry.Segments.Select(_ => writer.NewSegment(wrap, pool))];
             DateTimeOffset due = time.GetUtcNow() + data.Options.AbandonedUploadDelay;
             DataNote intent = await target.Index.AddIntentAsync(bucket, key, segments, due, cancellation);
             await using UnfinishedData unfinished = target.Index.Watch(bucket, key, segments, intent, data.Pool);

@@ -52,7 +52,8 @@ internal sealed class CommitProtocol(ObjectChanges changes, ObjectData data, Tim
             return new NotedData(ObjectWriter.NewSmall(settings.Secret), null, null);
         }
 
-        Segment segment = writer.NewSegment(settings.Secret, settings.Storage.Pool);
+        long pool = await data.PoolForAsync(bucket, settings.Storage, cancellation);
+        Segment segment = writer.NewSegment(settings.Secret, pool);
         DateTimeOffset due = time.GetUtcNow() + data.Options.AbandonedUploadDelay;
         DataNote note = await _index.AddIntentAsync(bucket, key, [segment], due, cancellation);
         return new NotedData(segment, note, _index.Watch(bucket, key, [segment], note, data.Pool));

@@ -201,7 +201,8 @@ internal sealed class MultipartRequests(
     {
         using QuotaReservation room = await uploads.ReservePartAsync(bucket, length, call.Cancellation);
         StorageClass storage = await classes.ExpectAsync(upload.StorageClass, call.Cancellation);
-        Segment segment = new ObjectWriter(data, bucket.Id).NewSegment(secret, storage.Pool);
+        long pool = await data.PoolForAsync(bucket, storage, call.Cancellation);
+        Segment segment = new ObjectWriter(data, bucket.Id).NewSegment(secret, pool);
         await uploads.AddIntentAsync(bucket, uploadId, segment, call.Cancellation);
         await using UnfinishedData unfinished = uploads.Watch(bucket, key, uploadId, segment, data.Pool);
         PartRecord part = await write(segment);

@@ -309,7 +309,9 @@ internal sealed class ObjectCopies(
     {
         try
         {
-            await ObjectData.WriteAsync(place, pieces.Select(piece => piece.Bytes), cancellation);
+            byte[] tags = place.Cipher is null ? [] : new byte[SegmentCipher.TagsOf(place.Count)];
+            place.Cipher?.Encrypt(place.ChunkStart, pieces.Single().Bytes.Span, tags);
+            await ObjectData.WriteAsync(place, pieces.Select(piece => piece.Bytes), tags, cancellation);
         }
         finally
         {

@@ -57,6 +57,11 @@ internal sealed class DataPiece(BufferSegment bytes, OperationResult? result) : 
 /// <param name="Sources">Where data is that is being imported.</param>
 internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Options, ImportSources Sources)
 {
+    /// <summary>The pool for new data of a bucket in a storage class; 0 for the gateways' own.</summary>
+    /// <exception cref="Protocol.S3Exception">The bucket's pool takes no data.</exception>
+    internal ValueTask<long> PoolForAsync(BucketRecord bucket, StorageClass storage, CancellationToken cancellation) =>
+        storage.Name is null ? BucketPools.ChooseAsync(Pool, bucket, cancellation) : new(storage.Pool);
+
     /// <summary>The pieces of chunks that a range of an object consists of, none larger than the memory budget likes at
     /// that moment.</summary>
     /// <param name="bucketId">The bucket.</param>
@@ -146,7 +151,7 @@ internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Opti
         {
             var sealedBytes = new byte[bytes.Length + SegmentCipher.TagsOf(bytes.Length)];
             bytes.CopyTo(sealedBytes);
-            cipher.Encrypt(0, sealedBytes.AsSpan(0, bytes.Length)).CopyTo(sealedBytes, bytes.Length);
+            cipher.Encrypt(0, sealedBytes.AsSpan(0, bytes.Length), sealedBytes.AsSpan(bytes.Length));
             content = sealedBytes;
         }
 
@@ -192,12 +197,13 @@ internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Opti
     /// <summary>Writes data into a chunk, in one step. Other pieces of it may be under way, and arrive in any
     /// order.</summary>
     /// <param name="place">Where; its count does not matter.</param>
-    /// <param name="pieces">The data, one piece behind the other. An encrypted segment takes one piece, and encrypts it
-    /// where it is.</param>
+    /// <param name="pieces">The data as it is stored, one piece behind the other.</param>
+    /// <param name="tags">The tags of the whole chunk if it is encrypted and this is its end; else empty.</param>
     /// <param name="cancellation">Gives up.</param>
     internal static async ValueTask WriteAsync(
         DataPlace place,
         IEnumerable<BufferSegment> pieces,
+        ReadOnlyMemory<byte> tags,
         CancellationToken cancellation
     )
     {
@@ -205,18 +211,13 @@ internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Opti
         long offset = place.Start;
         foreach (BufferSegment piece in pieces)
         {
-            byte[]? tags = place.Cipher?.Encrypt(place.ChunkStart + offset, piece.Span);
             operation.Value.AddData(OperationCode.Write, offset, piece);
-            if (tags is not null)
-            {
-                operation.Value.AddData(
-                    OperationCode.Write,
-                    SegmentCipher.TagAt(place.ChunkLength, offset),
-                    tags.AsSpan()
-                );
-            }
-
             offset += piece.Length;
+        }
+
+        if (!tags.IsEmpty)
+        {
+            operation.Value.AddData(OperationCode.Write, SegmentCipher.TagAt(place.ChunkLength, 0), tags.Span);
         }
 
         (await place.Pool.ExecuteAsync(place.Name, operation.Value, cancellation)).ThrowUnlessOk(place.Name);

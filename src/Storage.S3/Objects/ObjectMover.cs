@@ -93,7 +93,7 @@ internal sealed class ObjectMover(BucketIndex index, ObjectData data, TimeProvid
             Pool = target.Pool,
             IsSmall = false,
             Content = default,
-            Chunk = source.IsSmall ? ObjectWriter.ChunkOf(data.Options) : source.Chunk,
+            Chunk = source.IsSmall ? ObjectWriter.ChunkOf(data.Options, data.Pool.At(target.Pool)) : source.Chunk,
         };
 
     // Tags of encrypted data lie behind it in each chunk, and go along.

@@ -18,6 +18,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
     internal const long LargestPut = 5L << 30;
 
     private Task? _arrival;
+    private byte[] _tags = []; // of the chunk that is being written
 
     /// <summary>Whether an object of so many bytes stands in the index.</summary>
     internal bool IsSmall(long length) =>
@@ -33,19 +34,24 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
             Key = secret is null ? null : SegmentCipher.NewKey(secret),
         };
 
-    /// <summary>Bytes of a new segment's chunks: whole blocks of a cipher.</summary>
-    internal static int ChunkOf(S3Options options) =>
-        options.ChunkBytes / SegmentCipher.BlockBytes * SegmentCipher.BlockBytes;
+    /// <summary>Bytes of a new segment's chunks in a pool: whole stripes if one fits, and whole blocks of a
+    /// cipher.</summary>
+    internal static int ChunkOf(S3Options options, Pool pool)
+    {
+        int stripe = pool.StripeBytes;
+        int unit = stripe > 0 && stripe <= options.ChunkBytes ? stripe : SegmentCipher.BlockBytes;
+        return options.ChunkBytes / unit * unit;
+    }
 
     /// <summary>Makes a segment with a new id, to be written.</summary>
     /// <param name="secret">What its data is encrypted with, or null for plain data.</param>
     /// <param name="pool">The pool of its data; 0 for the gateways' own.</param>
-    internal Segment NewSegment(byte[]? secret, long pool = 0) =>
+    internal Segment NewSegment(byte[]? secret, long pool) =>
         new()
         {
             Id = RandomText.Hex(24),
             Size = -1,
-            Chunk = ChunkOf(data.Options),
+            Chunk = ChunkOf(data.Options, data.Pool.At(pool)),
             Pool = pool,
             Key = secret is null ? null : SegmentCipher.NewKey(secret),
         };
@@ -70,6 +76,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         }
 
         SegmentCipher? cipher = SegmentCipher.Of(segment, secret);
+        int stripe = data.Pool.At(segment.Pool).StripeBytes;
         var inFlight = new Queue<Task>();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
 
@@ -83,7 +90,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
                 await ArriveAsync(body, stop.Token);
                 long offset = body.BytesRead - kept;
                 long within = offset % segment.Chunk;
-                int count = data.Memory.PieceOf(Math.Min(segment.Chunk - within, body.DeclaredLength - offset));
+                int count = PieceOf(within, Math.Min(segment.Chunk - within, body.DeclaredLength - offset), stripe);
                 await data.Memory.TakeAsync(count, cancellation);
                 PageBuffer buffer = BufferPool.Shared.Rent(count);
                 int filled = 0;
@@ -144,7 +151,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
 
         if (cipher is not null && body.BytesRead < body.DeclaredLength)
         {
-            await MoveTagsAsync(segment, body, cancellation);
+            await WriteLastTagsAsync(segment, body.BytesRead, cancellation);
         }
 
         return segment with
@@ -153,15 +160,45 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         };
     }
 
-    // A chunk's tags belong behind its data, and a form says only how long its file is at most.
-    private async ValueTask MoveTagsAsync(Segment segment, PayloadReader body, CancellationToken cancellation)
+    // While memory is short, a piece is less than the rest of its chunk. It ends with a stripe then, also if that takes
+    // more than the budget likes: a piece that shares a stripe with the one before makes the OSD read that one back.
+    private int PieceOf(long within, long rest, int stripe)
     {
-        DataPlace end = data.PlaceOf(bucketId, segment, body.DeclaredLength, body.BytesRead, 0, null);
+        int count = data.Memory.PieceOf(rest);
+        if (count == rest || stripe == 0)
+        {
+            return count;
+        }
+
+        long end = Math.Max((within + count) / stripe, (within / stripe) + 1) * stripe;
+        return (int)Math.Min(end - within, rest);
+    }
+
+    // A chunk's tags lie behind its data, and are all written with its last piece. The tags of one piece fill only a
+    // part of a block, which an erasure-coded pool would have to read back for each piece.
+    private ReadOnlyMemory<byte> Encrypt(DataPlace place, Span<byte> piece)
+    {
+        if (place.Cipher is not { } cipher)
+        {
+            return default;
+        }
+
+        if (place.Start == 0)
+        {
+            _tags = new byte[SegmentCipher.TagsOf((int)place.ChunkLength)];
+        }
+
+        cipher.Encrypt(place.ChunkStart + place.Start, piece, _tags.AsSpan(SegmentCipher.TagsOf((int)place.Start)));
+        return place.Start + piece.Length == place.ChunkLength ? _tags : default;
+    }
+
+    // A form says only how long its file is at most, so nobody knew which piece was the last.
+    private async ValueTask WriteLastTagsAsync(Segment segment, long size, CancellationToken cancellation)
+    {
+        DataPlace end = data.PlaceOf(bucketId, segment, size, size, 0, null);
         if (end.Start > 0)
         {
-            DataPlace written = end with { Start = end.ChunkLength, Count = SegmentCipher.TagsOf((int)end.Start) };
-            using DataPiece tags = await data.ReadAsync(written, cancellation);
-            await ObjectData.WriteAsync(end, [tags.Bytes], cancellation);
+            await ObjectData.WriteAsync(end, [], _tags.AsMemory(0, SegmentCipher.TagsOf((int)end.Start)), cancellation);
         }
     }
 
@@ -205,7 +242,8 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
     {
         try
         {
-            await ObjectData.WriteAsync(place, [buffer.Slice(0, place.Count)], cancellation);
+            BufferSegment piece = buffer.Slice(0, place.Count);
+            await ObjectData.WriteAsync(place, [piece], Encrypt(place, piece.Span), cancellation);
         }
         finally
         {

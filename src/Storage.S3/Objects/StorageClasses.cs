@@ -6,7 +6,8 @@ namespace Storage.S3.Objects;
 
 /// <summary>A storage class.</summary>
 /// <param name="Name">Its name; null for STANDARD.</param>
-/// <param name="Pool">The pool that the data of its objects goes to; 0 for the gateways' own.</param>
+/// <param name="Pool">The pool that the data of its objects goes to; 0 for STANDARD, whose pool depends on
+/// the bucket (<see cref="BucketPools"/>).</param>
 internal readonly record struct StorageClass(string? Name, long Pool);
 
 /// <summary>The storage classes that there are: the cluster's setting <c>s3_storage_classes</c> names each with its
@@ -46,12 +47,17 @@ internal sealed class StorageClasses(Pool data)
             return default(StorageClass);
         }
 
-        ClusterMap? map = data.Client.Map;
+        return PoolOf(data.Client.Map, name) is { } pool ? new StorageClass(name, pool.Id) : null;
+    }
+
+    /// <summary>The pool that the setting names for a class; null if it names none that exists.</summary>
+    internal static PoolInfo? PoolOf(ClusterMap? map, string name)
+    {
         foreach (string[] parts in Pairs(map))
         {
             if (parts.Length == 2 && parts[0] == name && map!.FindPool(parts[1]) is { } pool)
             {
-                return new StorageClass(name, pool.Id);
+                return pool;
             }
         }
 

@@ -110,9 +110,10 @@ internal sealed class LocalReplicas(
             return;
         }
 
+        long pool = await data.PoolForAsync(target, default, cancellation);
         Segment[] noted =
         [
-            .. entry.Segments.Select(_ => new ObjectWriter(data, target.Id).NewSegment(protection?.Secret)),
+            .. entry.Segments.Select(_ => new ObjectWriter(data, target.Id).NewSegment(protection?.Secret, pool)),
         ];
         DateTimeOffset abandoned = time.GetUtcNow() + data.Options.AbandonedUploadDelay;
         DataNote note = await index.AddIntentAsync(target, history.Key, noted, abandoned, cancellation);

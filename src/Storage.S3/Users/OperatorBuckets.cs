@@ -13,7 +13,11 @@ using Storage.S3.Sns;
 namespace Storage.S3.Users;
 
 /// <summary>A bucket and its owner's id.</summary>
-public sealed record OwnedBucket(string Name, string Owner, DateTimeOffset Created = default);
+public sealed record OwnedBucket(string Name, string Owner, DateTimeOffset Created = default)
+{
+    /// <summary>The name of the bucket's own pool, or its id if it was removed; null if it has none.</summary>
+    public string? Pool { get; init; }
+}
 
 /// <summary>An object, or without a size a folder.</summary>
 public sealed record ListedObject(string Key, long? Size, string Modified);
@@ -166,9 +170,26 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         }
     }
 
-    /// <summary>Makes a bucket, unless its owner has it.</summary>
-    public Task CreateAsync(OwnedBucket bucket, CancellationToken cancellation) =>
-        _requests.CreateBucketAsync(bucket, cancellation);
+    /// <summary>Makes a bucket, unless its owner has it, and gives it the pool that it names, if any.</summary>
+    /// <exception cref="S3AdminException">The pool cannot hold objects; no bucket was made.</exception>
+    public async Task CreateAsync(OwnedBucket bucket, CancellationToken cancellation)
+    {
+        long? pool = await FindPoolAsync(bucket.Pool, cancellation);
+        await _requests.CreateBucketAsync(bucket, cancellation);
+        if (pool is not null)
+        {
+            await ChangePoolAsync(bucket.Name, pool, cancellation);
+        }
+    }
+
+    /// <summary>Sends a bucket's new objects of the class STANDARD to a pool. Stored objects stay where they
+    /// are.</summary>
+    /// <param name="name">The bucket.</param>
+    /// <param name="pool">The pool's name; null for the cluster's default.</param>
+    /// <param name="cancellation">Gives up; the change may have happened.</param>
+    /// <exception cref="S3AdminException">The pool cannot hold objects.</exception>
+    public async Task SetPoolAsync(string name, string? pool, CancellationToken cancellation) =>
+        await ChangePoolAsync(name, await FindPoolAsync(pool, cancellation), cancellation);
 
     /// <summary>Removes an object, or with an empty key an empty bucket.</summary>
     public Task RemoveAsync(OwnedBucket bucket, string key, CancellationToken cancellation) =>
@@ -234,8 +255,30 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         return all;
     }
 
-    private static OwnedBucket Describe(BucketRecord bucket) =>
-        new(bucket.Name, bucket.Owner, DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds));
+    private async Task<long?> FindPoolAsync(string? name, CancellationToken cancellation) =>
+        name is null ? null : await BucketPools.ExpectAsync(_index, name, cancellation);
+
+    private async Task ChangePoolAsync(string name, long? pool, CancellationToken cancellation)
+    {
+        try
+        {
+            await new BucketStore(_index, s_options, time).ChangeAsync(
+                await ReadAsync(name, cancellation),
+                settings => BucketPools.With(settings, pool),
+                cancellation
+            );
+        }
+        catch (StaleBucketException error)
+        {
+            throw new FileNotFoundException($"bucket '{name}' was removed meanwhile", error);
+        }
+    }
+
+    private OwnedBucket Describe(BucketRecord bucket) =>
+        new(bucket.Name, bucket.Owner, DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds))
+        {
+            Pool = BucketPools.OwnOf(bucket.Settings) is { } id ? client.Map?.FindPool(id)?.Name ?? $"#{id}" : null,
+        };
 
     // Nothing runs in the background here. Gateways find the events and the changes to replicate in the work lists.
     private static OwnerRequests NewRequests(IObjectClient client, TimeProvider time, ILogger logger)

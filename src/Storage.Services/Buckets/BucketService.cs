@@ -25,7 +25,8 @@ public sealed class BucketService
                         ErrorCode.NotFound,
                         $"there is no user '{request.Owner}'; see 'storage s3 user ls'."
                     );
-                await _s3.Buckets.CreateAsync(new OwnedBucket(name, owner.FullId), cancellation);
+                var bucket = new OwnedBucket(name, owner.FullId) { Pool = PoolOf(request.Pool) };
+                await _s3.Buckets.CreateAsync(bucket, cancellation);
                 return new BucketChange { Bucket = name, Owner = owner.FullId };
             },
             cancellation
@@ -118,6 +119,19 @@ public sealed class BucketService
             cancellation
         );
 
+    /// <summary>Chooses the pool for a bucket's new objects of the class STANDARD.</summary>
+    public Task<BucketInfo> SetPoolAsync(SetBucketPoolRequest request, Caller caller, CancellationToken cancellation) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                string name = S3Fields.Bucket(request.Bucket);
+                await _s3.Buckets.SetPoolAsync(name, PoolOf(request.Pool), cancellation);
+                return Describe(await _s3.Buckets.FindAsync(name, cancellation));
+            },
+            cancellation
+        );
+
     /// <summary>Compares a bucket's counters with its index, and corrects them unless the request only
     /// checks.</summary>
     public Task<BucketCount> RecountAsync(
@@ -146,11 +160,21 @@ public sealed class BucketService
             cancellation
         );
 
-    private static BucketInfo Describe(OwnedBucket bucket) =>
-        new()
+    private static string? PoolOf(string text) => text.Length == 0 ? null : S3Fields.Text(text, "a pool's name", 128);
+
+    private static BucketInfo Describe(OwnedBucket bucket)
+    {
+        var info = new BucketInfo
         {
             Name = bucket.Name,
             Owner = bucket.Owner,
             Created = Times.Text(bucket.Created),
         };
+        if (bucket.Pool is { } pool)
+        {
+            info.Pool = pool;
+        }
+
+        return info;
+    }
 }
