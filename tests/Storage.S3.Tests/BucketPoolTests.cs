@@ -111,6 +111,18 @@ public sealed class BucketPoolTests : IAsyncLifetime
         Assert.Equal(Bucket, Assert.Single(await _operator.ListAsync(default)).Name);
     }
 
+    [Fact]
+    public async Task ABucketWhosePoolWasRemovedCanBeEmptiedAndLeavesNothing()
+    {
+        await _operator.SetPoolAsync(Bucket, "cold", default);
+        await _client.WriteAsync(Bucket, "lost");
+        Change(increment => increment.RemovedPools.Add(ColdPool));
+        await _client.DeleteObjectAsync(Bucket, "lost");
+        await _client.DeleteBucketAsync(Bucket);
+        await _world.CollectAllAsync();
+        LeakCheck.Run(_world.Cluster);
+    }
+
     [Theory]
     [InlineData(3, false)]
     [InlineData(4, true)]

@@ -310,6 +310,11 @@ internal static class Chunks
         {
             string name = Name(bucketId, segment.Id, chunk);
             PoolResult result = await pool.At(segment.Pool).RemoveAsync(name, cancellation);
+            if (result.Code == ResultCode.NoSuchPool && segment.Pool != 0)
+            {
+                break; // an operator has removed the pool, and the chunks with it
+            }
+
             if (result.Code == ResultCode.NotFound)
             {
                 misses++;
