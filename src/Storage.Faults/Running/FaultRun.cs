@@ -223,6 +223,8 @@ public sealed class FaultRun(
 
     private async Task InjectAllAsync(RecordedHistory history, RunClock clock, CancellationToken cancellation)
     {
+        PoolListReply pools = await admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation);
+        var damage = new DamageBudget(scenario, pools.Pools);
         TimeSpan start = clock.Now;
         var targets = new FaultTargets(cluster, admin, _random);
         var plan = new List<(TimeSpan At, ScenarioStep Step)>();
@@ -267,6 +269,7 @@ public sealed class FaultRun(
                     Count = template.Count,
                     Seed = faultSeed,
                 };
+                damage.Spend(request);
                 long started = clock.Microseconds;
                 progress(
                     $"{Durations.Exact(clock.Now), 9}  "
