@@ -121,9 +121,17 @@ public sealed class ObjectMaps(VolumeStore store)
         {
             Map =
                 (await store.Client.WaitForMapAsync(Epoch.None, cancellation)).Level >= FormatLevel.VolumeMaps
+                && FitsInPool(made)
                     ? ObjectMapState.Whole
                     : ObjectMapState.None,
         };
+
+    /// <summary>Whether a volume's pool can hold its map, which is one object. Objects of an erasure-coded pool are
+    /// shorter than others. Snapshots count, because a rollback brings their size back.</summary>
+    internal bool FitsInPool(VolumeInfo volume) =>
+        store.Client.Map?.FindPool(volume.PoolId)?.Layout is null
+        || volume.Snapshots.All.Select(snapshot => snapshot.Size).Append(volume.Size).Max()
+            <= StripeLayout.LargestObjectBytes / sizeof(ulong) * volume.ObjectSize;
 
     // Of a volume that has no data any more.
     internal async ValueTask RemoveMapAsync(VolumeInfo info, CancellationToken cancellation)

@@ -191,6 +191,7 @@ public sealed partial class VolumeStore
     )
     {
         RefuseSizeBelowKeys(after);
+        after = Maps.FitsInPool(after) ? after : after with { Map = ObjectMapState.None };
         var operation = new ObjectOperation()
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.CompareAttribute, VolumeState.Attribute, before.State.Encode())
