@@ -158,8 +158,11 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             })
             .ConfigureAwait(false);
 
+        // The index of S3 keeps copies, and as many as survive what the data survives.
+        StripeLayout? layout = cluster.Redundancy is { } code ? StripeLayout.Parse(code) : null;
+        int copies = Math.Min(osds, Math.Max(3, (layout?.ParityShards ?? 0) + 1));
         await UsualPools
-            .CreateAsync(admin, (uint)Math.Min(osds, 3), isOwn ? "osd" : "host", cancellation)
+            .CreateAsync(admin, (uint)copies, layout, isOwn ? "osd" : "host", cancellation)
             .ConfigureAwait(false);
         await WaitAsync("placement groups active and clean", processes, cancellation, async () =>
             {
@@ -255,7 +258,15 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
 
     private ClusterFile Plan()
     {
-        int osds = request.Osds ?? 3;
+        int shards = request.Redundancy?.Shards ?? 0;
+        int osds = request.Osds ?? Math.Max(3, shards);
+        if (osds > 0 && osds < shards)
+        {
+            throw new OperatorException(
+                $"--redundancy {request.Redundancy} needs at least {shards} OSDs: leave --osds out, or name more."
+            );
+        }
+
         return LocalLayout.Plan(
             request.Folder,
             request.PortBase ?? PortLayout.DefaultPortBase,
@@ -265,6 +276,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
         ) with
         {
             FaultInjection = request.FaultInjection,
+            Redundancy = request.Redundancy?.ToString(),
         };
     }
 
@@ -276,6 +288,8 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             request.Monitors is { } monitors && monitors != cluster.Monitors.Count
                 ? $"--mons {monitors}, but it has {cluster.Monitors.Count}"
             : request.Osds is { } wanted && wanted != osds ? $"--osds {wanted}, but it has {osds}"
+            : request.Redundancy?.ToString() is { } code && code != cluster.Redundancy
+                ? $"--redundancy {code}, but its pools keep {cluster.Redundancy ?? "copies"}"
             : request.PortBase is { } port && port != LocalLayout.BaseOf(cluster)
                 ? $"--port-base {port}, but its is {LocalLayout.BaseOf(cluster)}"
             : null;

@@ -9,5 +9,6 @@ public sealed record LocalRequest(
     int? Osds,
     long? OsdBytes,
     bool FaultInjection = true,
-    bool SingleProcess = false
+    bool SingleProcess = false,
+    Cluster.StripeLayout? Redundancy = null
 );

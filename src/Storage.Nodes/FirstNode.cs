@@ -58,7 +58,7 @@ public sealed class FirstNode(NodeRequest request, Action<string> report)
         node = NodeFile.TryRead(request.Folder)!;
         await _daemons.StartAsync(cancellation, "mon");
         using AdminClient admin = _daemons.Cluster.ConnectAdmin();
-        await UsualPools.CreateAsync(admin, 3, "host", cancellation);
+        await UsualPools.CreateAsync(admin, 3, null, "host", cancellation);
         _daemons.Settle(node);
         await _daemons.StartAsync(cancellation);
         (node with { HasJoined = true }).Write(request.Folder);

@@ -18,13 +18,33 @@ public sealed class DamageBudgetTests
     [InlineData(2, 3, 2, "kill", 0)]
     public void BitsFlipOnNoMoreOsdsThanTheCodeSurvives(uint data, uint size, uint minSize, string other, int victims)
     {
-        StepFile[] steps = [new() { Fault = "bit-flip", Target = "osd.any" }, new() { Fault = other, Target = "osd.any" }];
-        var file = new ScenarioFile { Version = 1, Description = "", Duration = "5s", Steps = steps };
-        var pool = new PoolInfo { DataChunks = data, Size = size, MinSize = minSize };
+        StepFile[] steps =
+        [
+            new() { Fault = "bit-flip", Target = "osd.any" },
+            new() { Fault = other, Target = "osd.any" },
+        ];
+        var file = new ScenarioFile
+        {
+            Version = 1,
+            Description = "",
+            Duration = "5s",
+            Steps = steps,
+        };
+        var pool = new PoolInfo
+        {
+            DataChunks = data,
+            Size = size,
+            MinSize = minSize,
+        };
         var budget = new DamageBudget(Scenario.From("test", "test.json", file), [pool]);
         for (int i = 0; i < 12; i++)
         {
-            var flip = new FaultRequest { Kind = FaultKind.BitFlip, Targets = [$"osd.{i % 6}"], Duration = default };
+            var flip = new FaultRequest
+            {
+                Kind = FaultKind.BitFlip,
+                Targets = [$"osd.{i % 6}"],
+                Duration = default,
+            };
             Exception? refusal = Record.Exception(() => budget.Spend(flip));
             Assert.Equal(i % 6 < victims ? null : typeof(OperatorException), refusal?.GetType());
             budget.Spend(flip with { Kind = FaultKind.Kill });

@@ -124,7 +124,12 @@ internal static class LocalCommands
             Description = $"First of the ports; default {PortLayout.DefaultPortBase}.",
         };
         var monitors = new Option<int?>("--mons") { Description = "Monitors; default 3." };
-        var osds = new Option<int?>("--osds") { Description = "OSDs; default 3." };
+        var osds = new Option<int?>("--osds") { Description = "OSDs; default 3, or one for each shard." };
+        var redundancy = new Option<string?>("--redundancy")
+        {
+            Description = "An erasure code for a new cluster's volumes and objects, as in 4+2; default 3 copies.",
+            HelpName = "K+M",
+        };
         var size = new Option<string?>("--osd-size")
         {
             Description = "Size of each OSD's block file; default 8 GiB, less on a small disk.",
@@ -141,12 +146,14 @@ internal static class LocalCommands
             "up",
             "Starts a local cluster, making it first if the folder is new.",
             "storage cluster up --data /tmp/c1 --port-base 20000",
+            "storage cluster up --data /tmp/c1 --redundancy 4+2",
             "storage cluster up --data /tmp/c1 --single-process"
         )
         {
             portBase,
             monitors,
             osds,
+            redundancy,
             size,
             noFaults,
             single,
@@ -161,7 +168,8 @@ internal static class LocalCommands
                     run.Get(osds),
                     run.Get(size) is { } text ? Amount.ParseBytes(text) : null,
                     !run.Get(noFaults),
-                    run.Get(single)
+                    run.Get(single),
+                    run.Get(redundancy) is { } code ? ParseCode(code) : null
                 );
                 return new LocalCluster(request, new StartLog(Console.Out, !Console.IsOutputRedirected)).UpAsync(
                     cancellation
@@ -169,6 +177,15 @@ internal static class LocalCommands
             }
         );
     }
+
+    private static StripeLayout ParseCode(string text) =>
+        StripeLayout.Parse(text) is { IsValid: true } layout
+            ? layout
+            : throw new OperatorException(
+                $"--redundancy {text}: write K+M, with {StripeLayout.FewestDataShards} to "
+                    + $"{StripeLayout.MostDataShards} data shards and 1 to {StripeLayout.MostParityShards} parity "
+                    + "shards, as in 4+2. Leave the option out for three copies."
+            );
 
     private static Verb Down() =>
         new Verb("down", "Stops a local cluster; its data stays.", "storage cluster down --data /tmp/c1").Does(

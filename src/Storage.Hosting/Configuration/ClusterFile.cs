@@ -76,6 +76,10 @@ public sealed record ClusterFile
     /// <summary>Whether the local cluster's daemons run in one process.</summary>
     public bool SingleProcess { get; init; }
 
+    /// <summary>The erasure code of the local cluster's first pools, as in <c>4+2</c>; null for copies.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public string? Redundancy { get; init; }
+
     /// <summary>The folder it was read from.</summary>
     [JsonIgnore]
     public string Folder { get; init; } = "";

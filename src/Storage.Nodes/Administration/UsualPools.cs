@@ -10,9 +10,16 @@ public static class UsualPools
     /// <summary>Makes those that are missing.</summary>
     /// <param name="admin">The monitors.</param>
     /// <param name="size">Copies.</param>
+    /// <param name="layout">The erasure code for volumes and for the data of S3; null for copies there too.</param>
     /// <param name="domain"><c>osd</c> for a local cluster; <c>host</c> for one whose OSDs are still to come.</param>
     /// <param name="cancellation">Gives up.</param>
-    public static async Task CreateAsync(AdminClient admin, uint size, string domain, CancellationToken cancellation)
+    public static async Task CreateAsync(
+        AdminClient admin,
+        uint size,
+        Cluster.StripeLayout? layout,
+        string domain,
+        CancellationToken cancellation
+    )
     {
         var s3 = new S3Options();
         bool grows = domain != "osd";
@@ -33,6 +40,12 @@ public static class UsualPools
                 Type = PoolType.Replicated,
                 Confirmed = grows,
             };
+            if (layout is not null && name != s3.IndexPool)
+            {
+                (request.Type, request.Size, request.MinSize) = (PoolType.Erasure, 0, 0);
+                (request.DataChunks, request.CodingChunks) = ((uint)layout.DataShards, (uint)layout.ParityShards);
+            }
+
             await admin.PoolCreateAsync(request, cancellationToken: cancellation);
         }
     }
