@@ -35,6 +35,27 @@ public sealed class ClusterMapTests
         Assert.Equal(map.Encode(FormatLevel.First), ClusterMap.Decode(packed).Encode(FormatLevel.First));
     }
 
+    [Theory]
+    [InlineData(FormatLevel.First)]
+    [InlineData(FormatLevel.ErasureCodes - 1)]
+    public void Older_clients_get_an_erasure_coded_pool_as_a_pool_of_so_many_copies(byte known)
+    {
+        var copies = new PoolInfo
+        {
+            Id = 7,
+            Name = "cold",
+            PgCount = 8,
+            Size = 6,
+            MinSize = 5,
+        };
+        PoolInfo coded = copies with { Layout = new StripeLayout(4, 2) };
+        Assert.Equal(With(copies).Encode(known), With(coded).Encode(known));
+        Assert.Equal(coded.Layout, ClusterMap.Decode(With(coded).Encode()).FindPool(7)!.Layout);
+
+        static ClusterMap With(PoolInfo pool) =>
+            NewMap().Apply(new ClusterMapIncrement { Epoch = new Epoch(2), Pools = { pool } });
+    }
+
     [Fact]
     public void The_level_is_raised_by_an_increment_and_never_lowered()
     {

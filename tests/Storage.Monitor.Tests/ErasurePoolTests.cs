@@ -44,8 +44,8 @@ public sealed class ErasurePoolTests
                 "Objects are stored as 4 data shards and 2 parity shards on 6 OSDs, at most 2 in one host.",
                 "A byte takes 1.5 bytes of disk in large objects, and up to 3 in small or sparse ones.",
                 "The data survives the loss of any 2 OSDs or any 1 host.",
-                "Reads and writes go on without any 1 OSD.",
-                "Without any 2 OSDs or any 1 host, reads go on, but writes wait until 5 shards are there again "
+                "With any 1 OSD down, reads and writes go on.",
+                "With any 2 OSDs or any 1 host down, reads go on, but writes wait until 5 shards are there again "
                     + "(min_size).",
             ],
             reply.Summary

@@ -31,6 +31,7 @@ public sealed class HealthTests
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
             { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
             { "PG_SHARED_DEVICE", "pool 'p' has fewer devices than copies for 4 pgs" },
+            { "POOL_FAILURE_DOMAIN", "pool 'cold' (2+1) has too many shards on one host" },
             { "JOB_FAILED", "job 1-a: no room" },
             { "SCHEDULE_MISSED", "schedule nightly was due" },
             { "MIRROR_LATE", "late one" },
@@ -282,6 +283,12 @@ public sealed class HealthTests
                     _core.Admin("OsdDown", new OsdIdsRequest { Osds = { 1, 2 } });
                 }
 
+                break;
+            case "POOL_FAILURE_DOMAIN":
+                ErasurePoolUpkeepTests.AddOsd(_core, 3, "host0");
+                PoolCreateRequest onAnyOsds = ErasurePoolTests.Request("2+1");
+                onAnyOsds.FailureDomain = "osd";
+                _core.Admin("PoolCreate", onAnyOsds);
                 break;
             case "GATEWAY_DOWN":
                 _core.Leader.Gateways.Handle(new("s3.a:80", "a", "10.0.0.1:80", ""), 1, Principal.Anybody, _core.Now);

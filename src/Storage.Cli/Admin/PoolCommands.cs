@@ -17,6 +17,7 @@ internal static class PoolCommands
             "Pools: where objects live, as copies or erasure-coded.",
             Create(),
             List(),
+            Get(),
             Remove(),
             Set(),
             AutoscaleStatus(),
@@ -129,7 +130,7 @@ internal static class PoolCommands
                 // Scripts that are older than --redundancy expect one line.
                 if (run.Has(redundancy) && !run.Json)
                 {
-                    foreach (string sentence in reply.Summary.Concat(reply.Warnings.Select(one => "Warning: " + one)))
+                    foreach (string sentence in Sentences(reply.Summary, reply.Warnings))
                     {
                         Console.Out.WriteLine(sentence);
                     }
@@ -182,7 +183,7 @@ internal static class PoolCommands
                         table.Row(
                             pool.Id,
                             pool.Name,
-                            SizeOf(pool),
+                            SizeOf(pool.Redundancy, pool.Size),
                             pool.MinSize,
                             pool.PgNum,
                             pool.Rule,
@@ -207,9 +208,52 @@ internal static class PoolCommands
             }
         );
 
-    /// <summary>What the column SIZE shows: the number of copies, or the erasure code.</summary>
-    public static string SizeOf(PoolInfo pool) =>
-        pool.Type == PoolType.Erasure ? pool.Redundancy : pool.Size.ToString(CultureInfo.InvariantCulture);
+    private static Verb Get()
+    {
+        var name = new Argument<string>("POOL") { Description = "The pool." };
+        return new Verb(
+            "get",
+            "One pool's settings, and which failures it survives.",
+            "storage pool get cold",
+            "storage pool get cold --json"
+        )
+        {
+            name,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                PoolListReply reply = await run.Admin.PoolListAsync(
+                    new PoolListRequest { Name = run.Get(name) },
+                    cancellationToken: cancellation
+                );
+
+                // The monitors take an empty name for all pools.
+                PoolInfo pool = reply.Pools.FirstOrDefault(one => one.Name == run.Get(name))
+                    ?? throw new OperatorException($"there is no pool '{run.Get(name)}'");
+                (string Key, object Value)[] settings =
+                [
+                    ("name", pool.Name),
+                    ("redundancy", SizeOf(pool.Redundancy, pool.Size)),
+                    ("min_size", pool.MinSize),
+                    ("pg_num", pool.PgNum),
+                    ("rule", pool.Rule),
+                    ("application", pool.Application),
+                    ("compression", CompressionOf(pool)),
+                    ("quota_bytes", pool.QuotaBytes == 0 ? "-" : Amount.Bytes(pool.QuotaBytes)),
+                    ("quota_objects", pool.QuotaObjects == 0 ? "-" : pool.QuotaObjects),
+                ];
+                IEnumerable<string> lines = settings.Select(one => $"{one.Key, -14} {one.Value}");
+                run.Print(pool, string.Join('\n', [.. lines, "", .. Sentences(pool.Summary, pool.Warnings)]));
+            }
+        );
+    }
+
+    /// <summary>What the column SIZE shows. Monitors of release 1.3 tell only the size.</summary>
+    public static string SizeOf(string redundancy, uint size) =>
+        redundancy.Length > 0 ? redundancy : size.ToString(CultureInfo.InvariantCulture);
+
+    private static IEnumerable<string> Sentences(IEnumerable<string> summary, IEnumerable<string> warnings) =>
+        summary.Concat(warnings.Select(warning => "Warning: " + warning));
 
     // Bytes that lie compressed to what they take, where there are any.
     private static string CompressionOf(PoolInfo pool) =>
@@ -254,7 +298,7 @@ internal static class PoolCommands
                             pool.Pool,
                             pool.Mode,
                             Amount.Bytes(pool.StoredBytes),
-                            pool.Size,
+                            SizeOf(pool.Redundancy, pool.Size),
                             Amount.Bytes(pool.CapacityBytes),
                             pool.Share.ToString("P1", CultureInfo.InvariantCulture),
                             pool.TargetSizeRatio.ToString("0.###", CultureInfo.InvariantCulture),

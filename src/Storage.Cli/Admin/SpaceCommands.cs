@@ -53,7 +53,7 @@ internal static class SpaceCommands
             table.Row(
                 pool.Name,
                 pool.Id,
-                pool.Size,
+                pool.Redundancy,
                 pool.PgNum,
                 Amount.Count(pool.Objects),
                 Amount.Bytes(pool.StoredBytes),
@@ -66,8 +66,8 @@ internal static class SpaceCommands
 
         console.Write(table);
         console.WriteLine(
-            "STORED is what clients wrote, one copy; USED counts all copies; AVAIL is what clients can still "
-                + "write."
+            "STORED is what clients wrote, one copy; USED counts all copies or shards; AVAIL is what clients can "
+                + "still write."
         );
     }
 
@@ -96,6 +96,7 @@ internal static class SpaceCommands
                     QuotaBytes = pool.QuotaBytes,
                     QuotaObjects = pool.QuotaObjects,
                     Size = pool.Size,
+                    Redundancy = PoolCommands.SizeOf(pool.Redundancy, pool.Size),
                     PgNum = pool.PgNum,
                 }),
             },

@@ -242,8 +242,7 @@ internal sealed partial class AdminChanges
                 {
                     if (request.Key == "failure_domain")
                     {
-                        string deviceClass = StretchLayout.RootOf(crush, pool).Class ?? "";
-                        (crush, string rule) = PoolRules.Choose(draft, pool, request.Value, deviceClass);
+                        (crush, string rule) = PoolRules.ChooseAnew(draft, pool, request.Value);
                         (next, message) = (pool with { RuleId = crush.FindRule(rule) }, $"its rule is {rule}");
                     }
                     else

@@ -59,6 +59,7 @@ internal sealed partial class AdminQueries
                     Mode = AutoscaleName(pool.Autoscale),
                     StoredBytes = (ulong)advice.Demand.StoredBytes,
                     Size = (uint)pool.Size,
+                    Redundancy = pool.Redundancy,
                     CapacityBytes = (ulong)advice.Demand.CapacityBytes,
                     Osds = (uint)advice.Demand.Osds,
                     Share = advice.Share,

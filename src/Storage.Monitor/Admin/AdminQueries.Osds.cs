@@ -240,6 +240,12 @@ internal sealed partial class AdminQueries
                     PgStates = { CountStates(byPool[pool.Id]) },
                 }
             );
+            if (request.Name.Length > 0)
+            {
+                var description = new Pools.PoolDescription(map, pool);
+                reply.Pools[^1].Summary.Add(description.Summarize());
+                reply.Pools[^1].Warnings.Add(description.Warn());
+            }
         }
 
         return request.Name.Length > 0 && reply.Pools.Count == 0 ? throw NoPool(request.Name) : reply;

@@ -357,6 +357,7 @@ internal sealed partial class AdminQueries(
                             ["id"] = pool.Id,
                             ["name"] = pool.Name,
                             ["size"] = pool.Size,
+                            ["redundancy"] = pool.Redundancy,
                             ["min_size"] = pool.MinSize,
                             ["pg_num"] = pool.PgCount,
                             ["rule"] = pool.RuleId,

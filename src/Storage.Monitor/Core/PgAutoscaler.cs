@@ -6,13 +6,14 @@ namespace Storage.Monitor.Core;
 
 /// <summary>What decides how many PGs a pool should have.</summary>
 /// <param name="Pool">The pool's number.</param>
-/// <param name="Size">Copies.</param>
+/// <param name="Size">Copies or shards.</param>
 /// <param name="Groups">pg_num now.</param>
 /// <param name="StoredBytes">What it holds, one copy.</param>
 /// <param name="TargetRatio">What an operator expects of it, relative to the other pools with such a number; 0 for
 /// nothing.</param>
 /// <param name="Osds">OSDs that its rule may choose and that take data.</param>
 /// <param name="CapacityBytes">Their size.</param>
+/// <param name="DataShards">k of an erasure code; 1 for copies.</param>
 public readonly record struct PoolDemand(
     long Pool,
     int Size,
@@ -20,7 +21,8 @@ public readonly record struct PoolDemand(
     long StoredBytes,
     double TargetRatio,
     int Osds,
-    long CapacityBytes
+    long CapacityBytes,
+    int DataShards = 1
 );
 
 /// <summary>How many PGs a pool should have.</summary>
@@ -157,7 +159,8 @@ public static class PgAutoscaler
                     usage.GetValueOrDefault(pool.Id).Bytes,
                     pool.TargetRatio,
                     osds,
-                    capacity
+                    capacity,
+                    pool.Layout?.DataShards ?? 1
                 )
             );
         }
@@ -166,5 +169,7 @@ public static class PgAutoscaler
     }
 
     private static double Used(PoolDemand demand) =>
-        demand.CapacityBytes <= 0 ? 0 : (double)demand.StoredBytes * demand.Size / demand.CapacityBytes;
+        demand.CapacityBytes <= 0
+            ? 0
+            : (double)demand.StoredBytes * demand.Size / demand.DataShards / demand.CapacityBytes;
 }

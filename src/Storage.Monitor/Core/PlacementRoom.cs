@@ -144,7 +144,9 @@ internal static class PlacementRoom
             }
 
             int count = Crush.Map(Pool.RuleId, Pool.PlacementInput(seed), _chosen, Weights);
-            return SharedDevice.IsSharedAmong(_chosen.AsSpan(0, count), Devices)
+            return
+                SharedDevice.IsSharedAmong(_chosen.AsSpan(0, count), Devices)
+                && CopyChooser.NeedsOwnDevices(Crush, Pool)
                 ? (_chooser ??= new CopyChooser(Pool, Crush, Weights, Devices)).CountApart(seed)
                 : count - _chosen.AsSpan(0, count).Count(CrushMap.ItemNone);
         }

@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Crush;
 using Storage.Invariants;
+using Storage.Monitor.Pools;
 
 namespace Storage.Monitor.Core;
 
@@ -61,7 +62,7 @@ public static class UpmapBalancer
                 : [new(map, pool, site: 0), new(map, pool, site: 1)];
             if (!Array.TrueForAll(parts, part => part.IsUnderstood))
             {
-                continue; // rules with several takes, or choices in steps, stay as CRUSH made them
+                continue; // rules of other forms than the usual ones stay as CRUSH made them
             }
 
             domains.Add(pool.Id, parts);
@@ -214,54 +215,34 @@ public static class UpmapBalancer
     public static double ShareWithoutLargestDomain(ClusterMap map, PoolInfo pool) =>
         new PoolDomains(map, pool) is { IsUnderstood: true } domains ? 1 - domains.LargestShare() : 0.5;
 
-    /// <summary>What a pool's rule says: which OSDs, and of which buckets each holds at most one copy.</summary>
+    /// <summary>What a pool's rule says: which OSDs, and how many of them a PG may have in one domain.</summary>
     private sealed class PoolDomains
     {
         private readonly PoolInfo _pool;
         private readonly Dictionary<int, double> _weights = [];
         private readonly Dictionary<int, int> _domains = [];
         private readonly Dictionary<Guid, int> _firstOnDevice = [];
+        private readonly Dictionary<int, Disks.SharedDevice> _devices = [];
+        private readonly int _perDomain;
 
         public PoolDomains(ClusterMap map, PoolInfo pool, int? site = null)
         {
             _pool = pool;
-            if (map.Crush.GetRule(pool.RuleId) is not { } rule)
+            RuleShape? shape = RuleShape.Of(map.Crush, pool.RuleId);
+            if (site is { } at && RuleShape.OfSite(map.Crush, pool.RuleId, at) is var (half, copies))
             {
-                return;
+                (shape, _pool) = (half, pool with { Size = copies });
             }
 
-            CrushStep[] takes = [.. rule.Steps.ToArray().Where(step => step.Kind == CrushStepKind.Take)];
-            CrushStep[] choices =
-            [
-                .. rule
-                    .Steps.ToArray()
-                    .Where(step =>
-                        step.Kind
-                            is CrushStepKind.ChooseFirstN
-                                or CrushStepKind.ChooseLeafFirstN
-                                or CrushStepKind.ChooseIndep
-                                or CrushStepKind.ChooseLeafIndep
-                    ),
-            ];
-            if (site is { } at && takes.Length == 2 && choices.Length == 2)
-            {
-                (takes, choices, _pool) = ([takes[at]], [choices[at]], pool with { Size = choices[at].Argument1 });
-            }
-
-            if (
-                takes.Length != 1
-                || choices.Length != 1
-                || (
-                    choices[0].Kind is CrushStepKind.ChooseFirstN or CrushStepKind.ChooseIndep
-                    && choices[0].Argument2 != 0
-                )
-            )
+            if (shape is null)
             {
                 return;
             }
 
             IsUnderstood = true;
-            Visit(map, takes[0].Argument1, CrushMap.WeightOne, choices[0].Argument2, domain: 0);
+            _perDomain = shape.PerDomain;
+            _devices = _perDomain > 1 ? Disks.SharedDevice.AllOf(map) : [];
+            Visit(map, shape.Root, CrushMap.WeightOne, shape.DomainType, domain: 0);
         }
 
         public bool IsUnderstood { get; }
@@ -274,44 +255,22 @@ public static class UpmapBalancer
                 : _weights.GroupBy(osd => _domains[osd.Key]).Max(domain => domain.Sum(osd => osd.Value))
                     / _weights.Values.Sum();
 
-        /// <summary>PGs that each OSD is entitled to: by weight, but a failure domain holds at most one copy of each
-        /// PG.</summary>
+        /// <summary>PGs that each OSD is entitled to: by weight, but a failure domain holds no more members of each PG
+        /// than the rule allows, and an OSD holds at most one.</summary>
         public IEnumerable<(int Osd, double Share)> Shares()
         {
-            Dictionary<int, double> byDomain = [];
-            foreach ((int osd, double weight) in _weights)
-            {
-                byDomain[_domains[osd]] = byDomain.GetValueOrDefault(_domains[osd]) + weight;
-            }
-
-            // Domains too heavy for their number get one copy of every PG; the others share what is left.
-            var capped = new HashSet<int>();
-            double left = (double)_pool.PgCount * Math.Min(_pool.Size, byDomain.Count);
-            double weightLeft = byDomain.Values.Sum();
-            for (bool again = true; again; )
-            {
-                again = false;
-                foreach ((int domain, double weight) in byDomain)
-                {
-                    if (!capped.Contains(domain) && weightLeft > 0 && left * weight / weightLeft > _pool.PgCount + 1e-9)
-                    {
-                        capped.Add(domain);
-                        left -= _pool.PgCount;
-                        weightLeft -= weight;
-                        again = true;
-                    }
-                }
-            }
-
-            foreach ((int osd, double weight) in _weights)
-            {
-                int domain = _domains[osd];
-                double share =
-                    capped.Contains(domain) ? _pool.PgCount
-                    : weightLeft > 0 ? left * byDomain[domain] / weightLeft
-                    : 0;
-                yield return (osd, share * weight / byDomain[domain]);
-            }
+            ILookup<int, (int Osd, double Weight, double Limit)> byDomain = _weights.ToLookup(
+                osd => _domains[osd.Key],
+                osd => (osd.Key, osd.Value, (double)_pool.PgCount)
+            );
+            (int, double, double)[] domains =
+            [
+                .. byDomain.Select(osds =>
+                    (osds.Key, osds.Sum(osd => osd.Weight), (double)_pool.PgCount * Math.Min(_perDomain, osds.Count()))
+                ),
+            ];
+            return Deal((double)_pool.PgCount * _pool.Size, domains)
+                .SelectMany(domain => Deal(domain.Share, [.. byDomain[domain.Item]]));
         }
 
         public bool Allows(OsdId[] up, OsdId from, OsdId to)
@@ -321,15 +280,36 @@ public static class UpmapBalancer
                 return false;
             }
 
+            // A move that brings two more shards together on one device would be undone by UpmapRepair.
+            Guid? device = _devices.GetValueOrDefault(to.Value)?.Id;
+            bool changesDevice = device is not null && device != _devices.GetValueOrDefault(from.Value)?.Id;
+            int others = 0;
             foreach (OsdId osd in up)
             {
-                if (osd != from && _domains.TryGetValue(osd.Value, out int other) && other == domain)
+                if (changesDevice && _devices.GetValueOrDefault(osd.Value)?.Id == device)
                 {
                     return false;
                 }
+
+                others += osd != from && _domains.TryGetValue(osd.Value, out int other) && other == domain ? 1 : 0;
             }
 
-            return true;
+            return others < _perDomain;
+        }
+
+        // Shares out by weight. Items that are too heavy for their limit get that, and the others share what is left.
+        private static IEnumerable<(int Item, double Share)> Deal(
+            double total,
+            (int Item, double Weight, double Limit)[] items
+        )
+        {
+            double weightLeft = items.Sum(one => one.Weight);
+            foreach ((int item, double weight, double limit) in items.OrderBy(one => one.Limit / one.Weight))
+            {
+                double share = Math.Min(limit, total * weight / Math.Max(weight, weightLeft));
+                (total, weightLeft) = (total - share, weightLeft - weight);
+                yield return (item, share);
+            }
         }
 
         // OSDs that share a device are one failure domain.

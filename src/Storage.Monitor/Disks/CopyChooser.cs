@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Crush;
+using Storage.Monitor.Pools;
 
 namespace Storage.Monitor.Disks;
 
@@ -13,6 +14,7 @@ internal sealed class CopyChooser
     private readonly uint[] _weights;
     private readonly Dictionary<int, SharedDevice> _devices;
     private readonly SortedDictionary<int, Candidate> _candidates = [];
+    private readonly int _perDomain = 1;
 
     /// <param name="pool">The pool.</param>
     /// <param name="crush">The hierarchy, which has the pool's rule.</param>
@@ -21,6 +23,13 @@ internal sealed class CopyChooser
     public CopyChooser(PoolInfo pool, CrushMap crush, uint[] weights, Dictionary<int, SharedDevice> devices)
     {
         (_pool, _crush, _weights, _devices) = (pool, crush, weights, devices);
+        if (RuleShape.Of(crush, pool.RuleId) is { PerDomain: > 1, Root: < 0 } shape)
+        {
+            (_perDomain, MayShareHost) = (shape.PerDomain, true);
+            Visit(shape.Root, shape.Root, shape.DomainType, domain: null);
+            return;
+        }
+
         int root = 0;
         var choices = new List<CrushStep>();
         foreach (CrushStep step in crush.GetRule(pool.RuleId)?.Steps.ToArray() ?? [])
@@ -49,6 +58,11 @@ internal sealed class CopyChooser
 
     /// <summary>Whether the rule may put two copies on one host, and so on one device.</summary>
     public bool MayShareHost { get; }
+
+    /// <summary>Whether a pool has to have each member of a PG on a device of its own. One whose rule puts several
+    /// shards on a host need not, because the loss of a device costs it no more than the loss of that host.</summary>
+    public static bool NeedsOwnDevices(CrushMap crush, PoolInfo pool) =>
+        pool.Layout is null || RuleShape.Of(crush, pool.RuleId) is not { PerDomain: > 1 };
 
     /// <summary>What CRUSH chooses for a PG.</summary>
     public int[] ByCrush(uint seed)
@@ -130,7 +144,8 @@ internal sealed class CopyChooser
             if (
                 _candidates.TryGetValue(next.Current, out Candidate one)
                 && CountIn(one.Zone, chosen) < CountIn(one.Zone, byCrush)
-                && !chosen.Exists(osd => _candidates[osd].Domain == one.Domain)
+                && !chosen.Contains(next.Current)
+                && chosen.Count(osd => _candidates[osd].Domain == one.Domain) < _perDomain
                 && !(onOwnDevices && SharedDevice.IsSharedAmong([.. chosen, next.Current], _devices))
             )
             {
@@ -179,7 +194,7 @@ internal sealed class CopyChooser
 
     /// <param name="Zone">The bucket within which one OSD may stand in for another: what the rule takes, or the OSD's
     /// own bucket if the rule chooses in several steps.</param>
-    /// <param name="Domain">The bucket, or the OSD itself, that holds at most one copy.</param>
+    /// <param name="Domain">The bucket, or the OSD itself, that holds no more members than the rule allows.</param>
     /// <param name="Weight">Its CRUSH weight times how far it is in.</param>
     private readonly record struct Candidate(int Zone, int Domain, double Weight);
 }

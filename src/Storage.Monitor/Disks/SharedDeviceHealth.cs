@@ -16,6 +16,13 @@ internal static class SharedDeviceHealth
         }
     }
 
+    /// <summary>How many PGs of a pool have two members on one device.</summary>
+    public static int CountCrowded(ClusterMap map, PoolInfo pool, Dictionary<int, SharedDevice> devices) =>
+        Enumerable
+            .Range(0, pool.PgCount)
+            .Select(seed => map.Locate(new PgId(pool.Id, (uint)seed)).Up)
+            .Count(up => SharedDevice.IsSharedAmong(Array.ConvertAll(up, osd => osd.Value), devices));
+
     // OSDs that were stopped in order count only once they are out: their node may have come back without the device.
     private static void JudgeFastDevices(
         List<HealthFinding> findings,
@@ -57,10 +64,8 @@ internal static class SharedDeviceHealth
         (string Pool, int Groups)[] crowded =
         [
             .. from pool in map.Pools
-            let groups = Enumerable
-                .Range(0, pool.PgCount)
-                .Select(seed => map.Locate(new PgId(pool.Id, (uint)seed)).Up)
-                .Count(up => SharedDevice.IsSharedAmong(Array.ConvertAll(up, osd => osd.Value), devices))
+            where CopyChooser.NeedsOwnDevices(map.Crush, pool)
+            let groups = CountCrowded(map, pool, devices)
             where groups > 0
             select (pool.Name, groups),
         ];
@@ -70,8 +75,8 @@ internal static class SharedDeviceHealth
             HealthLevel.Warn,
             $"{HealthReport.Plural(crowded.Sum(one => one.Groups), "pg")} with two copies on one device",
             [.. crowded.Select(one => $"pool '{one.Pool}' has fewer devices than copies for {one.Groups} pgs")],
-            "add an OSD on another device, or lower the pool's size; OSDs that were made with --split, or with the "
-                + "same --fast device, count as one"
+            "add an OSD on another device, or lower the size of a pool of copies; OSDs that were made with --split, or "
+                + "with the same --fast device, count as one"
         );
     }
 }

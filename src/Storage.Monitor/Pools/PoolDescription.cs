@@ -1,6 +1,7 @@
 using System.Globalization;
 using Storage.Cluster;
 using Storage.Crush;
+using Storage.Monitor.Disks;
 using Storage.Monitor.Sites;
 using Storage.Monitor.Status;
 
@@ -12,6 +13,7 @@ internal sealed class PoolDescription
     private readonly PoolInfo _pool;
     private readonly string _domain = "host";
     private readonly int _perDomain;
+    private readonly bool _sharesDevices;
 
     // Members of a PG that may be lost without losing data, and that may be down while writes go on.
     private readonly int _mayLose;
@@ -23,6 +25,9 @@ internal sealed class PoolDescription
         _mayLose = pool.Layout?.ParityShards ?? (pool.Size - 1);
         _mayLack = pool.Size - pool.MinSize;
         CrushMap crush = map.Crush;
+        _sharesDevices =
+            SharedDevice.AllOf(map) is { Count: > 0 } devices
+            && SharedDeviceHealth.CountCrowded(map, pool, devices) > 0;
         RuleShape? shape = RuleShape.Of(crush, pool.RuleId) ?? RuleShape.OfSite(crush, pool.RuleId, 0)?.Shape;
         if (shape is { DomainType: > 0 })
         {
@@ -36,6 +41,10 @@ internal sealed class PoolDescription
             _perDomain = Math.Min(pool.Size, hosts.DefaultIfEmpty(pool.Size).Max());
         }
     }
+
+    private int MostPerDomain => _pool.Layout?.ParityShards ?? 1;
+
+    private string Respread => $"'storage pool set {_pool.Name} failure_domain {_domain}'";
 
     /// <summary>What the pool stores, takes and survives.</summary>
     public IEnumerable<string> Summarize()
@@ -61,14 +70,14 @@ internal sealed class PoolDescription
         {
             yield return $"The data survives the loss of {Failures(_mayLose)}.";
             yield return _mayLack > 0
-                ? $"Reads and writes go on without {Failures(_mayLack)}."
+                ? $"With {Failures(_mayLack)} down, reads and writes go on."
                 : "Writes wait whenever one of their OSDs is down.";
         }
 
         if (_pool.Layout is not null && _mayLose > _mayLack)
         {
-            yield return $"Without {Failures(_mayLose)}, reads go on, but writes wait until {_pool.MinSize} shards are "
-                + "there again (min_size).";
+            yield return $"With {Failures(_mayLose)} down, reads go on, but writes wait until {_pool.MinSize} shards "
+                + "are there again (min_size).";
         }
     }
 
@@ -83,13 +92,18 @@ internal sealed class PoolDescription
 
         if (_perDomain > _mayLose)
         {
-            yield return $"The data does not survive the loss of a {_domain}. When there are enough of them, run "
-                + $"'storage pool set {_pool.Name} failure_domain {_domain}'.";
+            yield return $"The data does not survive the loss of a {_domain}. To avoid that, have "
+                + $"{(_pool.Size + MostPerDomain - 1) / MostPerDomain} {_domain}s and run {Respread}.";
         }
         else if (_perDomain > _mayLack && _mayLack > 0)
         {
-            yield return $"Writes wait while a {_domain} is down, also for a reboot. They would go on with "
-                + $"{(_pool.Size + _mayLack - 1) / _mayLack} {_domain}s.";
+            yield return $"Writes wait while a {_domain} is down, also for a reboot. To avoid that, have "
+                + $"{(_pool.Size + _mayLack - 1) / _mayLack} {_domain}s and run {Respread}.";
+        }
+
+        if (_sharesDevices)
+        {
+            yield return "Some OSDs of a PG share a device (--split, --fast), whose loss counts as that of them all.";
         }
 
         if (_mayLack == _mayLose)

@@ -36,6 +36,19 @@ internal static class PoolRules
         );
     }
 
+    /// <summary>Chooses the rule for another failure domain of a pool, with the pool's device class.</summary>
+    /// <exception cref="ArgumentException">There is no such type, or the pool has a root of its own.</exception>
+    public static (CrushMap Crush, string Rule) ChooseAnew(MapDraft draft, PoolInfo pool, string domain)
+    {
+        (string root, string? deviceClass) = Sites.StretchLayout.RootOf(draft.Crush, pool);
+        return root == CrushPlan.Root
+            ? Choose(draft, pool, domain, deviceClass ?? "")
+            : throw new ArgumentException(
+                $"pool '{pool.Name}' lies below '{root}', and failure_domain makes rules for '{CrushPlan.Root}' only: "
+                    + "write a rule, and set that"
+            );
+    }
+
     /// <summary>The smallest number of a PG's members per failure domain with which all of them find a place. It is
     /// at most m for an erasure code, so that the pool survives the loss of a domain, and 1 for copies.</summary>
     /// <returns>Null if there are too few failure domains, or too few OSDs in them.</returns>

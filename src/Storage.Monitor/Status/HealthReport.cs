@@ -48,6 +48,7 @@ public static class HealthReport
         "PG_DEGRADED",
         "PG_RECOVERY_FULL",
         "PG_SHARED_DEVICE",
+        "POOL_FAILURE_DOMAIN",
         "POOL_FULL",
         "POOL_NEARFULL",
         "POOL_NO_REDUNDANCY",
@@ -95,6 +96,7 @@ public static class HealthReport
             osd => PlaceOf(osd, domains.Value, statistics)
         );
         Disks.SharedDeviceHealth.Judge(findings, map);
+        Pools.ShardSpreadHealth.Judge(findings, map);
         Gateways.GatewayHealth.Judge(findings, map);
         SecurityHealth.Judge(findings, map, quorum);
         quorum.Mirrors?.Judge(findings, map);
@@ -260,9 +262,9 @@ public static class HealthReport
             findings,
             "TOO_FEW_OSDS",
             HealthLevel.Warn,
-            $"{Plural(usable, "osd")} in, fewer than pools want copies",
+            $"{Plural(usable, "osd")} in, fewer than pools want copies or shards",
             [.. wanting.Select(pool => $"pool '{pool.Name}' has size {pool.Size}")],
-            "add OSDs, mark OSDs in, or lower the pool's size"
+            "add OSDs, mark OSDs in, or lower the size of a pool of copies"
         );
     }
 
@@ -416,14 +418,21 @@ public static class HealthReport
     {
         PgView[] unavailable = [.. views.Where(view => !view.Is("active") || view.Is("stale"))];
         bool unknownOnly = unavailable.All(view => view.State == "unknown");
+        bool readableOnly = unavailable.All(view => view.Is("readonly") && !view.Is("stale"));
+        string kind =
+            unknownOnly ? "unknown"
+            : readableOnly ? "read-only, writes wait"
+            : "inactive";
         Add(
             findings,
             "PG_AVAILABILITY",
             HealthLevel.Warn,
-            $"Reduced data availability: {Plural(unavailable.Length, "pg")} {(unknownOnly ? "unknown" : "inactive")}",
+            $"Reduced data availability: {Plural(unavailable.Length, "pg")} {kind}",
             [.. unavailable.Select(Describe)],
-            unknownOnly
-                ? "their primaries have not reported to this leader yet"
+            unknownOnly ? "their primaries have not reported to this leader yet"
+                : readableOnly
+                    ? "they have fewer shards than min_size: start the OSDs that are down, or mark them out if other "
+                        + "OSDs can take their shards"
                 : "pg query tells which OSDs they wait for"
         );
         PgView[] degraded = [.. views.Where(view => view.Is("degraded") || view.Is("undersized"))];

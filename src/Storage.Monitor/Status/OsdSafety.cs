@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 
 namespace Storage.Monitor.Status;
 
@@ -39,7 +40,12 @@ public static class OsdSafety
             }
             else if (!view.Is("active"))
             {
-                against.Add((view.Group, $"pg {view.Group} is {view.State}: it does not serve even now"));
+                string lack = view.Is("readonly") ? "has no shard to spare" : "does not serve even now";
+                against.Add((view.Group, $"pg {view.Group} is {view.State}: it {lack}"));
+            }
+            else if (pool.Layout is not null && FindShardShortage(pool, view, left) is { } shortage)
+            {
+                against.Add((view.Group, $"pg {view.Group} {shortage}"));
             }
             else if (left < pool.MinSize)
             {
@@ -58,7 +64,7 @@ public static class OsdSafety
             {
                 against.Add((view.Group, $"pg {view.Group} would have no copy at site {site}"));
             }
-            else if (report.MissingCopies > 0 && left - 1 < pool.MinSize)
+            else if (pool.Layout is null && report.MissingCopies > 0 && left - 1 < pool.MinSize)
             {
                 // One of those that stay may be the one that lacks objects.
                 against.Add(
@@ -133,6 +139,22 @@ public static class OsdSafety
         return against.Count == 0
             ? new OsdVerdict(true, $"every pg serves all its objects without {osd.Id}", [], [])
             : Refuse($"{against.Count} pgs may need what is on the disk of {osd.Id}", against, []);
+    }
+
+    private static string? FindShardShortage(PoolInfo pool, PgView view, int left)
+    {
+        // An OSD that the map has just added to the acting set may be empty. Only the primary knows.
+        PgStatistics report = view.Report!;
+        if (!report.Acting.SequenceEqual(view.Mapping.Acting))
+        {
+            return "has not reported since its OSDs changed";
+        }
+
+        // The report also counts the shards of absent members. The others may all be shards of one object.
+        long missing = report.MissingCopies - (Math.Max(0, pool.Size - report.Acting.Count) * report.Objects);
+        return left < pool.MinSize ? $"would have {left} of the {pool.MinSize} shards that writes need"
+            : left - missing < pool.MinSize ? $"lacks {missing} shards of objects: wait for its recovery"
+            : null;
     }
 
     private static OsdVerdict Refuse(string summary, List<(PgId Group, string Why)> against, List<PgId> others)

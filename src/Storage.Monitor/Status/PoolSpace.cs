@@ -7,7 +7,7 @@ public static class PoolSpace
 {
     /// <summary>Data that can be written to a pool, once, until the first write is refused: because one of its OSDs is
     /// full, or its quota reached. Objects spread evenly over hashes; so each OSD gets what its PGs' shares of them
-    /// are.</summary>
+    /// are. A shard counts as 1/k of its object, which holds for large objects.</summary>
     /// <param name="pool">The pool.</param>
     /// <param name="views">Its PGs.</param>
     /// <param name="held">What it holds.</param>
@@ -21,7 +21,7 @@ public static class PoolSpace
         var shares = new Dictionary<OsdId, double>();
         foreach (PgView view in views)
         {
-            double share = 1.0 / (1L << PgSplit.BitsOf(view.Group.Seed, pool.PgCount));
+            double share = 1.0 / (1L << PgSplit.BitsOf(view.Group.Seed, pool.PgCount)) / (pool.Layout?.DataShards ?? 1);
             foreach (OsdId osd in view.Mapping.Acting)
             {
                 shares[osd] = shares.GetValueOrDefault(osd) + share;

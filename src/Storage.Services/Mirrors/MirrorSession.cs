@@ -63,16 +63,18 @@ internal sealed class MirrorSession : IDisposable
             );
         }
 
-        PoolInfo like = map.Pools.Where(VolumeName.MayHoldVolumes).MaxBy(pool => pool.Size)
+        PoolInfo like = map.Pools.Where(VolumeName.MayHoldVolumes).MaxBy(pool => (pool.Layout is null, pool.Size))
             ?? throw new ServiceException(ErrorCode.Refused, "this cluster has no pool for volumes.");
         var request = new PoolCreateRequest
         {
             Name = ".mirror",
             Application = PoolInfo.MirrorApplication,
             PgNum = 1,
-            Size = (uint)like.Size,
-            MinSize = (uint)like.MinSize,
-            Rule = map.Crush.GetRuleName(like.RuleId),
+
+            // Beside an erasure code: as many copies as survive the same failures, placed as the monitors see fit.
+            Size = (uint)(like.Layout?.ParityShards + 1 ?? like.Size),
+            MinSize = like.Layout is null ? (uint)like.MinSize : 0,
+            Rule = like.Layout is null ? map.Crush.GetRuleName(like.RuleId) : "",
             IfNotExists = true,
             Confirmed = true,
         };
