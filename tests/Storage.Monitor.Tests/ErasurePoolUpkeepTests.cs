@@ -68,7 +68,7 @@ public sealed class ErasurePoolUpkeepTests
         Assert.DoesNotContain("PG_SHARED_DEVICE", HealthCodes(core));
         Assert.Equal(
             areShared,
-            new Pools.PoolDescription(core.Map, pool)
+            new Pools.PoolDescription(core.Map, core.Map.Crush, pool)
                 .Warn()
                 .Any(text => text.Contains("share a device", StringComparison.Ordinal))
         );

@@ -61,6 +61,7 @@ internal sealed partial class AdminChanges
         int groups = request.PgNum == 0 ? DefaultGroups : int.CreateSaturating(request.PgNum);
         JudgeSizes(size, minSize, groups, layout is null ? MostCopies : StripeLayout.MostShards);
         long id = 0;
+        PoolDescription? description = null;
         leader.Request(
             new MapChange(
                 (draft, change) =>
@@ -68,6 +69,7 @@ internal sealed partial class AdminChanges
                     if (draft.FindPool(request.Name) is { } known)
                     {
                         id = known.Id;
+                        description = new PoolDescription(draft.Base, draft.Crush, known);
                         return request.IfNotExists
                             ? Verdict.NoChange
                             : change.Refuse(RefusalReason.AlreadyExists, $"pool '{request.Name}' exists");
@@ -163,6 +165,7 @@ internal sealed partial class AdminChanges
                     }
 
                     id = pool.Id;
+                    description = new PoolDescription(draft.Base, crush, pool);
                     draft.Set(pool);
                     draft.Log(
                         EventLevel.Info,
@@ -173,22 +176,17 @@ internal sealed partial class AdminChanges
                     return Verdict.Drafted;
                 },
                 outcome =>
-                {
-                    var created = new PoolCreateReply
-                    {
-                        Epoch = outcome.Epoch.Value,
-                        PoolId = id,
-                        Created = outcome.Changed,
-                    };
-                    if (leader.Map?.FindPool(id) is { } pool)
-                    {
-                        var description = new PoolDescription(leader.Map, pool);
-                        created.Summary.Add(description.Summarize());
-                        created.Warnings.Add(description.Warn());
-                    }
-
-                    reply(outcome.Failure, created);
-                }
+                    reply(
+                        outcome.Failure,
+                        new PoolCreateReply
+                        {
+                            Epoch = outcome.Epoch.Value,
+                            PoolId = id,
+                            Created = outcome.Changed,
+                            Summary = { description?.Summarize() ?? [] },
+                            Warnings = { description?.Warn() ?? [] },
+                        }
+                    )
             )
         );
     }

@@ -242,7 +242,7 @@ internal sealed partial class AdminQueries
             );
             if (request.Name.Length > 0)
             {
-                var description = new Pools.PoolDescription(map, pool);
+                var description = new Pools.PoolDescription(map, map.Crush, pool);
                 reply.Pools[^1].Summary.Add(description.Summarize());
                 reply.Pools[^1].Warnings.Add(description.Warn());
             }

@@ -16,8 +16,7 @@ internal static class SharedDeviceHealth
         }
     }
 
-    /// <summary>How many PGs of a pool have two members on one device.</summary>
-    public static int CountCrowded(ClusterMap map, PoolInfo pool, Dictionary<int, SharedDevice> devices) =>
+    private static int CountCrowded(ClusterMap map, PoolInfo pool, Dictionary<int, SharedDevice> devices) =>
         Enumerable
             .Range(0, pool.PgCount)
             .Select(seed => map.Locate(new PgId(pool.Id, (uint)seed)).Up)

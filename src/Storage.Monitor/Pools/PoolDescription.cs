@@ -10,6 +10,8 @@ namespace Storage.Monitor.Pools;
 /// <summary>Says in sentences what a pool takes and which failures it survives.</summary>
 internal sealed class PoolDescription
 {
+    private const int MostGroupsTried = 32;
+
     private readonly PoolInfo _pool;
     private readonly string _domain = "host";
     private readonly int _perDomain;
@@ -19,15 +21,22 @@ internal sealed class PoolDescription
     private readonly int _mayLose;
     private readonly int _mayLack;
 
-    public PoolDescription(ClusterMap map, PoolInfo pool)
+    /// <param name="map">The cluster's OSDs and their devices.</param>
+    /// <param name="crush">A CRUSH map that has the pool's rule.</param>
+    /// <param name="pool">The pool, which the cluster need not have yet.</param>
+    public PoolDescription(ClusterMap map, CrushMap crush, PoolInfo pool)
     {
         _pool = pool;
         _mayLose = pool.Layout?.ParityShards ?? (pool.Size - 1);
         _mayLack = pool.Size - pool.MinSize;
-        CrushMap crush = map.Crush;
-        _sharesDevices =
-            SharedDevice.AllOf(map) is { Count: > 0 } devices
-            && SharedDeviceHealth.CountCrowded(map, pool, devices) > 0;
+        if (SharedDevice.AllOf(map) is { Count: > 0 } devices)
+        {
+            var chooser = new CopyChooser(pool, crush, map.GetWeights().ToArray(), devices);
+            _sharesDevices = Enumerable
+                .Range(0, Math.Min(pool.PgCount, MostGroupsTried))
+                .Any(seed => chooser.CountApart((uint)seed) < chooser.ByCrush((uint)seed).Length);
+        }
+
         RuleShape? shape = RuleShape.Of(crush, pool.RuleId) ?? RuleShape.OfSite(crush, pool.RuleId, 0)?.Shape;
         if (shape is { DomainType: > 0 })
         {

@@ -164,6 +164,15 @@ internal sealed partial class MonitorCoreFuzzer : IFuzzer
                     }
                 )
             );
+            var coded = new PoolCreateRequest
+            {
+                Name = "coded",
+                PgNum = 2,
+                DataChunks = 2,
+                CodingChunks = 1,
+                Confirmed = true,
+            };
+            Assert.NotNull(Ask("PoolCreate", coded));
         }
 
         private void Step()
