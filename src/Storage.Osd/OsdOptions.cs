@@ -157,8 +157,9 @@ public sealed record OsdOptions
     /// <summary>Age at which a client operation that is not answered is reported as slow.</summary>
     public TimeSpan SlowOperationAge { get; init; } = TimeSpan.FromSeconds(10);
 
-    /// <summary>Makes what a PG keeps its objects with; null for whole copies.</summary>
-    public Func<BackendContext, IObjectBackend>? Backend { get; init; }
+    /// <summary>Age from which a client's read no longer waits for a shard, but decodes it from others. PGs look four
+    /// times a second.</summary>
+    public TimeSpan SlowShardAge { get; init; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>Map epochs kept on disk beyond what the PGs need.</summary>
     public int MapEpochsKept { get; init; } = 500;

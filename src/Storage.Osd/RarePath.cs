@@ -285,6 +285,24 @@ public enum RarePath
 
     /// <summary>A process went on with the work that a split had left to an earlier one.</summary>
     SplitResumed,
+
+    /// <summary>Rows of a shard were decoded from other shards.</summary>
+    ShardDecoded,
+
+    /// <summary>A source of rows was no longer waited for.</summary>
+    ShardLate,
+
+    /// <summary>So many shards were damaged somewhere that their rows were gathered in halves.</summary>
+    GatherHalved,
+
+    /// <summary>A member took a write back that the chosen log lacks, from what it had kept.</summary>
+    WriteUndone,
+
+    /// <summary>A copy that was one shard is filled anew as another one.</summary>
+    ShardChanged,
+
+    /// <summary>A write waited for the old blocks of its rows.</summary>
+    WaitedForOldBlocks,
 }
 
 /// <summary>Counts of <see cref="RarePath"/>.</summary>

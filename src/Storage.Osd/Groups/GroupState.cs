@@ -15,6 +15,7 @@ internal sealed class GroupState
     public static readonly TimeSpan Never = TimeSpan.FromDays(-10_000);
 
     private readonly IGroupEnvironment _host;
+    private readonly ContentView? _content;
 
     public GroupState(IGroupEnvironment host, PgId id, ClusterMap map, PgInfo info, PgHistory history)
     {
@@ -28,6 +29,8 @@ internal sealed class GroupState
         Pool = map.FindPool(id.Pool)!;
         Invariant.Holds(Pool is not null, "a PG of a pool that the map does not have");
         HashBits = PgSplit.BitsOf(id.Seed, Pool.PgCount);
+        Layout = Pool.Layout;
+        _content = Layout is null ? null : new ContentView(host);
         PgMapping mapping = map.Locate(id);
         Up = mapping.Up;
         Acting = mapping.Acting;
@@ -41,6 +44,13 @@ internal sealed class GroupState
 
     /// <summary>Where the store keeps this copy.</summary>
     public CollectionId Collection { get; }
+
+    /// <summary>How objects are cut into shards; null where members keep whole copies.</summary>
+    public StripeLayout? Layout { get; }
+
+    /// <summary>The store as clients know its objects, for sizes, holes and shared blocks. In an erasure-coded PG the
+    /// store itself shows one shard. Not to be kept beyond the present event.</summary>
+    public IObjectStore Content => _content ?? _host.Store;
 
     /// <summary>This group's background work.</summary>
     public WorkOwner Work { get; } = new();
@@ -100,6 +110,9 @@ internal sealed class GroupState
 
     /// <summary>As the primary: takes operations of clients.</summary>
     public bool CanServe => Phase == GroupPhase.Active && HasEnough && (Map.Flags & ClusterFlags.Pause) == 0;
+
+    /// <summary>As the primary: also takes writes. An erasure-coded PG reads with fewer members than that.</summary>
+    public bool CanWrite => CanServe && Acting.Length >= Pool.MinSize;
 
     // ---- What this copy holds. All but Unfound is on disk as well.
 

@@ -10,7 +10,11 @@ namespace Storage.Osd;
 /// </summary>
 internal sealed class PgInfo
 {
-    private const byte FormatVersion = 3;
+    /// <summary>The <see cref="Shard"/> of a whole copy, and of one that has not been given a shard yet.</summary>
+    public const int NoShard = -1;
+
+    private const byte FormatVersion = 4;
+    private const byte WithoutShard = 3;
 
     /// <summary>Newest log entry, or <see cref="LogTail"/> if the log is empty.</summary>
     public PgVersion LastUpdate;
@@ -49,6 +53,12 @@ internal sealed class PgInfo
     /// <summary>The same for deep scrub.</summary>
     public long LastDeepScrub;
 
+    /// <summary>Which shard of an erasure-coded PG this copy is, from 0.</summary>
+    public int Shard = NoShard;
+
+    /// <summary>Entries up to this one have no undo objects any more (<see cref="UndoLog"/>).</summary>
+    public PgVersion UndoAfter;
+
     /// <summary>Whether this copy answers for an object (leaving the missing set aside).</summary>
     public bool Covers(ObjectId id) => IsComplete || (BackfillCursor is not null && id <= BackfillCursor);
 
@@ -56,7 +66,7 @@ internal sealed class PgInfo
 
     public void Encode(WireWriter writer)
     {
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(Shard == NoShard ? WithoutShard : FormatVersion);
         writer.WriteVersion(LastUpdate);
         writer.WriteVersion(LogTail);
         writer.WriteUInt32(LastEpochStarted.Value);
@@ -69,11 +79,21 @@ internal sealed class PgInfo
         writer.WriteBoolean(IsComplete);
         writer.WriteBoolean(BackfillCursor is not null);
         BackfillCursor?.Encode(writer);
+        if (Shard != NoShard)
+        {
+            writer.WriteByte((byte)Shard);
+            writer.WriteVersion(UndoAfter);
+        }
     }
 
     public static PgInfo Decode(ref WireReader reader)
     {
-        reader.ReadExactVersion(FormatVersion, "PG info");
+        byte format = reader.ReadByte();
+        if (format is not (WithoutShard or FormatVersion))
+        {
+            throw new MalformedDataException($"PG info has format version {format}; this build knows {FormatVersion}");
+        }
+
         var info = new PgInfo
         {
             LastUpdate = reader.ReadPgVersion(),
@@ -90,6 +110,11 @@ internal sealed class PgInfo
         if (reader.ReadBoolean())
         {
             info.BackfillCursor = ObjectId.Decode(ref reader);
+        }
+
+        if (format > WithoutShard)
+        {
+            (info.Shard, info.UndoAfter) = (reader.ReadShard(), reader.ReadPgVersion());
         }
 
         if (info.LogTail > info.LastUpdate)

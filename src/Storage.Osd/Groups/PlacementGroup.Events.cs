@@ -98,6 +98,12 @@ internal sealed partial class PlacementGroup
         _peering.CheckClean();
     }
 
+    void IShardEvents.OnReleased(ObjectId id) => _operations.RetryObject(id);
+
+    void IShardEvents.OnDamaged(OsdId osd, ObjectId id) => _shardRepairs.Add(osd, id);
+
+    void IShardEvents.OnUndecodable(ObjectId id, bool isDamaged) => _recoveries.OnUndecodable(id, isDamaged);
+
     void IRecoveryEvents.OnIdle()
     {
         _recovery.ReleaseIfDone();

@@ -234,6 +234,8 @@ internal sealed partial class PlacementGroup
         _targetSlots.Abandon();
         _recovery.Reservation.Abandon();
         _backfiller.Reservation.Abandon();
+        _shardRepairs.Abandon();
+        _store.Erasure?.Abandon();
         _trimming.Abandon();
     }
 

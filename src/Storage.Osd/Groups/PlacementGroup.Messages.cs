@@ -140,8 +140,36 @@ internal sealed partial class PlacementGroup
                 Doubt(reader, ReceiptCause.Repair);
                 _recoveries.Mender.Copies.HandleMend(from, ref reader, data);
                 break;
+            case >= OsdMessageType.Committed and <= OsdMessageType.ShardDamaged when _store.Erasure is { } erasure:
+                HandleShardMessage(erasure, from, type, ref reader, data);
+                break;
             default:
                 HandleScrubMessage(from, type, ref reader);
+                break;
+        }
+    }
+
+    private void HandleShardMessage(
+        ErasureParts erasure,
+        OsdId from,
+        MessageType type,
+        ref WireReader reader,
+        BufferSegment data
+    )
+    {
+        switch (type)
+        {
+            case OsdMessageType.ShardRead:
+                erasure.Server.HandleRead(from, ref reader);
+                break;
+            case OsdMessageType.ShardReadReply:
+                erasure.Reader.HandleReply(from, ref reader, data);
+                break;
+            case OsdMessageType.ShardDamaged:
+                erasure.Server.HandleDamaged(from, ref reader, _faults);
+                break;
+            default:
+                _replicaWrites.HandleCommitted(from, ref reader);
                 break;
         }
     }
@@ -277,7 +305,7 @@ internal sealed partial class PlacementGroup
     /// <summary>Answers a read although this copy is not the primary, if that is safe.</summary>
     public bool TryReadNear(ClientOperation operation)
     {
-        if (!_store.Objects.IsSameForAll || !_near.MayAnswer(operation))
+        if (_store.Erasure is not null || !_near.MayAnswer(operation))
         {
             return false;
         }

@@ -220,5 +220,6 @@ internal sealed partial class PlacementGroup
         }
 
         _faults.KeepOwn();
+        _store.Erasure?.Undo.OnSplit();
     }
 }

@@ -45,7 +45,8 @@ internal sealed partial class PlacementGroup
         IReplicationEvents,
         IPeeringEvents,
         IScrubEvents,
-        IRecoveryEvents
+        IRecoveryEvents,
+        IShardEvents
 {
     private readonly IPlacementGroupHost _host;
     private readonly GroupState _state;
@@ -74,6 +75,7 @@ internal sealed partial class PlacementGroup
     private readonly PeeringMember _peeringMember;
     private readonly Peering _peering;
     private readonly TargetSlots _targetSlots;
+    private readonly ShardRepairs _shardRepairs;
     private readonly Replication _replication;
     private readonly ReplicaWrites _replicaWrites;
     private readonly MessageFetches _messageFetches;
@@ -88,9 +90,8 @@ internal sealed partial class PlacementGroup
         _host = host;
         _state = new GroupState(host, id, map, info, history);
         _reads = new StoreReads(host, _state);
-        IObjectBackend backend = host.Options.Backend?.Invoke(new BackendContext(id, _state.Self, _reads))
-            ?? new ReplicatedBackend(_reads);
-        _store = new GroupStore(host, _state, backend, this);
+        _store = new GroupStore(host, _state, this);
+        _store.Erasure = _state.Layout is null ? null : new ErasureParts(host, _state, _store, _reads, this);
         _log = new LogRecords(host, _state, _store);
         _faults = new ObjectFaults(host, _state, _store);
         _snapshots = new SnapshotClones(host, _state, _store);
@@ -119,7 +120,8 @@ internal sealed partial class PlacementGroup
         _recovery = new Recovery(host, _state, _recoveries, this);
         _backfiller = new Backfiller(host, _state, _store, _recoveries, this);
         _targetSlots = new TargetSlots(host, host, host, _state);
-        var gate = new WriteGate(_state, _scrubber, _recoveries);
+        _shardRepairs = new ShardRepairs(_state, _store, _faults, _recoveries, _scrubber, this);
+        var gate = new WriteGate(_state, _scrubber, _recoveries, _store.Erasure?.Reader);
         _trimming = new SnapshotTrimming(host, _state, _store, _snapshots, gate, _replication);
         _unfound = new UnfoundObjects(
             host,
@@ -140,7 +142,18 @@ internal sealed partial class PlacementGroup
         _replicaWrites = new ReplicaWrites(host, _state, _store, _faults, _log, _counts, _merger, _near);
         _survivors = new Survivors(host, _state);
         _peeringMember = new PeeringMember(host, _state, _store, _faults, _merger, _lease, _receipts);
-        _peering = new Peering(host, _state, _store, _merger, _survivors, _peeringMember, _lease, _findings, this);
+        _peering = new Peering(
+            host,
+            _state,
+            _store,
+            _faults,
+            _merger,
+            _survivors,
+            _peeringMember,
+            _lease,
+            _findings,
+            this
+        );
         _messageFetches = new MessageFetches(host, _state, _replicaWrites);
         _operationFetches = new OperationFetches(host, _state, _snapshots);
         _operations = new OperationQueue(
@@ -152,6 +165,7 @@ internal sealed partial class PlacementGroup
             gate,
             _lease,
             _operationFetches,
+            _store.Erasure?.Writes,
             CarryOut
         )
         {
@@ -167,7 +181,7 @@ internal sealed partial class PlacementGroup
             _replication,
             _operations
         );
-        _clientReads = new ClientReads(host, _state, _store, _faults, _snapshots, _replication, _operations);
+        _clientReads = new ClientReads(host, _state, _store, _reads, _faults, _snapshots, _replication, _operations);
         _report = new GroupReport(
             host,
             _state,
@@ -248,6 +262,8 @@ internal sealed partial class PlacementGroup
         {
             _peeringMember.SendNotify();
         }
+
+        _store.Erasure?.Reader.Resend(peer); // behind the writes that it may ask for
     }
 
     private void CarryOut(ClientOperation operation)
@@ -277,6 +293,18 @@ internal sealed partial class PlacementGroup
             return false;
         }
 
+        if (!_state.CanWrite)
+        {
+            text = $"pg {_state.Id} takes no writes with {_state.Acting.Length} shards: lower min_size for this";
+            return false;
+        }
+
+        if (revert && _state.Layout is not null)
+        {
+            text = $"pg {_state.Id} is erasure-coded, and keeps no older versions to go back to: choose delete";
+            return false;
+        }
+
         if (_state.Unfound.Count == 0)
         {
             text = $"pg {_state.Id} has no unfound objects";
@@ -290,10 +318,13 @@ internal sealed partial class PlacementGroup
     public void Tick()
     {
         _recount.Tick();
+        _store.Erasure?.Tick();
         if (_state.IsPrimary)
         {
             _peering.Tick();
             _lease.Tick();
+            _replication.Tick();
+            _shardRepairs.Tick();
             _recovery.Reservation.Tick();
             _backfiller.Reservation.Tick();
             TickRecovery();

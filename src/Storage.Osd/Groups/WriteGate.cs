@@ -8,8 +8,12 @@ namespace Storage.Osd;
 /// <param name="state">The group's, with what members lack.</param>
 /// <param name="scrubber">Closes ranges that it looks at.</param>
 /// <param name="recoveries">Closes objects that it sends.</param>
-internal sealed class WriteGate(GroupState state, Scrubber scrubber, RecoveryOperations recoveries)
+/// <param name="shards">Holds objects that it gathers; null for whole copies.</param>
+internal sealed class WriteGate(GroupState state, Scrubber scrubber, RecoveryOperations recoveries, ShardReader? shards)
 {
+    /// <summary>Whether rows of an object are being gathered. It may be cloned meanwhile, but not changed.</summary>
+    public bool IsGathered(ObjectId id) => shards is not null && shards.IsHeld(id);
+
     public bool IsOpen(ObjectId id)
     {
         if (state.Missing.ContainsKey(id) || scrubber.IsClosed(id) || recoveries.IsBeingCopied(id))

@@ -73,6 +73,19 @@ public static class OsdMessageType
     /// primary's epoch, last write, and last committed write.</summary>
     public const MessageType LeaseShare = (MessageType)0x314;
 
+    /// <summary>Primary → member of an erasure-coded PG: all members have every write up to this version.</summary>
+    public const MessageType Committed = (MessageType)0x315;
+
+    /// <summary>Whoever gathers → holder of a shard: send these rows; object, first row and the one behind the last
+    /// (u16 each), version, shard (u8), number of the request (i32), whether a client waits (bool).</summary>
+    public const MessageType ShardRead = (MessageType)0x316;
+
+    /// <summary>Answer: number (i32), <see cref="ShardAnswer"/> (u8), the shard that is there (u8); data.</summary>
+    public const MessageType ShardReadReply = (MessageType)0x317;
+
+    /// <summary>Primary → member, ahead of a <see cref="Push"/>: your shard cannot be read; object, version.</summary>
+    public const MessageType ShardDamaged = (MessageType)0x318;
+
     /// <summary>Primary → member: take part in a scrub, or no longer; body: scrub number u64, whether (bool). Carries a
     /// <see cref="GroupHeader"/> as all up to <see cref="LastOfScrub"/>.</summary>
     public const MessageType ScrubReserve = (MessageType)0x390;

@@ -28,6 +28,11 @@ internal static class WireExtensions
 
     public static Epoch ReadEpoch(this ref WireReader reader) => new(reader.ReadUInt32());
 
+    public static int ReadShard(this ref WireReader reader) =>
+        reader.ReadByte() is var shard && shard < StripeLayout.MostShards
+            ? shard
+            : throw new MalformedDataException($"shard {shard}; no code has so many");
+
     public static void WriteOsds(this WireWriter writer, OsdId[] osds)
     {
         writer.WriteInt32(osds.Length);

@@ -22,6 +22,7 @@ internal sealed class ClientReads
     private readonly IPlacementGroupHost _host;
     private readonly GroupState _state;
     private readonly GroupStore _store;
+    private readonly StoreReads _reads;
     private readonly ObjectFaults _faults;
     private readonly SnapshotClones _snapshots;
     private readonly Replication _replication;
@@ -34,6 +35,7 @@ internal sealed class ClientReads
         IPlacementGroupHost host,
         GroupState state,
         GroupStore store,
+        StoreReads reads,
         ObjectFaults faults,
         SnapshotClones snapshots,
         Replication replication,
@@ -43,6 +45,7 @@ internal sealed class ClientReads
         _host = host;
         _state = state;
         _store = store;
+        _reads = reads;
         _faults = faults;
         _snapshots = snapshots;
         _replication = replication;
@@ -106,7 +109,7 @@ internal sealed class ClientReads
                 OperationCode.ListSnapshots => _snapshots.List(operation.Object, read.Reply),
                 OperationCode.ListChanges => _changes.List(operation.Object, operation.Target, in step, read.Reply),
                 _ => MetadataReads.Read(
-                    _host.Store,
+                    _state.Content,
                     _state.Collection,
                     operation.Target,
                     read.Version,
@@ -148,7 +151,7 @@ internal sealed class ClientReads
     private ResultCode ReadData(ClientRead read, in OperationStep step)
     {
         ObjectId id = read.Operation.Target;
-        if (!_host.Store.TryStat(_state.Collection, id, out long size))
+        if (!_state.Content.TryStat(_state.Collection, id, out long size))
         {
             return ResultCode.NotFound;
         }
@@ -172,7 +175,16 @@ internal sealed class ClientReads
             read.Pending++;
             read.Pieces.Add(default);
             read.Positions.Add(position);
-            _store.Objects.Read(read, read.Pieces.Count - 1, id, step.Offset, (int)length);
+            if (_store.Erasure is { } erasure)
+            {
+                ContentRead
+                    .For(_host.Pools.Shards.Reads, read, read.Pieces.Count - 1)
+                    .ReadContent(erasure.Reader, id, step.Offset, (int)length);
+            }
+            else
+            {
+                _reads.Start(read, read.Pieces.Count - 1, id, step.Offset, (int)length);
+            }
         }
 
         return ResultCode.Ok;
@@ -212,7 +224,11 @@ internal sealed class ClientReads
             {
                 _host.Drop(operation);
             }
-            else if (!same)
+            else if (_store.Erasure?.Reader.IsHeld(operation.Object) == true)
+            {
+                _waits.WaitForRows(operation);
+            }
+            else if (!same || _store.Erasure is not null) // the gather has told why it failed
             {
                 _waits.Execute(operation);
             }

@@ -68,9 +68,12 @@ internal sealed class ClientWrites
 
         InFlightWrite write = _replication.Rent();
         var evaluation = new WriteEvaluation(
-            _host.Store,
+            _state.Content,
             _state.Collection,
-            _host.Options.LargestObjectBytes,
+            Math.Min(
+                _host.Options.LargestObjectBytes,
+                _state.Layout is null ? long.MaxValue : StripeLayout.LargestObjectBytes
+            ),
             _store.VersionOf(operation.Object),
             head,
             _state.Pool,
@@ -111,12 +114,42 @@ internal sealed class ClientWrites
             return;
         }
 
+        if (
+            _store.Erasure is { } erasure
+            && !TryEncode(erasure.Writes, operation, write, Math.Max(newest, head.Sequence))
+        )
+        {
+            return;
+        }
+
         if (evaluation.RollbackSource is not null)
         {
             _host.Reached(RarePath.RolledBackToSnapshot);
         }
 
         Commit(operation, write, in evaluation, in head, newest);
+    }
+
+    private bool TryEncode(ShardWrites shards, ClientOperation operation, InFlightWrite write, ulong sequence)
+    {
+        ObjectId id = operation.Object;
+        WriteEncoding encoding = shards.Encode(id, write, BlockMap.TagAfter(sequence));
+        if (encoding == WriteEncoding.Done)
+        {
+            return true;
+        }
+
+        _replication.Recycle(write);
+        if (encoding == WriteEncoding.TooLarge)
+        {
+            _waits.Refuse(operation, ResultCode.TooLarge);
+            return false;
+        }
+
+        _host.Reached(RarePath.WaitedForOldBlocks);
+        _waits.WaitForRows(operation);
+        shards.Gather(id);
+        return false;
     }
 
     private void Commit(
@@ -174,6 +207,7 @@ internal sealed class ClientWrites
             return;
         }
 
+        _store.Erasure?.Cache.OnWritten(write, _state.Layout!);
         _state.Begun.ClientWrites++;
         _host.Counters.Writes++;
         _host.Counters.WriteBytes += operation.Data.Length;

@@ -14,6 +14,10 @@ internal interface IOperationWaits
     /// <returns>False if that would not help, or takes too long.</returns>
     bool TryWaitForSpace(ClientOperation operation);
 
+    /// <summary>Carries an operation out again, ahead of later ones on its object, once no rows of that are being
+    /// gathered any more.</summary>
+    void WaitForRows(ClientOperation operation);
+
     /// <summary>Decides anew what becomes of an operation.</summary>
     void Execute(ClientOperation operation);
 

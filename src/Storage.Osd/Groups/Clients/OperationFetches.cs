@@ -91,6 +91,12 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
         CollectionId collection = state.Collection;
         switch (step.Code)
         {
+            case OperationCode.Read
+            or OperationCode.Write
+            or OperationCode.Zero
+            or OperationCode.Fill when state.Layout is { } layout:
+                FetchRows(fetcher, layout, id, in step, wait);
+                break;
             case OperationCode.Read:
                 fetcher.FetchObject(collection, id, step.Offset, step.Length, DataUse.Read, wait);
                 break;
@@ -133,6 +139,25 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
                 fetcher.FetchAttributes(collection, id, wait);
                 break;
         }
+    }
+
+    private void FetchRows(
+        IMetadataFetcher fetcher,
+        StripeLayout layout,
+        ObjectId id,
+        in OperationStep step,
+        FetchWait wait
+    )
+    {
+        long from = Math.Clamp(step.Offset, 0, StripeLayout.LargestObjectBytes);
+        long to = from + Math.Clamp(step.Length, 0, StripeLayout.LargestObjectBytes - from);
+        RowRange rows = layout.RowsOf(
+            state.Info.Shard,
+            (int)(from / StripeLayout.BlockBytes),
+            StripeLayout.BlocksOf(to)
+        );
+        DataUse use = step.Code == OperationCode.Read ? DataUse.Read : DataUse.Share; // with its undo object
+        fetcher.FetchObject(state.Collection, id, rows.Offset, rows.Bytes, use, wait);
     }
 
     private void FetchListing(IMetadataFetcher fetcher, ObjectId id, in OperationStep step, FetchWait wait)

@@ -18,6 +18,9 @@ internal static class OperationLimits
     /// the object's snapshots.</summary>
     public const int MostChanged = FrameHeader.LongestBody - (512 << 10);
 
+    /// <summary>Bytes of the steps that one shard of an erasure-coded write adds to that message.</summary>
+    public const int MostShardStepBytes = 256 << 10;
+
     /// <summary>Bytes of all of an object's attributes, which recovery sends in one message.</summary>
     public const int MostAttributeBytes = 3 << 20;
 

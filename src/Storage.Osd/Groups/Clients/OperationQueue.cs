@@ -18,6 +18,7 @@ internal sealed class OperationQueue : IOperationWaits
     private readonly WriteGate _gate;
     private readonly ReadLease _lease;
     private readonly OperationFetches _fetches;
+    private readonly ShardWrites? _shardWrites;
     private readonly Action<ClientOperation> _carryOut;
     private readonly Action<ClientOperation, ObjectId> _fetched;
 
@@ -37,6 +38,7 @@ internal sealed class OperationQueue : IOperationWaits
         WriteGate gate,
         ReadLease lease,
         OperationFetches fetches,
+        ShardWrites? shardWrites,
         Action<ClientOperation> carryOut
     )
     {
@@ -48,6 +50,7 @@ internal sealed class OperationQueue : IOperationWaits
         _gate = gate;
         _lease = lease;
         _fetches = fetches;
+        _shardWrites = shardWrites;
         _carryOut = carryOut;
         _fetched = (_, id) => RetryObject(id);
     }
@@ -127,6 +130,13 @@ internal sealed class OperationQueue : IOperationWaits
             return;
         }
 
+        if (!_state.CanWrite && WaitsForMinSize(operation))
+        {
+            _host.Reached(RarePath.WaitedForMinSize);
+            _forActive.Enqueue(operation);
+            return;
+        }
+
         if (operation.IsWrite && _scrubber.Current is not null)
         {
             _scrubber.Preempt(operation.Object);
@@ -163,7 +173,32 @@ internal sealed class OperationQueue : IOperationWaits
             return;
         }
 
+        if (operation.IsWrite && _gate.IsGathered(operation.Object))
+        {
+            LineUp(operation, operation.Object);
+            return;
+        }
+
         _carryOut(operation);
+    }
+
+    // A PG with k shards reads. Only the reads that a client has sent behind its own write wait with that write.
+    private bool WaitsForMinSize(ClientOperation operation) =>
+        operation.IsWrite
+        || _forActive.Any(earlier =>
+            earlier.Id.Client == operation.Id.Client
+            && earlier.Id.Sequence < operation.Id.Sequence
+            && earlier.Object == operation.Object
+        );
+
+    public void WaitForRows(ClientOperation operation)
+    {
+        int later = CountFor(operation.Object);
+        LineUp(operation, operation.Object);
+        for (Queue<ClientOperation> queue = _forObject[operation.Object]; later > 0; later--)
+        {
+            queue.Enqueue(queue.Dequeue());
+        }
     }
 
     public void WaitFor(ClientOperation operation, ObjectId wanted)
@@ -236,6 +271,10 @@ internal sealed class OperationQueue : IOperationWaits
             else if (_forObject.TryGetValue(id, out Queue<ClientOperation>? again))
             {
                 again.Enqueue(operation);
+                if (operation.IsWrite)
+                {
+                    _shardWrites?.ReadAhead(operation);
+                }
             }
             else
             {
@@ -392,7 +431,7 @@ internal sealed class OperationQueue : IOperationWaits
         {
             return _state.Phase != GroupPhase.Active ? $"waits for the group, which is {stateWords}"
                 : _state.LackingSite is { } site ? $"waits for a copy at site {site}"
-                : !_state.HasEnough
+                : _state.Acting.Length < _state.Pool.MinSize
                     ? $"waits for copies: {_state.Acting.Length} of the {_state.Pool.MinSize} that min_size wants"
                 : "waits: clients are paused (flag pause)";
         }
@@ -408,6 +447,7 @@ internal sealed class OperationQueue : IOperationWaits
             {
                 return _forSpace.Contains(id)
                         ? "waits for room that its nearly full disk gets back with its next checkpoint"
+                    : _gate.IsGathered(id) ? $"waits for other OSDs to read their shards of {id}"
                     : queue.Peek().FetchRounds > 0 && _gate.IsOpen(id)
                         ? $"waits for the disk to read the metadata of {id}"
                     : $"waits for the recovery of {id}";

@@ -73,7 +73,7 @@ internal sealed class StoredListing(
                 id.Encode(reply);
                 StoredSize size =
                     measures && !state.Missing.ContainsKey(id)
-                        ? host.Store.Measure(state.Collection, id, NewerThan(id))
+                        ? state.Content.Measure(state.Collection, id, NewerThan(id))
                         : default;
                 reply.WriteInt64(size.Bytes);
                 reply.WriteInt64(size.OwnBytes);

@@ -62,7 +62,7 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
             {
                 SpaceUse growth = clones
                     ? new SpaceUse(step.Length, step.Length)
-                    : host.Store.GetGrowth(state.Collection, step.Object!, step.Offset, step.Length);
+                    : state.Content.GetGrowth(state.Collection, step.Object!, step.Offset, step.Length);
                 data += growth.DataBytes;
                 disk += growth.DiskBytes;
             }

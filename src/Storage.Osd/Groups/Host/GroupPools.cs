@@ -21,6 +21,8 @@ internal sealed class GroupPools
 
     public PendingReads PendingReads { get; } = new();
 
+    public ShardPools Shards => field ??= new ShardPools();
+
     /// <summary>A record of a log, until it is submitted.</summary>
     public WireWriter Record { get; } = new(512);
 

@@ -27,6 +27,12 @@ internal sealed class OsdCounters
     public long ScrubbedBytes;
     public long ScrubRepairs;
     public long StatisticsErrors;
+    public long ShardReads;
+    public long SlowShardReads;
+    public long DecodedBytes;
+    public long DeltaRows;
+    public long EncodedRows;
+    public long UndoneWrites;
 
     public OsdCounters()
     {
@@ -44,6 +50,12 @@ internal sealed class OsdCounters
         All.Add("scrubbed_bytes", () => ScrubbedBytes);
         All.Add("scrub_repairs", () => ScrubRepairs);
         All.Add("statistics_errors", () => StatisticsErrors);
+        All.Add("shard_reads", () => ShardReads);
+        All.Add("slow_shard_reads", () => SlowShardReads);
+        All.Add("decoded_bytes", () => DecodedBytes);
+        All.Add("delta_rows", () => DeltaRows);
+        All.Add("encoded_rows", () => EncodedRows);
+        All.Add("undone_writes", () => UndoneWrites);
         ReadLatency = All.AddLatency("read");
         WriteLatency = All.AddLatency("write");
         MetadataLatency = All.AddLatency("metadata");

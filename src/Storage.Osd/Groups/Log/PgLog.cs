@@ -48,11 +48,16 @@ internal readonly record struct PgLogEntry(
     private const byte FormatVersion = 4;
     private const byte VersionWithoutTouched = 3;
     private const byte LostBit = 0x80;
+    private const byte PlainBit = 0x40;
     private static readonly ObjectId s_nothing = new("", 0, 0);
 
     /// <summary>An operator gave the object's newest version up: members get no data, and what they hold of the object
     /// does not count.</summary>
     public bool IsLost { get; init; }
+
+    /// <summary>In an erasure-coded PG: it wrote over blocks that were there, and changed no metadata but the
+    /// version.</summary>
+    public bool IsPlain { get; init; }
 
     /// <summary>What it did to the object's data.</summary>
     public TouchedRange Touched { get; init; } = TouchedRange.Everything;
@@ -72,7 +77,7 @@ internal readonly record struct PgLogEntry(
         writer.WriteByte(FormatVersion);
         writer.WriteVersion(Version);
         writer.WriteVersion(Prior);
-        writer.WriteByte((byte)((byte)Kind | (IsLost ? LostBit : 0)));
+        writer.WriteByte((byte)((byte)Kind | (IsLost ? LostBit : 0) | (IsPlain ? PlainBit : 0)));
         writer.WriteUInt64(Operation.Client);
         writer.WriteUInt64(Operation.Sequence);
         Object.Encode(writer);
@@ -100,7 +105,7 @@ internal readonly record struct PgLogEntry(
         PgVersion version = reader.ReadPgVersion();
         PgVersion prior = reader.ReadPgVersion();
         byte what = reader.ReadByte();
-        var kind = (LogEntryKind)(what & ~LostBit);
+        var kind = (LogEntryKind)(what & ~(LostBit | PlainBit));
         var operation = new OperationId(reader.ReadUInt64(), reader.ReadUInt64());
         ObjectId id = ObjectId.Decode(ref reader);
         ReadOnlySpan<byte> reply = reader.ReadBytes();
@@ -120,6 +125,7 @@ internal readonly record struct PgLogEntry(
             ? new PgLogEntry(version, prior, id, kind, operation, reply.IsEmpty ? [] : reply.ToArray(), clones)
             {
                 IsLost = (what & LostBit) != 0,
+                IsPlain = (what & PlainBit) != 0,
                 Touched = touched,
             }
             : throw new MalformedDataException($"log entry {version} of unknown kind {(byte)kind}");
@@ -143,7 +149,7 @@ internal readonly record struct PgLogEntry(
 
         PgVersion version = from.ReadPgVersion();
         from.ReadRaw(12);
-        var kind = (LogEntryKind)(from.ReadByte() & ~LostBit);
+        var kind = (LogEntryKind)(from.ReadByte() & ~(LostBit | PlainBit));
         var operation = new OperationId(from.ReadUInt64(), from.ReadUInt64());
         uint hash = ObjectId.Skim(ref from);
         from.ReadBytes();

@@ -10,7 +10,8 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
 {
     public PgInfo InfoOf(OsdId osd) => osd == state.Self ? state.Info : state.Peers[osd].Info;
 
-    private IEnumerable<(OsdId Osd, PgInfo Info)> Infos()
+    /// <summary>Everybody who has answered and has a copy, or is to get one.</summary>
+    public IEnumerable<(OsdId Osd, PgInfo Info)> Infos()
     {
         yield return (state.Self, state.Info);
         foreach (PeerState peer in state.Peers.Values)
@@ -26,7 +27,9 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
         }
     }
 
-    /// <summary>Invariant 4: highest last_epoch_started, then highest last_update, then longest tail.</summary>
+    /// <summary>Invariant 4: highest last_epoch_started, then highest last_update, then longest tail. An erasure-coded
+    /// PG takes the lowest last_update: that copy has all that was acknowledged, and what only some have beyond it may
+    /// not be decodable.</summary>
     public OsdId ChooseAuthority()
     {
         Epoch newest = state.History.LastEpochStarted;
@@ -49,7 +52,9 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
 
             if (
                 bestInfo is null
-                || info.LastUpdate > bestInfo.LastUpdate
+                || (
+                    state.Layout is null ? info.LastUpdate > bestInfo.LastUpdate : info.LastUpdate < bestInfo.LastUpdate
+                )
                 || (info.LastUpdate == bestInfo.LastUpdate && info.LogTail < bestInfo.LogTail)
             )
             {
@@ -74,7 +79,7 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
         return areEnough && !Array.Exists(present, LacksObjects) ? present : ChooseActing(authority, ulong.MaxValue);
     }
 
-    private bool LacksObjects(OsdId osd) => osd == state.Self ? state.Missing.Count > 0 : state.Peers[osd].LacksObjects;
+    public bool LacksObjects(OsdId osd) => osd == state.Self ? state.Missing.Count > 0 : state.Peers[osd].LacksObjects;
 
     public OsdId[] ChooseActing(OsdId authority, ulong largestLag)
     {

@@ -14,16 +14,21 @@ internal sealed class Activation
     private readonly IGroupMessages _host;
     private readonly GroupState _state;
     private readonly GroupStore _store;
+    private readonly LogMerger _merger;
+    private readonly ShardChoice? _shards;
     private readonly Survivors _survivors;
     private readonly ReadLease _lease;
     private readonly IPeeringEvents _events;
     private TimeSpan _activateSentAt;
     private bool _selfActivated;
+    private (PgInfo Info, LogSegment Segment)? _chosen;
 
     public Activation(
         IGroupMessages host,
         GroupState state,
         GroupStore store,
+        LogMerger merger,
+        ShardChoice? shards,
         Survivors survivors,
         ReadLease lease,
         IPeeringEvents events
@@ -32,6 +37,8 @@ internal sealed class Activation
         _host = host;
         _state = state;
         _store = store;
+        _merger = merger;
+        _shards = shards;
         _survivors = survivors;
         _lease = lease;
         _events = events;
@@ -39,6 +46,10 @@ internal sealed class Activation
 
     /// <summary>Until when an older primary may hold a lease.</summary>
     public TimeSpan LeaseWaitUntil { get; private set; }
+
+    /// <summary>An erasure-coded PG takes the chosen log in the transaction that starts the interval. A copy that has
+    /// undone writes must show that it is of a later interval than those that still have them.</summary>
+    public void MergeAtStart(PgInfo authority, LogSegment segment) => _chosen = (authority, segment);
 
     /// <summary>Invariants 2 and 5: not before the map has our up_thru, nor while an older primary may still hold a
     /// lease.</summary>
@@ -75,6 +86,15 @@ internal sealed class Activation
             "a PG goes active though an earlier interval that may have accepted writes has no survivor"
         );
         _state.Phase = GroupPhase.Activating;
+        if (_chosen is var (authority, segment))
+        {
+            _chosen = null;
+            Invariant.Holds(_merger.TryMerge(segment), "a PG's log no longer meets the one that it has chosen");
+            (_state.Info.Objects, _state.Info.Bytes) = (authority.Objects, authority.Bytes);
+            _state.Info.CountsEstimated = authority.CountsEstimated;
+        }
+
+        _state.Info.Shard = _shards?.ShardOf(_state.Self) ?? PgInfo.NoShard;
         if (_state.HasEnough)
         {
             // Fewer members accept no writes. Were their interval to count as started, its copies would be needed for
@@ -103,7 +123,9 @@ internal sealed class Activation
     {
         // An up member outside the acting set is filled; it goes on where it was if the log reaches back to it.
         bool overlaps = peer.Info.LastUpdate >= _state.Info.LogTail;
-        bool reset = !_state.IsActing(peer.Osd) && !(peer.Exists && overlaps && !peer.Info.IsComplete);
+        int shard = _shards?.ShardOf(peer.Osd) ?? PgInfo.NoShard;
+        bool goesOn = peer.Exists && overlaps && !peer.Info.IsComplete && peer.Info.Shard == shard;
+        bool reset = !_state.IsActing(peer.Osd) && !goesOn;
         LogSegment segment = reset
             ? _state.Log.NewestEntries(
                 _host.Options.LogEntries / 4,
@@ -119,11 +141,16 @@ internal sealed class Activation
         body.WriteBoolean(_state.Info.CountsEstimated);
         _state.History.Encode(body);
         segment.Encode(body);
+        if (shard != PgInfo.NoShard)
+        {
+            body.WriteByte((byte)shard);
+        }
+
         _host.Send(peer.Osd, OsdMessageType.Activate, body);
     }
 
     /// <summary>The interval is over.</summary>
-    public void Abandon() => _selfActivated = false;
+    public void Abandon() => (_selfActivated, _chosen) = (false, null);
 
     /// <summary>The start of the interval is on this OSD's disk.</summary>
     public void OnPrimaryActivated()

@@ -34,6 +34,7 @@ internal sealed class LogMerger(
             return false;
         }
 
+        store.Erasure?.Undo.BeforeCut();
         List<PgLogEntry> divergent = state.Log.RemoveAfter(common);
         if (divergent.Count > 0)
         {
@@ -83,8 +84,12 @@ internal sealed class LogMerger(
         }
 
         RollBack(divergent, latest, common);
+        store.Erasure?.Undo.RemoveAfter(common);
         return true;
     }
+
+    /// <summary>Whether <see cref="TryMerge"/> would succeed.</summary>
+    public bool CanMerge(LogSegment segment) => TryFindCommonPoint(segment, out _);
 
     private bool TryFindCommonPoint(LogSegment segment, out PgVersion common)
     {
@@ -220,7 +225,7 @@ internal sealed class LogMerger(
                 prior <= common,
                 "the oldest divergent entry of an object says that the object was changed after the logs parted"
             );
-            if (!TryRollBack(id, prior))
+            if (!TryUndo(id, prior, divergent))
             {
                 Require(id, prior);
             }
@@ -234,12 +239,29 @@ internal sealed class LogMerger(
         }
     }
 
-    private bool TryRollBack(ObjectId id, PgVersion prior) =>
-        prior != PgVersion.Zero
-        && state.Info.Covers(id)
-        && !state.Missing.ContainsKey(id)
-        && store.VersionOf(id) > prior
-        && store.Objects.TryRollBack(id, prior, store.Transaction);
+    // Whole copies keep nothing of what a write replaces: members that lack the write have it.
+    private bool TryUndo(ObjectId id, PgVersion prior, List<PgLogEntry> divergent)
+    {
+        if (
+            prior == PgVersion.Zero
+            || !state.Info.Covers(id)
+            || store.Erasure?.Undo.TryRollBack(id, prior, divergent) != true
+        )
+        {
+            return false;
+        }
+
+        if (state.Damaged.Contains(id))
+        {
+            faults.SetMissing(id, prior);
+        }
+        else
+        {
+            faults.ClearMissing(id);
+        }
+
+        return true;
+    }
 
     /// <summary>The object should be at a version (Zero: absent). What is there is kept if it is that already, and
     /// missing otherwise.</summary>
@@ -270,6 +292,7 @@ internal sealed class LogMerger(
     /// object.</summary>
     public void Reset(LogSegment segment)
     {
+        store.Erasure?.Undo.RemoveAfter(PgVersion.Zero);
         state.Log.Clear();
         faults.Reset();
         log.Clear();

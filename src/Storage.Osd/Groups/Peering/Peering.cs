@@ -21,6 +21,7 @@ internal sealed class Peering
     private readonly ScrubFindings _findings;
     private readonly IPeeringEvents _events;
     private readonly ActingChoice _choice;
+    private readonly ShardChoice? _shards;
     private TimeSpan _peeringSentAt;
     private TimeSpan _askedAt;
 
@@ -28,6 +29,7 @@ internal sealed class Peering
         IPlacementGroupHost host,
         GroupState state,
         GroupStore store,
+        ObjectFaults faults,
         LogMerger merger,
         Survivors survivors,
         PeeringMember member,
@@ -46,7 +48,8 @@ internal sealed class Peering
         _findings = findings;
         _events = events;
         _choice = new ActingChoice(host, state);
-        Activation = new Activation(host, state, store, survivors, lease, events);
+        _shards = state.Layout is null ? null : new ShardChoice(host, state, _choice, faults);
+        Activation = new Activation(host, state, store, merger, _shards, survivors, lease, events);
     }
 
     /// <summary>Has the members start the interval.</summary>
@@ -139,8 +142,14 @@ internal sealed class Peering
         }
 
         Authority = authority;
-        OsdId[] wanted = _choice.ChooseActing(authority);
+        OsdId[] wanted = _shards?.ChooseActing(authority) ?? _choice.ChooseActing(authority);
         Wanted = wanted;
+        if (wanted.Length == 0)
+        {
+            _state.Phase = GroupPhase.Incomplete;
+            return;
+        }
+
         if (!GroupState.Same(wanted, _state.Acting))
         {
             _state.Phase = GroupPhase.WaitActing;
@@ -197,6 +206,7 @@ internal sealed class Peering
         peer.DiskSince = reader.ReadEpoch();
         peer.PromisedUntil = _host.Now + TimeSpan.FromMilliseconds(reader.ReadInt32());
         peer.LacksObjects = reader.ReadBoolean();
+        peer.NewestLacking = reader.Remaining > 0 ? reader.ReadPgVersion() : PgVersion.Zero;
         peer.HasInfo = true;
         if (peer.Exists && _state.History.Merge(history) && _state.Phase >= GroupPhase.Activating)
         {
@@ -226,6 +236,14 @@ internal sealed class Peering
 
         PgInfo info = PgInfo.Decode(ref reader);
         LogSegment segment = LogSegment.Decode(ref reader);
+        if (_shards is not null && _merger.CanMerge(segment))
+        {
+            _host.Reached(RarePath.AuthoritativeLogFetched);
+            Activation.MergeAtStart(info, segment);
+            WaitToActivate();
+            return;
+        }
+
         if (!_merger.TryMerge(segment))
         {
             // Our log shares nothing with the one that counts: this copy must be filled anew, and somebody else serves.
@@ -382,10 +400,13 @@ internal sealed class Peering
         if (!GroupState.Same(_state.Up, _state.Acting))
         {
             // All of the up set is whole now; stand-ins stay only where it is too small.
-            Wanted =
-            [
-                .. _state.Up.Concat(_state.Acting.Except(_state.Up)).Take(Math.Max(_state.Pool.Size, _state.Up.Length)),
-            ];
+            Wanted = _shards?.AfterBackfill()
+                ??
+                [
+                    .. _state
+                        .Up.Concat(_state.Acting.Except(_state.Up))
+                        .Take(Math.Max(_state.Pool.Size, _state.Up.Length)),
+                ];
             if (!GroupState.Same(Wanted, _state.Acting) && _host.Now - _peeringSentAt >= s_retry)
             {
                 AskForActing();
@@ -458,6 +479,15 @@ internal sealed class Peering
                 return string.Join("; ", _survivors.Blockers().Select(blocker => blocker.Why))
                     + ": start one OSD of each interval, or declare them lost (osd lost), which gives up what only "
                     + "they have";
+            case GroupPhase.Incomplete when _shards is not null && Authority.IsSome:
+                return $"{_state.Layout!.DataShards} shards with the newest writes, of which {_shards.Holders} are "
+                    + "there: "
+                    + (
+                        _state.UnaskedHolders() is { Count: > 0 } others
+                            ? $"start {string.Join(", ", others)}, or declare them lost (osd lost), which gives up "
+                                + "what cannot be decoded without them"
+                            : "no other OSD is known to have one"
+                    );
             case GroupPhase.Incomplete:
                 return "a complete copy as new as the newest interval that was active";
             case GroupPhase.WaitActing:
@@ -478,10 +508,10 @@ internal sealed class Peering
                 return waiting.Length > 0 ? $"{waiting} to start the interval" : "this disk";
             case GroupPhase.Active when _state.LackingSite is { } site:
                 return $"a member at site {site}: start one, or take its dead OSDs out; reads and writes wait";
-            case GroupPhase.Active when !_state.HasEnough:
+            case GroupPhase.Active when _state.Acting.Length < _state.Pool.MinSize:
                 return $"{_state.Pool.MinSize - _state.Acting.Length} more members: {_state.Acting.Length} are there "
                     + "and min_size is "
-                    + $"{_state.Pool.MinSize}; reads and writes wait";
+                    + $"{_state.Pool.MinSize}; {(_state.HasEnough ? "writes" : "reads and writes")} wait";
             case GroupPhase.Active when !_lease.IsHeld:
                 return "a read lease from its members";
             default:

@@ -81,7 +81,8 @@ internal sealed class PeeringMember(
                 state.Info,
                 state.History,
                 lease.PromisedUntil,
-                state.Missing.Count > 0
+                state.Missing.Count > 0,
+                faults.NewestLacking()
             );
         }
         else if (!_askedUnsettled.Contains(from))
@@ -100,7 +101,8 @@ internal sealed class PeeringMember(
         PgInfo info,
         PgHistory history,
         TimeSpan promisedUntil,
-        bool lacksObjects
+        bool lacksObjects,
+        PgVersion newestLacking = default
     )
     {
         WireWriter body = host.Scratch();
@@ -111,6 +113,11 @@ internal sealed class PeeringMember(
         body.WriteUInt32(host.DiskSince.Value);
         body.WriteInt32(promisedUntil > host.Now ? (int)Math.Ceiling((promisedUntil - host.Now).TotalMilliseconds) : 0);
         body.WriteBoolean(lacksObjects);
+        if (newestLacking != PgVersion.Zero)
+        {
+            body.WriteVersion(newestLacking);
+        }
+
         host.Answer(from, OsdMessageType.InfoReply, body);
     }
 
@@ -137,6 +144,7 @@ internal sealed class PeeringMember(
         bool estimated = reader.ReadBoolean();
         PgHistory history = PgHistory.Decode(ref reader);
         LogSegment segment = LogSegment.Decode(ref reader);
+        int shard = state.Layout is null ? PgInfo.NoShard : reader.ReadShard();
         bool merged = true;
         if (state.IsReplicaActive)
         {
@@ -157,6 +165,12 @@ internal sealed class PeeringMember(
         lease.Promise();
         if (merged)
         {
+            if (state.Info.Shard != shard && state.Info.Shard != PgInfo.NoShard && reset)
+            {
+                host.Reached(RarePath.ShardChanged);
+            }
+
+            state.Info.Shard = shard;
             state.IsReplicaActive = true;
             state.Info.LastEpochStarted = started < state.Info.LastEpochStarted ? state.Info.LastEpochStarted : started;
             state.Info.Objects = objects;

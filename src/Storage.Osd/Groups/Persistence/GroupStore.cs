@@ -13,14 +13,8 @@ namespace Storage.Osd;
 /// </summary>
 /// <param name="host">For the store.</param>
 /// <param name="state">The group's.</param>
-/// <param name="objects">How members keep objects.</param>
 /// <param name="completion">Told when a transaction is durable.</param>
-internal sealed class GroupStore(
-    IPlacementGroupHost host,
-    GroupState state,
-    IObjectBackend objects,
-    IStoreCompletion completion
-)
+internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, IStoreCompletion completion)
 {
     /// <summary>Attribute with an object's version.</summary>
     public const string VersionAttribute = "_";
@@ -38,8 +32,8 @@ internal sealed class GroupStore(
     private HashSet<ulong>? _refused;
     private Transaction? _open;
 
-    /// <summary>Objects' content, and what members store of it.</summary>
-    public IObjectBackend Objects { get; } = objects;
+    /// <summary>Reads, encodes and undoes shards; null where members keep whole copies. Set once.</summary>
+    public ErasureParts? Erasure { get; set; }
 
     /// <summary>What volumes take in this copy.</summary>
     public UsageCounters Usage { get; } = new(host, state);
@@ -149,6 +143,14 @@ internal sealed class GroupStore(
         reader.ReadVersion(1, "object version");
         return reader.ReadPgVersion();
     }
+
+    /// <summary>As <see cref="VersionOf"/>, but Zero if the object is another shard than this copy is now.</summary>
+    public PgVersion OwnVersionOf(ObjectId id) =>
+        state.Layout is not null
+        && BlockMap.Of(host.Store, state.Collection, id).Shard is not PgInfo.NoShard and int shard
+        && shard != state.Info.Shard
+            ? PgVersion.Zero
+            : VersionOf(id);
 
     public void SetVersion(Transaction transaction, ObjectId id, PgVersion version)
     {

@@ -30,6 +30,10 @@ internal sealed class MessageFetches(IGroupEnvironment host, GroupState state, R
             case OsdMessageType.Push:
                 store.Fetcher.FetchWhole(collection, ObjectId.Decode(ref reader), DataUse.Change, wait);
                 break;
+            case OsdMessageType.ShardRead:
+                (ObjectId id, RowRange rows) = ShardServer.ReadSubject(ref reader);
+                store.Fetcher.FetchObject(collection, id, rows.Offset, rows.Bytes, DataUse.Read, wait);
+                break;
             case OsdMessageType.Pull:
                 store.Fetcher.FetchAttributes(collection, ObjectId.Decode(ref reader), wait);
                 break;

@@ -100,7 +100,7 @@ internal sealed class ObjectCounts(
                 StoredIds.IsContent(id)
                 && id > _countedTo
                 && !(id.Snapshot == ObjectId.NoSnapshot && snapshots.Peek(id).IsTombstone)
-                && host.Store.TryStat(state.Collection, id, out long size)
+                && state.Content.TryStat(state.Collection, id, out long size)
             )
             {
                 _objects++;

@@ -24,7 +24,20 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
 
     /// <summary>The version of this OSD's copy that a newer one may be built on; Zero if there is none, or if it cannot
     /// be read.</summary>
-    public PgVersion BaseVersionOf(ObjectId id) => state.Damaged.Contains(id) ? PgVersion.Zero : store.VersionOf(id);
+    public PgVersion BaseVersionOf(ObjectId id) => state.Damaged.Contains(id) ? PgVersion.Zero : store.OwnVersionOf(id);
+
+    /// <summary>In an erasure-coded PG: the newest version that the log names and that this copy has never had. Zero
+    /// if there is none, and for whole copies.</summary>
+    public PgVersion NewestLacking()
+    {
+        PgVersion newest = PgVersion.Zero;
+        foreach ((ObjectId id, PgVersion need) in state.Layout is null ? [] : state.Missing)
+        {
+            newest = need > newest && store.VersionOf(id) != need ? need : newest;
+        }
+
+        return newest;
+    }
 
     /// <summary>This copy lacks the version that an object should have. Submitted by the caller.</summary>
     public void SetMissing(ObjectId id, PgVersion need)

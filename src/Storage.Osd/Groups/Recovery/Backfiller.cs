@@ -197,7 +197,7 @@ internal sealed class Backfiller
         {
             if (StoredIds.IsContent(id) && (cursor is null || id > cursor))
             {
-                objects.Add((id, _store.VersionOf(id)));
+                objects.Add((id, _store.OwnVersionOf(id)));
             }
         }
 

@@ -278,7 +278,7 @@ internal sealed class DamagedCopies(
         for (int i = 0; i < blocks.Count; i++)
         {
             fetch.Pending++;
-            store.Objects.Read(
+            reads.Start(
                 fetch,
                 i,
                 CandidateOf(id, candidate),
@@ -423,19 +423,19 @@ internal sealed class DamagedCopies(
                 BufferSegment content = page.Slice(0, StoreLimits.BlockSize);
                 content.Span.Clear();
                 data.Span.CopyTo(content.Span);
-                BufferSegment stored = store.Objects.Recover(content, state.Self);
+
                 mended += host.Store.TryMend(
                     state.Collection,
                     id,
                     (long)block * StoreLimits.BlockSize,
-                    stored,
+                    content,
                     touched.From,
                     touched.To,
                     store.Transaction
                 )
                     ? 1
                     : 0;
-                stored.Buffer!.Release();
+                page.Release();
             }
 
             if (mended > 0)

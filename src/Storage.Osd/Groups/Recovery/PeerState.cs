@@ -22,6 +22,9 @@ internal sealed class PeerState(OsdId osd, Epoch upFrom)
     /// <summary>It lacked objects when it answered, which others may have to give it.</summary>
     public bool LacksObjects;
 
+    /// <summary>See <see cref="ObjectFaults.NewestLacking"/>; as it was when it answered.</summary>
+    public PgVersion NewestLacking;
+
     /// <summary>The epoch from which on it was first up with its disk; none if it never was.</summary>
     public Epoch DiskSince;
 
@@ -37,6 +40,10 @@ internal sealed class PeerState(OsdId osd, Epoch upFrom)
     /// <summary>In which version it has objects that it lacks, where it has them at all: only what changed since need
     /// be copied.</summary>
     public Dictionary<ObjectId, PgVersion> Held = [];
+
+    /// <summary>Those of the missing objects whose shard a read has found damaged; it does not know that
+    /// yet.</summary>
+    public HashSet<ObjectId> Damaged { get; } = [];
 
     /// <summary>By our clock: when we sent the newest lease request that it agreed to.</summary>
     public TimeSpan LeaseAgreedAt = TimeSpan.FromDays(-10_000);

@@ -37,7 +37,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         _findings = findings;
         _events = events;
         var changes = new ObjectChanges(host, state);
-        Sender = new ObjectSender(host, state, store, faults, changes, this);
+        Sender = new ObjectSender(host, state, store, faults, changes, reads, this);
         Receiver = new ObjectReceiver(host, state, store, faults, this);
         Mender = new Mender(host, state, store, faults, changes, reads, Receiver, this);
     }
@@ -90,6 +90,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             }
 
             return;
+        }
+
+        if (_state.Layout is not null && _state.Unfound.Contains(id))
+        {
+            return; // this OSD's own shard may be at hand, which does not help
         }
 
         if (_state.Missing.TryGetValue(id, out PgVersion need))
@@ -163,7 +168,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         OsdId source = OsdId.None;
         foreach (PeerState peer in _state.Peers.Values)
         {
-            if (recovery.Tried.Contains(peer.Osd) || !_state.MayHoldObjects(peer) || peer.Missing.ContainsKey(id))
+            if (
+                recovery.Tried.Contains(peer.Osd)
+                || !_state.MayHoldObjects(peer)
+                || (peer.Missing.ContainsKey(id) && _state.Layout is null)
+            )
             {
                 continue;
             }
@@ -176,7 +185,8 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
 
         if (!source.IsSome)
         {
-            if (Mender.TryStart(recovery))
+            // A gather has already looked for each row of a shard by itself.
+            if (_state.Layout is null && Mender.TryStart(recovery))
             {
                 return;
             }
@@ -202,6 +212,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             (byte)((recovery.IsUrgent ? PullFlags.Urgent : 0) | (recovery.IsLeftOver ? PullFlags.LeftOver : 0))
         );
         body.WriteVersion(_faults.BaseVersionOf(recovery.Object));
+        if (_store.Erasure is { } erasure)
+        {
+            ShardOrder.ToRebuild(_state.Info.Shard, recovery.Object, erasure.Reader).Encode(body);
+        }
+
         _host.Send(recovery.Source, OsdMessageType.Pull, body);
     }
 
@@ -249,7 +264,16 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         }
     }
 
-    private void StartSending(OsdId target, RecoveryOperation recovery) =>
+    private void StartSending(OsdId target, RecoveryOperation recovery)
+    {
+        if (_state.Peers.TryGetValue(target, out PeerState? peer) && peer.Damaged.Contains(recovery.Object))
+        {
+            WireWriter body = _state.Begin();
+            recovery.Object.Encode(body);
+            body.WriteVersion(recovery.Version);
+            _host.Send(target, OsdMessageType.ShardDamaged, body);
+        }
+
         Sender.Start(
             target,
             recovery.Object,
@@ -259,6 +283,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             recovery.IsUrgent,
             recovery.Lane
         );
+    }
 
     // What a target has of an object that it lacks in the version to be sent, as far as it told.
     private PgVersion HeldVersion(OsdId target, RecoveryOperation recovery)
@@ -355,6 +380,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         {
             peer.Missing.Remove(id);
             peer.Held.Remove(id);
+            peer.Damaged.Remove(id);
             _findings.Resolve(id);
         }
 
@@ -387,16 +413,45 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
     // While we sent an object our copy turned out to be damaged.
     void ISendingOrders.OnSourceDamaged(ObjectId id)
     {
+        StopSending(id);
+        _faults.MarkDamaged(id);
+        _events.OnWanted(id);
+        _events.OnReady(id); // whoever waited for the end of the copying, where nothing of it is left to be recovered
+    }
+
+    /// <summary>Fewer than k shards of an object are at hand. It counts as missing here and as unfound, though this
+    /// OSD's own shard may be whole; that shard stays a source.</summary>
+    public void OnUndecodable(ObjectId id, bool isDamaged)
+    {
+        if (_state.Missing.ContainsKey(id) || (_operations.GetValueOrDefault(id)?.Source.IsSome ?? false))
+        {
+            return; // the fetch that follows from that will tell
+        }
+
+        StopSending(id);
+        if (isDamaged)
+        {
+            _faults.MarkDamaged(id);
+        }
+        else
+        {
+            _faults.SetMissing(id, _store.VersionOf(id));
+            _store.SubmitMeta();
+        }
+
+        _state.Unfound.Add(id);
+        _host.Reached(RarePath.ObjectUnfound);
+        _host.StateChanged();
+    }
+
+    private void StopSending(ObjectId id)
+    {
         Sender.CancelObject(id);
         if (_operations.TryGetValue(id, out RecoveryOperation? recovery))
         {
             End(recovery);
             recovery.Backfilling?.Backfill?.OnPushed(id, false);
         }
-
-        _faults.MarkDamaged(id);
-        _events.OnWanted(id);
-        _events.OnReady(id); // whoever waited for the end of the copying, where nothing of it is left to be recovered
     }
 
     void IMendingOrders.OnMended(RecoveryOperation recovery, OsdId holder)

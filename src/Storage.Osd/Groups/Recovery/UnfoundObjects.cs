@@ -165,7 +165,8 @@ internal sealed class UnfoundObjects
             write.Transaction.Remove(_state.Collection, head);
         }
 
-        // Members get the entry alone: what they hold of the objects may be anything, and counts as missing or goes.
+        // Whole copies get the entry alone: what they hold of the objects may be anything, and counts as missing or
+        // goes. Shards get the steps, which then only remove objects and change metadata.
         PgVersion prior = isLost ? _state.Missing[head] : _store.VersionOf(head);
         write.Entry = new PgLogEntry(
             version,
@@ -179,9 +180,12 @@ internal sealed class UnfoundObjects
         {
             IsLost = true,
         };
-        foreach (PeerState peer in _state.Peers.Values)
+        if (_state.Layout is null)
         {
-            write.EntryOnly.Add(peer.Osd);
+            foreach (PeerState peer in _state.Peers.Values)
+            {
+                write.EntryOnly.Add(peer.Osd);
+            }
         }
 
         ObjectId[] lost = [.. _state.Unfound.Where(id => StoredIds.IsOf(head, id)).Order()];
@@ -252,7 +256,7 @@ internal sealed class UnfoundObjects
             }
         }
 
-        return _state.Unfound.Contains(head) || _gate.IsOpen(head);
+        return !_gate.IsGathered(head) && (_state.Unfound.Contains(head) || _gate.IsOpen(head));
     }
 
     // What the object's snapshot set has to say. Of a clone that only a lost version named it is not known which
@@ -284,7 +288,7 @@ internal sealed class UnfoundObjects
             else
             {
                 Invariant.Holds(
-                    _host.Store.TryStat(_state.Collection, id, out long size),
+                    _state.Content.TryStat(_state.Collection, id, out long size),
                     "a clone that is there has no length"
                 );
                 left.Add(new SnapClone(id.Snapshot, size, shown));
@@ -372,7 +376,7 @@ internal sealed class UnfoundObjects
             {
                 peer.Backfill?.NoteStale(id);
             }
-            else if (version != PgVersion.Zero)
+            else if (version != PgVersion.Zero && _state.Layout is null)
             {
                 peer.Missing[id] = version;
             }

@@ -18,6 +18,9 @@ internal sealed class InFlightWrite
     /// <summary>What it does to the object; kept to send it again after a lost connection.</summary>
     public readonly Transaction Transaction = new();
 
+    /// <summary>In an erasure-coded PG: what each shard does in place of the steps on data.</summary>
+    public ShardSteps? Shards;
+
     /// <summary>Retries of the operation that arrived meanwhile.</summary>
     public readonly List<ClientOperation> Retries = [];
 
@@ -49,6 +52,7 @@ internal sealed class InFlightWrite
         Operation = null;
         LongAnswer = null;
         Transaction.Clear();
+        Shards?.Clear();
         Retries.Clear();
         EntryOnly.Clear();
         Behind.Clear();

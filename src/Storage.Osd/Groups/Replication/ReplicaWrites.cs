@@ -74,6 +74,7 @@ internal sealed class ReplicaWrites(
         }
 
         near.OnCommitted(committed);
+        store.Erasure?.Undo.OnCommitted(committed);
         if (_stalled.Count > 0 || !TryApply(in write))
         {
             host.Reached(RarePath.ReplicaWriteStalled);
@@ -81,6 +82,17 @@ internal sealed class ReplicaWrites(
         }
 
         return true;
+    }
+
+    /// <summary>Takes the primary's <see cref="OsdMessageType.Committed"/>.</summary>
+    public void HandleCommitted(OsdId from, ref WireReader reader)
+    {
+        PgVersion committed = reader.ReadPgVersion();
+        if (from == state.Primary && state.IsReplicaActive)
+        {
+            near.OnCommitted(committed);
+            store.Erasure!.Undo.OnCommitted(committed);
+        }
     }
 
     /// <summary>Starts to fetch the metadata that a write needs, and changes nothing.</summary>
@@ -167,9 +179,19 @@ internal sealed class ReplicaWrites(
 
     private bool TryApply(in StalledWrite write)
     {
+        store.Erasure?.Undo.Save(write.Entry, write.Transaction);
         if (write.Entry.IsLost)
         {
-            merger.Require(write.Entry.Object, write.Entry.VersionAfter);
+            // A shard cannot be copied from the primary, so its members carry the steps out themselves.
+            if (write.WithData)
+            {
+                faults.ClearMissing(write.Entry.Object);
+            }
+            else
+            {
+                merger.Require(write.Entry.Object, write.Entry.VersionAfter);
+            }
+
             foreach (CloneEffect effect in write.Entry.Clones)
             {
                 merger.Require(
@@ -213,6 +235,7 @@ internal sealed class ReplicaWrites(
 
         state.Log.ForgetIndex();
         log.OnWriteAppended(write.Entry);
+        store.Erasure?.Undo.OnSaved();
         foreach (ObjectId clone in missing)
         {
             faults.LoadMissing(clone, write.Entry.Version);

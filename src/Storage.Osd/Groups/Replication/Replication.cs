@@ -34,6 +34,9 @@ internal sealed class Replication : IEntryWriter
     private PgVersion _durableHere;
     private PgVersion _lastTraced;
 
+    // What the members of an erasure-coded PG were last told of CommittedTo.
+    private PgVersion _told;
+
     public Replication(
         IPlacementGroupHost host,
         GroupState state,
@@ -50,7 +53,7 @@ internal sealed class Replication : IEntryWriter
         _counts = counts;
         _events = events;
         (_spares, _pieces, _steps) = (host.Pools.Writes, host.Pools.Pieces, host.Pools.Acknowledgement);
-        _memberSteps = store.Objects.IsSameForAll ? null : new Transaction();
+        _memberSteps = store.Erasure is null ? null : new Transaction();
     }
 
     /// <summary>Every version up to here is durable on all members, and nothing after it is known to be.</summary>
@@ -112,7 +115,7 @@ internal sealed class Replication : IEntryWriter
     {
         // Invariant 1: all members are at hand, and there are enough of them.
         Invariant.Holds(
-            _state.CanServe && _state.HasUpThru,
+            _state.CanWrite && _state.HasUpThru,
             "a write begins in a PG that is not active with min_size members, or has no up_thru"
         );
         ObjectId id = write.Entry.Object;
@@ -120,7 +123,11 @@ internal sealed class Replication : IEntryWriter
         Invariant.Holds(version > _state.Info.LastUpdate, "a new write is not newer than the last one");
         if (!write.Entry.IsLost)
         {
-            write.Entry = write.Entry with { Touched = TouchedRange.Of(write.Transaction, _state.Collection, id) };
+            write.Entry = write.Entry with
+            {
+                Touched = TouchedRange.Of(write.Transaction, _state.Collection, id),
+                IsPlain = write.Shards is { ChangesMap: false } && _memberSteps is not null && IsOneWrite(write),
+            };
         }
 
         PgVersion before = _state.Info.LastUpdate;
@@ -137,7 +144,7 @@ internal sealed class Replication : IEntryWriter
 
         write.Counts = new PgVersionAndCounts(ChooseTrim(), _state.Info.Objects, _state.Info.Bytes);
 
-        _store.Objects.Write(write.Transaction, _state.Self, _store.Transaction);
+        AppendOwn(write);
         SnapshotIndex.Follow(_host.Store, _store.Transaction, _state.Collection, id, write.Transaction);
         _log.AppendWrite(
             in write.Entry,
@@ -155,6 +162,7 @@ internal sealed class Replication : IEntryWriter
 
         write.GrowthBytes = Math.Max(0, _host.Store.Usage.UsedBytes - used);
         _log.OnWriteAppended(in write.Entry);
+        _store.Erasure?.Undo.OnSaved();
         _events.OnWritten(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
         _counts.OnWrite(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
         _log.Trim(write.Counts.TrimTo);
@@ -183,6 +191,43 @@ internal sealed class Replication : IEntryWriter
         }
 
         return true;
+    }
+
+    // The other step sets the version.
+    private static bool IsOneWrite(InFlightWrite write) =>
+        write.Transaction.Steps is [{ Code: TransactionCode.Write }, { Name: GroupStore.VersionAttribute }];
+
+    private void AppendOwn(InFlightWrite write)
+    {
+        Transaction steps = StepsOf(write, _state.Info.Shard);
+        if (_store.Erasure is { Undo: var undo })
+        {
+            undo.OnCommitted(_told = CommittedTo);
+            undo.Save(in write.Entry, steps);
+        }
+
+        _store.Transaction.Append(steps);
+        _memberSteps?.Clear();
+    }
+
+    /// <summary>Tells the members of an erasure-coded PG what is committed, if no write has done so.</summary>
+    public void Tick()
+    {
+        if (_store.Erasure is null || _state.Phase != GroupPhase.Active || _told == CommittedTo)
+        {
+            return;
+        }
+
+        _store.Erasure.Undo.OnCommitted(_told = CommittedTo);
+        foreach (PeerState peer in _state.Peers.Values)
+        {
+            if (peer.IsActivated)
+            {
+                WireWriter body = _state.Begin();
+                body.WriteVersion(CommittedTo);
+                _host.Send(peer.Osd, OsdMessageType.Committed, body);
+            }
+        }
     }
 
     private PgVersion ChooseTrim()
@@ -301,7 +346,7 @@ internal sealed class Replication : IEntryWriter
         _pieces.Clear();
         if (withData)
         {
-            Transaction steps = StepsOf(write, peer.Osd);
+            Transaction steps = StepsOf(write, peer.Info.Shard);
             steps.Encode(body);
             foreach (ref readonly TransactionStep step in steps.Steps)
             {
@@ -312,22 +357,22 @@ internal sealed class Replication : IEntryWriter
             }
         }
 
-        if (_state.Map.Stretch is not null)
+        if (_state.Map.Stretch is not null || _memberSteps is not null)
         {
-            body.WriteVersion(CommittedTo); // for NearReads
+            body.WriteVersion(CommittedTo); // for NearReads and UndoLog
         }
 
         return body;
     }
 
-    private Transaction StepsOf(InFlightWrite write, OsdId member)
+    private Transaction StepsOf(InFlightWrite write, int shard)
     {
         if (_memberSteps is null)
         {
             return write.Transaction;
         }
 
-        _store.Objects.Write(write.Transaction, member, _memberSteps);
+        ShardSteps.Compose(write, shard, _memberSteps);
         return _memberSteps;
     }
 
@@ -337,6 +382,7 @@ internal sealed class Replication : IEntryWriter
     {
         if (_state.Phase == GroupPhase.Active && _state.Peers.TryGetValue(osd, out PeerState? peer) && peer.IsActivated)
         {
+            _told = PgVersion.Zero;
             foreach (InFlightWrite write in _inFlight)
             {
                 if (write.Entry.Version > peer.Durable)
@@ -538,7 +584,7 @@ internal sealed class Replication : IEntryWriter
         _deferred.Clear();
         _writing.Clear();
         CommittedTo = PgVersion.Zero;
-        _durableHere = PgVersion.Zero;
+        _durableHere = _told = PgVersion.Zero;
     }
 
     /// <summary>Asserts what must hold between events.</summary>

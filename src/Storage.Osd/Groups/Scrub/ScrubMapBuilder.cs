@@ -14,13 +14,11 @@ namespace Storage.Osd;
 /// </summary>
 /// <param name="host">Gives turns.</param>
 /// <param name="state">The group's.</param>
-/// <param name="store">Describes what is stored.</param>
 /// <param name="reads">Reads the objects' data.</param>
 /// <param name="built">Called with the number of the request and its map.</param>
 internal sealed class ScrubMapBuilder(
     IPlacementGroupHost host,
     GroupState state,
-    GroupStore store,
     StoreReads reads,
     Action<ulong, ScrubMap> built
 )
@@ -389,7 +387,7 @@ internal sealed class ScrubMapBuilder(
     {
         if (status == ReadStatus.Ok && data.Length > 0)
         {
-            build.Entry = build.Entry with { Data = store.Objects.Describe(data, build.Entry.Data) };
+            build.Entry = build.Entry with { Data = Crc32C.Compute(data.Span, build.Entry.Data) };
             build.Offset += data.Length;
         }
         else

@@ -60,7 +60,7 @@ internal sealed class Scrubber
         _writer = writer;
         _schedule = new ScrubSchedule(host, state);
         _judge = new ScrubJudge(host, state);
-        _builder = new ScrubMapBuilder(host, state, store, reads, (sequence, map) => OnMap(state.Self, sequence, map));
+        _builder = new ScrubMapBuilder(host, state, reads, (sequence, map) => OnMap(state.Self, sequence, map));
     }
 
     /// <summary>The scrub that this OSD leads, if one is under way.</summary>

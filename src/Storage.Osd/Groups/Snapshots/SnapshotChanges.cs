@@ -47,7 +47,7 @@ internal sealed class SnapshotChanges(IGroupEnvironment host, GroupState state, 
         }
         else if (older != target)
         {
-            host.Store.ListChanges(state.Collection, target, older, _changes);
+            state.Content.ListChanges(state.Collection, target, older, _changes);
             if (!step.Value.IsEmpty)
             {
                 AddOwners(target, older, end);

@@ -228,7 +228,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
             {
                 if (
                     !clones.Remove(id.WithSnapshot(clone.Id))
-                    || !host.Store.TryStat(state.Collection, id.WithSnapshot(clone.Id), out long size)
+                    || !state.Content.TryStat(state.Collection, id.WithSnapshot(clone.Id), out long size)
                     || size != clone.Size
                 )
                 {

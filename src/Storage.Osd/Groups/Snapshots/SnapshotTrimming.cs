@@ -197,6 +197,8 @@ internal sealed class SnapshotTrimming(
         if (
             ReferenceEquals(set, before)
             || !gate.IsOpen(id)
+            || gate.IsGathered(id)
+            || _dropped.Exists(clone => gate.IsGathered(id.WithSnapshot(clone)))
             || !_dropped.TrueForAll(clone => gate.IsOpen(id.WithSnapshot(clone)))
         )
         {

@@ -58,8 +58,9 @@ internal sealed class ObjectChanges(IGroupEnvironment host, GroupState state)
     }
 
     /// <summary>Which bytes of an object may differ between two versions of it: whole blocks, in order, apart from each
-    /// other. False where the log does not tell, or where it is most of the object.</summary>
-    public bool TryFind(ObjectId id, PgVersion since, PgVersion to, long size, List<DataExtent> changed)
+    /// other. False where the log does not tell, or where it is most of the object. In an erasure-coded PG the size
+    /// and the ranges are those of the shard.</summary>
+    public bool TryFind(ObjectId id, PgVersion since, PgVersion to, long size, int shard, List<DataExtent> changed)
     {
         changed.Clear();
         if (since == to || !TryFollowBack(id, since, to, _touched))
@@ -69,7 +70,7 @@ internal sealed class ObjectChanges(IGroupEnvironment host, GroupState state)
 
         for (int i = 0; i < _touched.Count; i++)
         {
-            TouchedRange touched = _touched[i];
+            TouchedRange touched = state.Layout is { } layout ? _touched[i].InShard(layout, shard) : _touched[i];
             if (!touched.IsEmpty && touched.From < size)
             {
                 long from = touched.From / StoreLimits.BlockSize * StoreLimits.BlockSize;

@@ -200,6 +200,12 @@ internal sealed class ObjectReceiver(
                 return true;
             }
 
+            if (state.Layout is not null && version > state.Info.LastUpdate)
+            {
+                // The repair of a damaged shard has overtaken a write that this full disk could not take yet.
+                RefusePiece(from, version, new ReceivedPiece(id, true, turn, sending, number), PieceOutcome.NoRoom);
+            }
+
             return false;
         }
 

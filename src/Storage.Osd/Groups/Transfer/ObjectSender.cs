@@ -15,6 +15,7 @@ namespace Storage.Osd;
 /// <param name="store">For objects' versions.</param>
 /// <param name="faults">Knows which copies cannot be read.</param>
 /// <param name="changes">Tells what a target lacks of an object that it has in an older version.</param>
+/// <param name="reads">Reads whole copies.</param>
 /// <param name="orders">Learns what became of an object that was not asked for by its target.</param>
 internal sealed class ObjectSender(
     IPlacementGroupHost host,
@@ -22,6 +23,7 @@ internal sealed class ObjectSender(
     GroupStore store,
     ObjectFaults faults,
     ObjectChanges changes,
+    StoreReads reads,
     ISendingOrders orders
 )
 {
@@ -92,6 +94,9 @@ internal sealed class ObjectSender(
 
         public FetchRounds Fetches => field ??= new FetchRounds(() => sender.OnFetched(this));
 
+        /// <summary>In an erasure-coded PG: what the target gets.</summary>
+        public ShardOrder Order;
+
         public bool Cancelled;
         public bool First = true;
         public bool LastSent;
@@ -127,21 +132,26 @@ internal sealed class ObjectSender(
         PgVersion version = reader.ReadPgVersion();
         byte flags = reader.ReadByte();
         PgVersion held = reader.ReadPgVersion();
+        ShardOrder order = state.Layout is { } layout ? ShardOrder.Decode(ref reader, layout) : default;
         if (from != state.Primary)
         {
             return;
         }
 
-        bool isWhole = (flags & PullFlags.LeftOver) != 0 ? !state.Damaged.Contains(id) : !state.Missing.ContainsKey(id);
+        // A shard is gathered from whoever can read its rows; from here it takes only the metadata.
+        bool isWhole =
+            state.Layout is not null
+            || ((flags & PullFlags.LeftOver) != 0 ? !state.Damaged.Contains(id) : !state.Missing.ContainsKey(id));
 
         // An object of an earlier copy may be removed between two pieces, and would arrive cut short.
         if (!isWhole || state.HasLeftovers || store.VersionOf(id) != version)
         {
-            SendRefusal(from, id, version, state.Damaged.Contains(id)); // perhaps the refusal that told was lost
+            // Perhaps the refusal that told of the damage was lost.
+            SendRefusal(from, id, version, state.Layout is null && state.Damaged.Contains(id));
             return;
         }
 
-        Sending sending = Begin(from, id, version, held, answers: true);
+        Sending sending = Begin(from, id, version, held, answers: true, order);
         sending.IsUrgent = (flags & PullFlags.Urgent) != 0;
         SendNext(sending);
     }
@@ -189,18 +199,21 @@ internal sealed class ObjectSender(
             return;
         }
 
-        Sending sending = Begin(target, id, version, held, answers: false);
+        ShardOrder order = state.Layout is null ? default : new ShardOrder(state.Peers[target].Info.Shard, null);
+        Sending sending = Begin(target, id, version, held, answers: false, order);
         sending.IsUrgent = isUrgent;
         sending.Class = workClass;
         sending.Lane = lane;
         ReadPiece(sending);
     }
 
-    private Sending Begin(OsdId target, ObjectId id, PgVersion version, PgVersion held, bool answers)
+    private Sending Begin(OsdId target, ObjectId id, PgVersion version, PgVersion held, bool answers, ShardOrder order)
     {
         Cancel(target, id);
         var sending = new Sending(this, ++_lastSending, target, id, version, answers);
-        Invariant.Holds(host.Store.TryStat(state.Collection, id, out sending.Size));
+        Invariant.Holds(state.Content.TryStat(state.Collection, id, out sending.Size));
+        sending.Size = state.Layout?.RowsOf(order.Shard, 0, StripeLayout.BlocksOf(sending.Size)).Bytes ?? sending.Size;
+        sending.Order = order;
         sending.Held = held;
         _sending.Add((target, id), sending);
         return sending;
@@ -210,9 +223,9 @@ internal sealed class ObjectSender(
     // target has.
     private void ListContent(Sending sending, PgVersion since)
     {
-        if (!changes.TryFind(sending.Object, since, sending.Version, sending.Size, _changed))
+        if (!changes.TryFind(sending.Object, since, sending.Version, sending.Size, sending.Order.Shard, _changed))
         {
-            host.Store.ListExtents(state.Collection, sending.Object, 0, sending.Size, sending.Extents);
+            ListExtents(sending, 0, sending.Size, sending.Extents);
             return;
         }
 
@@ -226,7 +239,7 @@ internal sealed class ObjectSender(
                 sending.Kept.Add(new DataExtent(at, changed.Offset - at));
             }
 
-            host.Store.ListExtents(state.Collection, sending.Object, changed.Offset, changed.Length, _present);
+            ListExtents(sending, changed.Offset, changed.Length, _present);
             sending.Extents.AddRange(_present);
             at = changed.Offset + changed.Length;
         }
@@ -235,6 +248,21 @@ internal sealed class ObjectSender(
         {
             sending.Kept.Add(new DataExtent(at, sending.Size - at));
         }
+    }
+
+    private void ListExtents(Sending sending, long offset, long length, List<DataExtent> extents)
+    {
+        if (state.Layout is not { } layout)
+        {
+            host.Store.ListExtents(state.Collection, sending.Object, offset, length, extents);
+            return;
+        }
+
+        extents.Clear();
+        var rows = new RowRange(StripeLayout.BlocksOf(offset), StripeLayout.BlocksOf(offset + length));
+        BlockMap
+            .Of(host.Store, state.Collection, sending.Object)
+            .AddExtents(layout, sending.Order.Shard, rows, extents);
     }
 
     private void SendNext(Sending sending)
@@ -313,20 +341,38 @@ internal sealed class ObjectSender(
             }
         }
 
-        for (int i = 0; i < sending.Piece.Count; i++)
+        for (int i = 0; i < sending.Piece.Count && sending.Status == ReadStatus.Ok; i++)
         {
             sending.PendingReads++;
-            store.Objects.Read(sending, i, sending.Object, sending.Piece[i].Offset, (int)sending.Piece[i].Length);
+            Read(sending, i, sending.Piece[i].Offset, (int)sending.Piece[i].Length);
         }
 
         FinishPieceReads(sending);
+    }
+
+    private void Read(Sending sending, int index, long offset, int length)
+    {
+        if (store.Erasure?.Reader is not { } shards)
+        {
+            reads.Start(sending, index, sending.Object, offset, length);
+        }
+        else if (store.VersionOf(sending.Object) != sending.Version)
+        {
+            OnRead(sending, index, ReadStatus.NotFound, default);
+        }
+        else
+        {
+            ContentRead read = ContentRead.For(host.Pools.Shards.Reads, sending, index);
+            ShardGather gather = shards.Begin(read, sending.Object, sending.IsUrgent, sending.Order.Sources);
+            read.ReadShard(shards, gather, sending.Order.Shard, offset, length);
+        }
     }
 
     private void OnRead(Sending sending, int index, ReadStatus status, BufferSegment data)
     {
         if (status == ReadStatus.Ok)
         {
-            sending.Data[index] = store.Objects.Recover(data, sending.Target);
+            sending.Data[index] = data;
             if (data.Length != sending.Piece[index].Length)
             {
                 sending.Status = ReadStatus.NotFound; // it changed under us
@@ -363,7 +409,8 @@ internal sealed class ObjectSender(
     private void OnFailed(Sending sending)
     {
         End(sending);
-        bool damaged = sending.Status is ReadStatus.ChecksumMismatch or ReadStatus.IoError;
+        // A gather that has failed says nothing of this OSD's own shard.
+        bool damaged = state.Layout is null && sending.Status is ReadStatus.ChecksumMismatch or ReadStatus.IoError;
         if (sending.Answers)
         {
             if (damaged)
@@ -419,6 +466,10 @@ internal sealed class ObjectSender(
         {
             body.WriteString(name);
             body.WriteBytes(value.Span);
+            if (name == BlockMap.Attribute)
+            {
+                body.PatchByte(body.Length - value.Length + BlockMap.ShardAt, (byte)sending.Order.Shard);
+            }
         }
 
         body.WriteInt32(omap.Count);

@@ -23,8 +23,20 @@ internal readonly record struct TouchedRange(long From, long To)
         : other.IsEmpty ? this
         : new TouchedRange(Math.Min(From, other.From), Math.Max(To, other.To));
 
+    /// <summary>The bytes of a shard that depend on these.</summary>
+    public TouchedRange InShard(StripeLayout layout, int shard)
+    {
+        const long Largest = StripeLayout.LargestObjectBytes;
+        RowRange rows = layout.RowsOf(
+            shard,
+            (int)(Math.Min(From, Largest) / StripeLayout.BlockBytes),
+            StripeLayout.BlocksOf(Math.Min(To, Largest))
+        );
+        return new TouchedRange(rows.Offset, rows.Offset + rows.Bytes);
+    }
+
     /// <summary>What a transaction does to the data of one object.</summary>
-    public static TouchedRange Of(Transaction transaction, CollectionId collection, Storage.Cluster.ObjectId id)
+    public static TouchedRange Of(Transaction transaction, CollectionId collection, ObjectId id)
     {
         TouchedRange touched = Nothing;
         foreach (ref readonly TransactionStep step in transaction.Steps)

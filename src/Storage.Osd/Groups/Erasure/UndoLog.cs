@@ -1,0 +1,198 @@
+using Storage.Cluster;
+using Storage.ObjectStore;
+
+namespace Storage.Osd;
+
+/// <summary>
+/// Closes the write hole. A write that fewer than k members have cannot be decoded, nor can what they had before if
+/// they have overwritten it. So each member keeps what an entry replaces, in the entry's own transaction, until it
+/// learns that all members have the entry. Peering then takes every member back to the shortest log.
+/// </summary>
+/// <param name="host">For the store.</param>
+/// <param name="state">The group's, with the log.</param>
+/// <param name="store">Whose transaction the steps go into.</param>
+internal sealed class UndoLog(IGroupEnvironment host, GroupState state, GroupStore store)
+{
+    // After a start, so many entries and those of one tick are searched for undo objects.
+    private const int MostUnnoted = 256;
+
+    private readonly UndoRecord _records = new(host, state, store);
+    private readonly List<(PgVersion Version, ObjectId Undo)> _saving = [];
+    private Queue<(PgVersion Version, ObjectId Undo)>? _kept;
+    private PgVersion _committed;
+    private PgVersion _newestAtTick;
+
+    /// <summary>Undo objects that there are.</summary>
+    public int Count => Kept.Count;
+
+    // In the order of their entries.
+    private Queue<(PgVersion Version, ObjectId Undo)> Kept => _kept ??= Search();
+
+    /// <summary>All members have every entry up to this one, in an interval that has started.</summary>
+    public void OnCommitted(PgVersion version)
+    {
+        version = version < state.Info.LastUpdate ? version : state.Info.LastUpdate;
+        _committed = version > _committed ? version : _committed;
+    }
+
+    /// <summary>Adds to the group's transaction, ahead of a write: what undoes it, and the removal of undo objects
+    /// that are no longer needed. <see cref="OnSaved"/> follows if the store takes it.</summary>
+    /// <param name="entry">The write's entry, which the log does not have yet.</param>
+    /// <param name="steps">What this member does for it.</param>
+    public void Save(in PgLogEntry entry, Transaction steps)
+    {
+        RemoveCommitted();
+        _saving.Clear();
+        if (steps.Count == 0)
+        {
+            return;
+        }
+
+        foreach (CloneEffect effect in entry.Clones)
+        {
+            ObjectId clone = entry.Object.WithSnapshot(effect.Snapshot);
+            if (effect.Kind == LogEntryKind.Delete && host.Store.TryStat(state.Collection, clone, out _))
+            {
+                _saving.Add((entry.Version, StoredIds.UndoOfClone(clone)));
+                store.Transaction.Move(state.Collection, clone, state.Collection, _saving[^1].Undo);
+            }
+        }
+
+        if (_records.Save(in entry, steps, store.Transaction) is { } undo)
+        {
+            _saving.Add((entry.Version, undo));
+        }
+    }
+
+    public void OnSaved()
+    {
+        ForgetCommitted();
+        foreach ((PgVersion, ObjectId) saved in _saving)
+        {
+            Kept.Enqueue(saved);
+        }
+    }
+
+    /// <summary>Removes what no write has taken along, and notes how far that has come.</summary>
+    public void Tick()
+    {
+        bool isIdle = _newestAtTick == state.Info.LastUpdate;
+        _newestAtTick = state.Info.LastUpdate;
+        if (
+            _committed > state.Info.UndoAfter
+            && (isIdle || _committed.Number - state.Info.UndoAfter.Number >= MostUnnoted)
+        )
+        {
+            RemoveCommitted();
+            ForgetCommitted();
+            state.Info.UndoAfter = _committed;
+            store.PersistInfo();
+            store.SubmitMeta();
+        }
+    }
+
+    /// <summary>The log is about to lose entries: their undo objects have to be known before.</summary>
+    public void BeforeCut() => _kept ??= Search();
+
+    /// <summary>Adds to the group's transaction that an object goes back to what it was before some entries.</summary>
+    /// <param name="id">A live object or a clone.</param>
+    /// <param name="prior">The version that it had; not Zero.</param>
+    /// <param name="divergent">The entries that were cut off the log, oldest first.</param>
+    /// <returns>False, with nothing added, if this copy has not kept what that takes.</returns>
+    public bool TryRollBack(ObjectId id, PgVersion prior, List<PgLogEntry> divergent)
+    {
+        if (id.Snapshot != ObjectId.NoSnapshot)
+        {
+            bool isKept = store.VersionOf(StoredIds.UndoOfClone(id)) == prior;
+            if (isKept)
+            {
+                store.Transaction.Move(state.Collection, StoredIds.UndoOfClone(id), state.Collection, id);
+            }
+
+            return isKept;
+        }
+
+        // The newest entries may have come by the log alone.
+        List<PgLogEntry> own = divergent.FindAll(entry => entry.Object == id);
+        PgVersion held = store.VersionOf(id);
+        int applied = own.FindIndex(entry => entry.VersionAfter == held) + 1;
+        host.Store.TryGetAttribute(state.Collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> before);
+        ReadOnlyMemory<byte> after = before;
+        var steps = new Transaction();
+        bool isWhole = applied > 0;
+        for (int i = applied - 1; i >= 0 && isWhole; i--)
+        {
+            isWhole = _records.TryRestore(own[i], steps, ref after);
+        }
+
+        if (isWhole)
+        {
+            host.Reached(RarePath.WriteUndone);
+            host.Counters.UndoneWrites += applied;
+            store.Transaction.Append(steps);
+            SnapshotIndex.Update(store.Transaction, state.Collection, id, before.Span, after.Span);
+        }
+
+        return isWhole;
+    }
+
+    /// <summary>Adds the removal of the undo objects of the entries after a version, which are out of the log. The
+    /// caller persists the info.</summary>
+    public void RemoveAfter(PgVersion version)
+    {
+        foreach ((_, ObjectId undo) in Kept.Where(kept => kept.Version > version))
+        {
+            store.Transaction.Remove(state.Collection, undo);
+        }
+
+        _kept = new(Kept.Where(kept => kept.Version <= version));
+        _committed = _committed < version ? _committed : version;
+        state.Info.UndoAfter = state.Info.UndoAfter < version ? state.Info.UndoAfter : version;
+    }
+
+    /// <summary>The PG was split: some undo objects are its children's now.</summary>
+    public void OnSplit() => _kept = null;
+
+    private void RemoveCommitted()
+    {
+        foreach ((PgVersion version, ObjectId undo) in Kept)
+        {
+            if (version > _committed)
+            {
+                break;
+            }
+
+            store.Transaction.Remove(state.Collection, undo);
+        }
+    }
+
+    private void ForgetCommitted()
+    {
+        while (Kept.TryPeek(out (PgVersion Version, ObjectId Undo) oldest) && oldest.Version <= _committed)
+        {
+            Kept.Dequeue();
+        }
+    }
+
+    private Queue<(PgVersion, ObjectId)> Search()
+    {
+        var found = new Queue<(PgVersion, ObjectId)>();
+        for (int i = state.Log.IndexAfter(state.Info.UndoAfter); i < state.Log.Count; i++)
+        {
+            PgLogEntry entry = state.Log.Entries[i];
+            IEnumerable<ObjectId> candidates = entry
+                .Clones.Where(effect => effect.Kind == LogEntryKind.Delete)
+                .Select(effect => StoredIds.UndoOfClone(entry.Object.WithSnapshot(effect.Snapshot)))
+                .Append(StoredIds.UndoOf(entry.Object, entry.Version));
+            foreach (ObjectId undo in entry.Kind == LogEntryKind.Elsewhere ? [] : candidates)
+            {
+                if (host.Store.TryStat(state.Collection, undo, out _))
+                {
+                    found.Enqueue((entry.Version, undo));
+                }
+            }
+        }
+
+        return found;
+    }
+}
