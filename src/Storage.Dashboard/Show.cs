@@ -26,6 +26,16 @@ internal static class Show
 
     public static string Share(double part) => $"{part * 100:0.#} %";
 
+    /// <summary>For example <c>3 copies</c> or <c>4+2 erasure code</c>.</summary>
+    public static string RedundancyOf(PoolInfo pool) => RedundancyOf(pool.Size, pool.DataChunks);
+
+    /// <param name="members">Copies, or shards.</param>
+    /// <param name="dataShards">0 for copies.</param>
+    public static string RedundancyOf(long members, long dataShards) =>
+        dataShards > 0 ? $"{dataShards}+{members - dataShards} erasure code"
+        : members == 1 ? "1 copy"
+        : $"{members} copies";
+
     public static double FillOf(OsdInfo osd) => osd.UsedBytes / Math.Max(1.0, osd.TotalBytes);
 
     public static string StateOf(OsdInfo osd) => $"{(osd.Up ? "up" : "down")}, {(osd.In ? "in" : "out")}";

@@ -29,6 +29,9 @@ public sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo> O
     public static string RackOf(OsdInfo osd) =>
         $"{osd.Location.GetValueOrDefault("datacenter")} {osd.Location.GetValueOrDefault("rack")}".Trim();
 
+    /// <summary>How many members of a PG hold its data once: k shards, or one copy.</summary>
+    internal static uint MembersToRead(PoolInfo pool) => Math.Max(1, pool.DataChunks);
+
     /// <summary>PGs of a pool that have a word in their state.</summary>
     internal static long Count(PoolInfo pool, string word) =>
         pool.PgStates.Where(some => some.State.Split('+').Contains(word)).Sum(some => (long)some.Count);

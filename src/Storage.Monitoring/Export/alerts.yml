@@ -49,11 +49,21 @@ groups:
           summary: "{{ $labels.daemon }} on {{ $labels.host }} is back after a crash"
           description: Its log tells why it ended; if it does not, the kernel's does.
       - alert: StorageDataUnavailable
-        expr: sum by (cluster, pool) (storage_pool_pgs_in_state{state=~"peered|down|incomplete|stale"}) > 0
+        # A PG that is readonly is peered too; the next rule names it.
+        expr: >
+          (sum by (cluster, pool) (storage_pool_pgs_in_state{state=~"peered|down|incomplete|stale"}) > 0)
+          unless sum by (cluster, pool) (storage_pool_pgs_in_state{state=~"peered|down|incomplete|stale"})
+          == sum by (cluster, pool) (storage_pool_pgs_in_state{state="readonly"})
         labels: {severity: critical}
         annotations:
-          summary: "PGs of pool {{ $labels.pool }} have too few copies to serve"
+          summary: "PGs of pool {{ $labels.pool }} have too few copies or shards to serve"
           description: "'storage health --detail' names them, 'storage pg query' the OSDs that they wait for."
+      - alert: StorageWritesWait
+        expr: sum by (cluster, pool) (storage_pool_pgs_in_state{state="readonly"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "PGs of pool {{ $labels.pool }} have enough shards to read, and too few to write"
+          description: "Start the OSDs that 'storage pg query' names, or mark them out so that others get their shards."
       - alert: StorageClientsWait
         expr: >
           storage_gateway_longest_wait_seconds > 6

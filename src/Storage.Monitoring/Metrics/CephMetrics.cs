@@ -124,17 +124,22 @@ public static class CephMetrics
     private static void Write(MetricPage page, PoolInfo pool)
     {
         (string, string) of = ("pool_id", $"{pool.Id}");
+        (string type, string description) =
+            pool.Type == PoolType.Erasure
+                ? ("erasure", $"ec:{pool.DataChunks}+{pool.CodingChunks}")
+                : ("replicated", $"replica:{pool.Size}");
+        double rawPerByte = (double)pool.Size / ClusterPicture.MembersToRead(pool);
         page.Gauge("ceph_pool_metadata", "Its name")
-            .Add(1, of, ("name", pool.Name), ("type", "replicated"), ("description", $"replica:{pool.Size}"));
+            .Add(1, of, ("name", pool.Name), ("type", type), ("description", description));
         Add(
             page.Gauge,
             "pool",
             of,
             ("stored", pool.StoredBytes),
-            ("stored_raw", pool.StoredBytes * pool.Size),
+            ("stored_raw", pool.StoredBytes * rawPerByte),
             ("bytes_used", pool.UsedBytes),
             ("max_avail", pool.AvailableBytes),
-            ("avail_raw", pool.AvailableBytes * pool.Size),
+            ("avail_raw", pool.AvailableBytes * rawPerByte),
             ("objects", pool.Objects),
             ("quota_bytes", pool.QuotaBytes),
             ("quota_objects", pool.QuotaObjects),

@@ -32,12 +32,12 @@ public static class ClusterMetrics
         }
 
         page.Gauge("storage_cluster_size_bytes", "Disks of the OSDs that are up").Add(status.Usage.TotalBytes);
-        page.Gauge("storage_cluster_used_bytes", "All copies").Add(status.Usage.UsedBytes);
+        page.Gauge("storage_cluster_used_bytes", "All copies and shards").Add(status.Usage.UsedBytes);
         page.Gauge("storage_cluster_available_bytes", "Room for copies until disks are full")
             .Add(status.Usage.AvailableBytes);
-        page.Gauge("storage_objects_degraded", "Copies that are missing").Add(status.Recovery.DegradedObjects);
-        page.Gauge("storage_objects_misplaced", "Copies that have to move").Add(status.Recovery.MisplacedObjects);
-        page.Gauge("storage_objects_unfound", "Objects without a known copy").Add(status.Recovery.UnfoundObjects);
+        page.Gauge("storage_objects_degraded", "Copies and shards that are missing").Add(status.Recovery.DegradedObjects);
+        page.Gauge("storage_objects_misplaced", "Copies and shards that have to move").Add(status.Recovery.MisplacedObjects);
+        page.Gauge("storage_objects_unfound", "Objects without a known copy, or with too few shards").Add(status.Recovery.UnfoundObjects);
         page.Gauge("storage_pgs_unverified", "PGs whose copies are not known to be equal")
             .Add(status.Pgs - status.Proof.VerifiedPgs);
         if (status.Proof.VerifiedPgs > 0)
@@ -125,6 +125,9 @@ public static class ClusterMetrics
         page.Counter("storage_pool_operation_seconds_total", "Their time")
             .Add(io.ReadSeconds, of, read)
             .Add(io.WriteSeconds, of, write);
+        string redundancy = pool.Type == PoolType.Erasure ? pool.Redundancy : $"{pool.Size}";
+        page.Gauge("storage_pool_info", "Its copies, or its data and parity shards")
+            .Add(1, of, ("redundancy", redundancy));
         page.Gauge("storage_pool_pgs", "Its PGs").Add(pool.PgNum, of);
         foreach (string word in PgStates.Words)
         {
@@ -137,7 +140,7 @@ public static class ClusterMetrics
         {
             page.Gauge("storage_pool_objects", "Its objects").Add(pool.Objects, of);
             page.Gauge("storage_pool_stored_bytes", "Clients' data, once").Add(pool.StoredBytes, of);
-            page.Gauge("storage_pool_used_bytes", "All copies on the disks").Add(pool.UsedBytes, of);
+            page.Gauge("storage_pool_used_bytes", "All copies or shards on the disks").Add(pool.UsedBytes, of);
             page.Gauge("storage_pool_available_bytes", "What clients can still write").Add(pool.AvailableBytes, of);
         }
     }
