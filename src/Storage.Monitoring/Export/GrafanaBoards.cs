@@ -26,6 +26,8 @@ public static class GrafanaBoards
                 Rate("Recovery", "binBps", "host", "storage_osd_recovery_bytes_total{#}"),
                 Sum("Stored", "bytes", "pool", "storage_pool_stored_bytes{#}"),
                 Sum("Available", "bytes", "pool", "storage_pool_available_bytes{#}"),
+                Sum("Used on the disks", "bytes", "pool", "storage_pool_used_bytes{#}"),
+                Rate("Decoded from other shards", "binBps", "host", "storage_osd_decoded_bytes_total{#}"),
                 Sum("PGs", "none", "state", "storage_pool_pgs_in_state{#} > 0"),
                 Rate("Processor", "percentunit", "role", "storage_daemon_cpu_seconds_total{#}")
             ),
@@ -44,6 +46,11 @@ public static class GrafanaBoards
                 Rate("Cache", "ops", "result", "storage_disk_cache_lookups_total" + Osd),
                 Rate("Scrub", "binBps", "daemon", "storage_osd_scrub_bytes_total" + Osd),
                 Sum("Damaged objects found", "none", "daemon", "storage_osd_read_errors_total" + Osd),
+                Rate("Reads of shards", "iops", "daemon", "storage_osd_shard_reads_total" + Osd),
+                Rate("Late reads of shards", "iops", "daemon", "storage_osd_slow_shard_reads_total" + Osd),
+                Rate("Reads that skip the primary", "iops", "result", "storage_osd_direct_reads_total" + Osd),
+                Rate("Rows of parity", "ops", "method", "storage_osd_parity_rows_total" + Osd),
+                Sum("Writes rolled back", "none", "daemon", "storage_osd_undone_writes_total" + Osd),
                 Sum("Memory", "bytes", "daemon", "storage_daemon_memory_bytes" + Osd)
             ),
             Board(

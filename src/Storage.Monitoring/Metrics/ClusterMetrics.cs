@@ -35,9 +35,12 @@ public static class ClusterMetrics
         page.Gauge("storage_cluster_used_bytes", "All copies and shards").Add(status.Usage.UsedBytes);
         page.Gauge("storage_cluster_available_bytes", "Room for copies until disks are full")
             .Add(status.Usage.AvailableBytes);
-        page.Gauge("storage_objects_degraded", "Copies and shards that are missing").Add(status.Recovery.DegradedObjects);
-        page.Gauge("storage_objects_misplaced", "Copies and shards that have to move").Add(status.Recovery.MisplacedObjects);
-        page.Gauge("storage_objects_unfound", "Objects without a known copy, or with too few shards").Add(status.Recovery.UnfoundObjects);
+        page.Gauge("storage_objects_degraded", "Copies and shards that are missing")
+            .Add(status.Recovery.DegradedObjects);
+        page.Gauge("storage_objects_misplaced", "Copies and shards that have to move")
+            .Add(status.Recovery.MisplacedObjects);
+        page.Gauge("storage_objects_unfound", "Objects without a known copy, or with too few shards")
+            .Add(status.Recovery.UnfoundObjects);
         page.Gauge("storage_pgs_unverified", "PGs whose copies are not known to be equal")
             .Add(status.Pgs - status.Proof.VerifiedPgs);
         if (status.Proof.VerifiedPgs > 0)

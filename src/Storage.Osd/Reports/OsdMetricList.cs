@@ -37,5 +37,17 @@ internal static class OsdMetricList
         page.Counter("storage_osd_scrub_bytes_total", "Data read to compare copies").Add(counted.ScrubbedBytes);
         page.Counter("storage_osd_trimmed_clones_total", "Objects of removed snapshots that were freed")
             .Add(counted.TrimmedClones);
+        page.Counter("storage_osd_direct_reads_total", "Reads that clients sent here and not to the primary")
+            .Add(counted.DirectReads, ("result", "served"))
+            .Add(counted.RefusedDirectReads, ("result", "refused"));
+        page.Counter("storage_osd_shard_reads_total", "Reads of shards that it asked for").Add(counted.ShardReads);
+        page.Counter("storage_osd_slow_shard_reads_total", "Reads of shards whose answer was late")
+            .Add(counted.SlowShardReads);
+        page.Counter("storage_osd_decoded_bytes_total", "Data computed from other shards").Add(counted.DecodedBytes);
+        page.Counter("storage_osd_parity_rows_total", "Rows of 4 KiB in each shard whose parity was computed")
+            .Add(counted.DeltaRows, ("method", "delta"))
+            .Add(counted.EncodedRows, ("method", "encode"));
+        page.Counter("storage_osd_undone_writes_total", "Unacknowledged writes to shards that were rolled back")
+            .Add(counted.UndoneWrites);
     }
 }

@@ -90,6 +90,7 @@ internal sealed class StatisticsReports(
             Device = state.Options.Device,
             Database = database.Space,
             Disks = state.Options.Disks(),
+            Shards = ShardFigures(),
             RecoveryObjects = counters.RecoveryObjects,
         }.Encode(body);
         monitor.Send(MessageType.OsdStatistics, body.WrittenSpan);
@@ -102,6 +103,20 @@ internal sealed class StatisticsReports(
             before = _commits;
         _commits = now;
         return now.Count == before.Count ? TimeSpan.Zero : (now.Time - before.Time) / (now.Count - before.Count);
+    }
+
+    private Dictionary<PgId, ShardStatistics> ShardFigures()
+    {
+        var shards = new Dictionary<PgId, ShardStatistics>();
+        foreach (PlacementGroup group in groups.All)
+        {
+            if (group.Report.Shard() is { } held)
+            {
+                shards[group.Id] = held;
+            }
+        }
+
+        return shards;
     }
 
     private (long Pool, long Bytes)[] PoolFigures()

@@ -51,6 +51,36 @@ public sealed class ReservationTests
     }
 
     [Fact]
+    public void ThePgThatCanLoseTheFewestOsdsGoesFirstWhateverItsRedundancy()
+    {
+        var code = new StripeLayout(4, 2);
+        Assert.Equal(PriorityOf(null, lacking: 2), PriorityOf(code, lacking: 2));
+        Assert.Equal(PriorityOf(null, lacking: 1), PriorityOf(code, lacking: 1));
+        Assert.True(PriorityOf(code, lacking: 2) > PriorityOf(null, lacking: 1));
+
+        static int PriorityOf(StripeLayout? layout, int lacking)
+        {
+            ClusterMap map = new OsdCluster(6, layout: layout).Monitor.Map;
+            var id = new PgId(OsdCluster.Pool, 0);
+            OsdId[] acting = map.Locate(id).Acting;
+            var host = new RecordingHost(acting[0]);
+            var state = new GroupState(host, id, map, new PgInfo { IsComplete = true }, new PgHistory());
+            foreach ((int at, OsdId member) in acting[1..].Index())
+            {
+                state.Peers.Add(member, new PeerState(member, new Epoch(1)));
+                if (at < lacking)
+                {
+                    state.Peers[member].Missing.Add(new ObjectId("a", 1), new PgVersion(new Epoch(1), 1));
+                }
+            }
+
+            var reservation = new Reservation(host, host, state, SlotKind.Recovery, () => { });
+            reservation.TryReserve();
+            return reservation.Priority;
+        }
+    }
+
+    [Fact]
     public void ATargetWithoutRoomEndsIt()
     {
         _reservation.TryReserve();

@@ -102,7 +102,11 @@ internal sealed class GroupReport
 
             void AddActive()
             {
-                Add(_state.HasEnough ? "active" : "peered");
+                Add(
+                    !_state.HasEnough ? "peered"
+                    : ShardReport.IsReadOnly(_state) ? "peered+readonly"
+                    : "active"
+                );
                 bool missing = _state.HasMissing;
                 if (_state.Acting.Length < _state.Pool.Size)
                 {
@@ -159,7 +163,9 @@ internal sealed class GroupReport
 
         long undersized = Math.Max(0, _state.Pool.Size - _state.Acting.Length) * _state.Info.Objects;
         // What is there: the info counts the objects' lengths, holes among them.
-        long bytes = _host.Store.GetUse(_state.Collection).DataBytes;
+        long bytes = _state.Layout is null
+            ? _host.Store.GetUse(_state.Collection).DataBytes
+            : ShardReport.MostStoredBytes(_state.Info);
         return new PgStatistics(
             _state.Id,
             StateWords,
@@ -182,6 +188,12 @@ internal sealed class GroupReport
         };
     }
 
+    /// <summary>What the monitor is told by every member of an erasure-coded PG; null from any other copy.</summary>
+    public ShardStatistics? Shard() =>
+        _state is { IsMember: true, Info: { IsComplete: true, Shard: not PgInfo.NoShard } }
+            ? new ShardStatistics(_state.Info.Shard, _host.Store.GetUse(_state.Collection).DataBytes)
+            : null;
+
     /// <summary>Explains the group: state, intervals, whom it waits for and why.</summary>
     public string ToJson()
     {
@@ -200,6 +212,8 @@ internal sealed class GroupReport
             json.WriteNumber("history_known_from", _state.History.KnownFrom.Value);
             json.WriteNumber("size", _state.Pool.Size);
             json.WriteNumber("min_size", _state.Pool.MinSize);
+            json.WriteString("redundancy", _state.Pool.Redundancy);
+            ShardReport.Write(json, _state);
             WriteInfo(json, "info", _state.Info);
             json.WriteNumber("log_entries", _state.Log.Count);
             json.WriteNumber("objects_missing_here", _state.Missing.Count);
@@ -212,7 +226,7 @@ internal sealed class GroupReport
             json.WriteString("snapshots_to_trim", _trimming.Left.ToString());
             json.WriteString("snapshots_purged", _trimming.Purged.ToString());
             json.WriteNumber("objects_trimming", _trimming.Trimming);
-            json.WriteString("waiting_for", _peering.DescribeWait());
+            json.WriteString("waiting_for", _peering.DescribeWait() + ShardReport.Advise(_state));
             WriteOsds(json, "blocked_by", [.. _peering.Survivors.BlockedBy]);
             WriteBlockers(json);
             WriteMissing(json);
@@ -362,6 +376,11 @@ internal sealed class GroupReport
         json.WriteString("log_tail", info.LogTail.ToString());
         json.WriteNumber("last_epoch_started", info.LastEpochStarted.Value);
         json.WriteBoolean("complete", info.IsComplete);
+        if (info.Shard != PgInfo.NoShard)
+        {
+            json.WriteNumber("shard", info.Shard);
+        }
+
         json.WriteString("last_backfill", info.IsComplete ? "MAX" : info.BackfillCursor?.ToString() ?? "MIN");
         json.WriteNumber("objects", info.Objects);
         json.WriteNumber("bytes", info.Bytes);

@@ -72,7 +72,7 @@ internal sealed class Reservation(
     }
 
     // Those that cannot serve come first, then those with the fewest copies, then those whose copies only lie in the
-    // wrong place.
+    // wrong place. The last k shards of an erasure-coded PG count as one copy: one more loss destroys either.
     private int ChoosePriority()
     {
         int copies = 0;
@@ -81,8 +81,9 @@ internal sealed class Reservation(
             copies += (osd == state.Self ? state.Missing.Count : state.Peers[osd].Missing.Count) == 0 ? 1 : 0;
         }
 
-        return !state.HasEnough ? 255
-            : copies < state.Pool.Size ? 250 - (10 * Math.Min(copies, 20))
+        int lossesToDestroy = copies - (state.Layout?.DataShards ?? 1) + 1;
+        return !state.HasEnough || state.Acting.Length < state.Pool.MinSize ? 255
+            : copies < state.Pool.Size ? 250 - (10 * Math.Clamp(lossesToDestroy, 0, 20))
             : 10;
     }
 
