@@ -29,6 +29,7 @@ public sealed class OperatorTests(ClusterFixture cluster)
             ["osd", "crush", "tree"],
             ["osd", "crush", "rule", "ls"],
             ["pool", "ls"],
+            ["pool", "get", "volumes"],
             ["pool", "autoscale-status"],
             ["pg", "ls"],
             ["pg", "ls", "--pool", "volumes"],
