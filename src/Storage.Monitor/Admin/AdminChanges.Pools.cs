@@ -151,11 +151,12 @@ internal sealed partial class AdminChanges
                         && (request.Size != 0 || layout is not null || shortage.StopsIo)
                     )
                     {
+                        string remedy = layout is null
+                            ? $"take a smaller size, add OSDs (rule '{rule}' says which count)"
+                            : "take a code with fewer shards, add OSDs or hosts";
                         return change.Refuse(
                             RefusalReason.NotAllowedNow,
-                            $"{shortage.Text}; take {(layout is null ? "a smaller size" : "fewer shards")}, "
-                                + $"add OSDs (rule '{rule}' says which count), or "
-                                + "confirm (--yes-i-really-mean-it)"
+                            $"{shortage.Text}; {remedy}, or confirm (--yes-i-really-mean-it)"
                         );
                     }
 
@@ -241,7 +242,8 @@ internal sealed partial class AdminChanges
                     if (request.Key == "failure_domain")
                     {
                         (crush, string rule) = PoolRules.ChooseAnew(draft, pool, request.Value);
-                        (next, message) = (pool with { RuleId = crush.FindRule(rule) }, $"its rule is {rule}");
+                        next = pool with { RuleId = crush.FindRule(rule) };
+                        message = $"pool {pool.Name} is placed by the rule {rule}; see 'storage pool get {pool.Name}'";
                     }
                     else
                     {

@@ -100,10 +100,11 @@ internal static class PlacementRoom
         }
 
         string members = pool.Layout is null ? "copies" : "shards";
+        string when = before is null && pool.Layout is not null ? "" : " once its data has moved";
         string cost =
             least == 0 ? $"all {members} of its data would have no place"
-            : least < pool.MinSizeToRead ? $"its I/O would stop once its data has moved (min_size {pool.MinSize})"
-            : least < pool.MinSize ? $"its writes would stop once its data has moved (min_size {pool.MinSize})"
+            : least < pool.MinSizeToRead ? $"its I/O would stop{when} (min_size {pool.MinSize})"
+            : least < pool.MinSize ? $"its writes would stop{when} (min_size {pool.MinSize})"
             : $"{pool.Size - least} of {pool.Size} {members} of its data would have no place";
         string share =
             worse == tried
