@@ -91,9 +91,9 @@ internal sealed partial class PlacementGroup
         _state = new GroupState(host, id, map, info, history);
         _reads = new StoreReads(host, _state);
         _store = new GroupStore(host, _state, this);
-        _store.Erasure = _state.Layout is null ? null : new ErasureParts(host, _state, _store, _reads, this);
         _log = new LogRecords(host, _state, _store);
         _faults = new ObjectFaults(host, _state, _store);
+        _store.Erasure = _state.Layout is null ? null : new ErasureParts(host, _state, _store, _faults, _reads, this);
         _snapshots = new SnapshotClones(host, _state, _store);
         _counts = new ObjectCounts(host, _state, _store, _snapshots, () => _recoveries!.Operations.Count > 0);
         _recount = new UsageRecount(host, _state, _store.Usage);

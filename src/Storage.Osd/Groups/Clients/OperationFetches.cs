@@ -158,6 +158,10 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
         );
         DataUse use = step.Code == OperationCode.Read ? DataUse.Read : DataUse.Share; // with its undo object
         fetcher.FetchObject(state.Collection, id, rows.Offset, rows.Bytes, use, wait);
+        if (step.Code != OperationCode.Read)
+        {
+            UsageFetches.FetchForCodedWrite(state, id, from, to - from, wait);
+        }
     }
 
     private void FetchListing(IMetadataFetcher fetcher, ObjectId id, in OperationStep step, FetchWait wait)

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Numerics;
 using Storage.Cluster;
 using Storage.ObjectStore;
 using Storage.Wire;
@@ -83,6 +84,29 @@ internal readonly ref struct BlockMap
     public ulong TagOf(int block) => block < Blocks ? TagAt(IndexOf(block)) : Hole;
 
     public bool HasData(int block) => TagOf(block) != Hole;
+
+    /// <summary>How many blocks are no holes.</summary>
+    public int CountData()
+    {
+        int count = 0;
+        if (_bits == 1)
+        {
+            // The map of an object that is being filled has two tags, and is counted with every write.
+            foreach (byte eight in _indexes)
+            {
+                count += BitOperations.PopCount(eight);
+            }
+
+            return (TagAt(0) == Hole ? 0 : Blocks - count) + (TagAt(1) == Hole ? 0 : count);
+        }
+
+        for (int block = 0; block < Blocks; block++)
+        {
+            count += HasData(block) ? 1 : 0;
+        }
+
+        return count;
+    }
 
     /// <summary>Whether a shard stores a block in a row. A parity does wherever any data shard does.</summary>
     public bool HasData(StripeLayout layout, int shard, int row)

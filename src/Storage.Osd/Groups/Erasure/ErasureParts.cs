@@ -7,12 +7,13 @@ internal sealed class ErasureParts
         IPlacementGroupHost host,
         GroupState state,
         GroupStore store,
+        ObjectFaults faults,
         StoreReads reads,
         IShardEvents events
     )
     {
         Server = new ShardServer(host, state, store, reads);
-        Reader = new ShardReader(host, state, store, reads, Server, events);
+        Reader = new ShardReader(host, state, store, faults, reads, Server, events);
         Cache = new StripeCache(host, store, Reader);
         Writes = new ShardWrites(host, state, Reader, Cache);
         Undo = new UndoLog(host, state, store);

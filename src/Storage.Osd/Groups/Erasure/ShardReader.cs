@@ -16,6 +16,7 @@ namespace Storage.Osd;
 /// <param name="host">For messages and time.</param>
 /// <param name="state">The group's, with what the members have.</param>
 /// <param name="store">For objects' versions.</param>
+/// <param name="faults">Knows which shards a scrub has found wrong.</param>
 /// <param name="reads">Reads this copy's shards.</param>
 /// <param name="server">Judges whether this copy has a shard.</param>
 /// <param name="events">Hears of what is found.</param>
@@ -23,6 +24,7 @@ internal sealed class ShardReader(
     IPlacementGroupHost host,
     GroupState state,
     GroupStore store,
+    ObjectFaults faults,
     StoreReads reads,
     ShardServer server,
     IShardEvents events
@@ -88,13 +90,18 @@ internal sealed class ShardReader(
         Advance(gather);
     }
 
-    /// <summary>As the primary: adds everybody who may have a shard of an object, this OSD first.</summary>
+    /// <summary>As the primary: adds everybody who may have a shard of an object, this OSD first. A shard that a scrub
+    /// has found wrong is left out, because whatever is decoded from it is wrong as well.</summary>
     public void ListSources(ObjectId id, bool avoidsSlow, List<ShardSource> sources)
     {
-        sources.Add(new ShardSource(state.Self, state.Info.Shard, IsDoubtful(null, id, avoidsSlow)));
+        if (!IsWrong(state.Self, id))
+        {
+            sources.Add(new ShardSource(state.Self, state.Info.Shard, IsDoubtful(null, id, avoidsSlow)));
+        }
+
         foreach (PeerState peer in state.Peers.Values)
         {
-            if (peer.Info.Shard != PgInfo.NoShard && state.MayHoldObjects(peer))
+            if (peer.Info.Shard != PgInfo.NoShard && state.MayHoldObjects(peer) && !IsWrong(peer.Osd, id))
             {
                 sources.Add(new ShardSource(peer.Osd, peer.Info.Shard, IsDoubtful(peer, id, avoidsSlow)));
             }
@@ -112,6 +119,9 @@ internal sealed class ShardReader(
 
         return shards;
     }
+
+    private bool IsWrong(OsdId osd, ObjectId id) =>
+        faults.Findings.Count > 0 && faults.Findings.TryGetValue(id, out ScrubFinding? finding) && finding.Blames(osd);
 
     private bool IsDoubtful(PeerState? peer, ObjectId id, bool avoidsSlow) =>
         (

@@ -115,9 +115,13 @@ internal sealed class ReplicaWrites(
 
         foreach (ref readonly TransactionStep step in write.Transaction.Steps)
         {
-            if (step.Code == TransactionCode.Write)
+            if (state.Layout is null && step.Code == TransactionCode.Write)
             {
                 UsageFetches.FetchForWrite(host.Store, state.Collection, step.Object!, step.Offset, step.Length, wait);
+            }
+            else if (state.Layout is not null && step.Name == BlockMap.Attribute)
+            {
+                UsageFetches.FetchForMap(host.Store, state.Collection, step.Object!, wait);
             }
         }
     }

@@ -105,6 +105,10 @@ internal sealed record ScrubFinding(
         return false;
     }
 
+    /// <summary>Whether an OSD certainly has wrong content, which no checksum would keep from a reader.</summary>
+    public bool Blames(OsdId osd) =>
+        IsCertain && Bad.Any(copy => copy.Osd == osd && (copy.Errors & ~ScrubErrors.ReadError) != 0);
+
     public void Encode(WireWriter writer)
     {
         writer.WriteByte(Trustable is null ? FormatVersion : WithTrustable);

@@ -59,12 +59,16 @@ internal sealed class ScrubJudge(IGroupEnvironment host, GroupState state)
             scrub.Deep,
             expected,
             scrub.Wish.Repair ? scrub.Wish.Trusted : OsdId.None,
-            null
+            state.Layout is { } layout
+                ? new ShardComparison(layout, copies, [.. scrub.Maps.Keys.Select(ShardOf)], state.Self, scrub.Deep)
+                : null
         );
         CountObjects(scrub, findings);
         CheckSnapshots(scrub, scrub.Maps[state.Self], findings);
         return findings;
     }
+
+    private int ShardOf(OsdId osd) => osd == state.Self ? state.Info.Shard : state.Peers[osd].Info.Shard;
 
     private static void CountObjects(Scrub scrub, List<ScrubFinding> findings)
     {

@@ -65,6 +65,7 @@ internal sealed class ScrubMapBuilder(
         public ScrubEntry Entry;
         public byte[]? OmapFrom;
         public long Offset;
+        public long StoredBytes; // of a shard, less than the entry's size
         public int NextExtent;
         public readonly List<DataExtent> Extents = [];
 
@@ -195,7 +196,7 @@ internal sealed class ScrubMapBuilder(
             }
             else if (
                 build.OmapFrom is not null
-                || (build.Deep && build.Offset < build.Entry.Size && build.Entry.IsReadable)
+                || (build.Deep && build.Offset < build.StoredBytes && build.Entry.IsReadable)
             )
             {
                 if (worked)
@@ -269,6 +270,8 @@ internal sealed class ScrubMapBuilder(
             return;
         }
 
+        build.StoredBytes = size;
+        size = state.Layout is null ? size : 0; // a shard's block map tells
         uint attributes = 0;
         PgVersion version = PgVersion.Zero;
         var flags = ScrubEntryFlags.NoVersion;
@@ -287,8 +290,18 @@ internal sealed class ScrubMapBuilder(
 
             attributes = Crc32C.Compute(Encoding.UTF8.GetBytes(name), attributes);
             attributes = DigestLengths(attributes, name.Length, value.Length);
-            attributes = Crc32C.Compute(value.Span, attributes);
+            ReadOnlySpan<byte> shared = value.Span;
+            if (name == BlockMap.Attribute && state.Layout is not null)
+            {
+                flags |= IsOwnMap(shared, out size) ? 0 : ScrubEntryFlags.WrongShard;
+                shared = shared[Math.Min(shared.Length, BlockMap.ShardAt + 1)..];
+            }
+
+            attributes = Crc32C.Compute(shared, attributes);
         }
+
+        // A read has found this shard damaged, and it has not been rebuilt yet. It is no witness for the others.
+        flags |= state.Layout is not null && state.Missing.ContainsKey(id) ? ScrubEntryFlags.ReadError : 0;
 
         build.Entry = new ScrubEntry(id, version, size, attributes, 0, 0, flags);
         build.InObject = true;
@@ -297,7 +310,22 @@ internal sealed class ScrubMapBuilder(
         build.OmapFrom = build.Deep ? [] : null;
         if (build.Deep)
         {
-            host.Store.ListExtents(state.Collection, id, 0, size, build.Extents);
+            host.Store.ListExtents(state.Collection, id, 0, build.StoredBytes, build.Extents);
+        }
+    }
+
+    private bool IsOwnMap(ReadOnlySpan<byte> packed, out long size)
+    {
+        try
+        {
+            var map = new BlockMap(packed);
+            size = map.Size;
+            return map.Shard == state.Info.Shard;
+        }
+        catch (MalformedDataException)
+        {
+            size = 0;
+            return false;
         }
     }
 
@@ -362,7 +390,13 @@ internal sealed class ScrubMapBuilder(
         }
 
         long dataAt =
-            build.NextExtent < build.Extents.Count ? build.Extents[build.NextExtent].Offset : build.Entry.Size;
+            build.NextExtent < build.Extents.Count ? build.Extents[build.NextExtent].Offset : build.StoredBytes;
+        if (state.Layout is not null && build.Offset < dataAt)
+        {
+            build.Offset = dataAt; // holes add nothing to a shard's digest
+            return true;
+        }
+
         if (build.Offset < dataAt)
         {
             long left = Math.Min(dataAt - build.Offset, HoleBytes);
@@ -378,7 +412,7 @@ internal sealed class ScrubMapBuilder(
         }
 
         DataExtent extent = build.Extents[build.NextExtent];
-        int length = (int)Math.Min(ReadBytes, Math.Min(extent.Offset + extent.Length, build.Entry.Size) - build.Offset);
+        int length = (int)Math.Min(ReadBytes, Math.Min(extent.Offset + extent.Length, build.StoredBytes) - build.Offset);
         reads.Start(build, 0, build.Object, build.Offset, length);
         return false;
     }
@@ -387,7 +421,9 @@ internal sealed class ScrubMapBuilder(
     {
         if (status == ReadStatus.Ok && data.Length > 0)
         {
-            build.Entry = build.Entry with { Data = Crc32C.Compute(data.Span, build.Entry.Data) };
+            build.Entry = state.Layout is null
+                ? build.Entry with { Data = Crc32C.Compute(data.Span, build.Entry.Data) }
+                : build.Entry with { ShardData = build.Entry.ShardData ^ ShardDigest.Of(build.Offset, data.Span) };
             build.Offset += data.Length;
         }
         else
@@ -400,13 +436,15 @@ internal sealed class ScrubMapBuilder(
         if (!state.IsRemoved && ReferenceEquals(_build, build))
         {
             host.Counters.ScrubbedBytes += length;
-            QueueNextTurn(build, (int)Math.Min(ReadBytes, Math.Max(0, build.Entry.Size - build.Offset)));
+            QueueNextTurn(build, (int)Math.Min(ReadBytes, Math.Max(0, build.StoredBytes - build.Offset)));
         }
     }
 
     private void Finish(ScrubBuild build)
     {
         _build = null;
-        built(build.Sequence, new ScrubMap(build.Entries, build.End));
+        built(build.Sequence, 
+            new ScrubMap(build.Entries, build.End) { HasShardDigests = build.Deep && state.Layout is not null }
+        );
     }
 }

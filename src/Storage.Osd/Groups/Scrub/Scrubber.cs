@@ -552,9 +552,10 @@ internal sealed class Scrubber
         foreach (ScrubFinding one in found)
         {
             // Copies of one version that are damaged, all of them, may make a whole one together. Where they do not,
-            // the object is unfound, so this is for an operator to order.
+            // the object is unfound, so this is for an operator to order. Of shards, k always stay unmarked.
             bool mends =
                 !one.IsCertain
+                && _state.Layout is null
                 && scrub.Wish.Repair
                 && one.Bad.Count == scrub.Maps.Count
                 && one.Bad.All(static bad => bad.Errors == ScrubErrors.ReadError);
@@ -567,7 +568,11 @@ internal sealed class Scrubber
             _findings.BeginRepair(finding.Object);
             foreach (BadCopy bad in finding.Bad)
             {
-                var mark = new ScrubMark(finding.Object, finding.Version, (bad.Errors & ScrubErrors.ReadError) != 0);
+                // Others may be rebuilt from the readable rows of a damaged shard, but never from a wrong one.
+                bool isDamaged = _state.Layout is null
+                    ? (bad.Errors & ScrubErrors.ReadError) != 0
+                    : bad.Errors == ScrubErrors.ReadError;
+                var mark = new ScrubMark(finding.Object, finding.Version, isDamaged);
                 scrub.Marked.Add((bad.Osd, mark));
                 if (!scrub.Unmarked.TryGetValue(bad.Osd, out List<ScrubMark>? marks))
                 {
@@ -582,6 +587,14 @@ internal sealed class Scrubber
         {
             FinishRange(scrub);
             return;
+        }
+
+        if (_state.Layout is not null)
+        {
+            // This OSD may die when only some marks have arrived. The next primary rebuilds those shards, and has to
+            // know which others it must not decode from.
+            _findings.ShareSoon();
+            _findings.Share();
         }
 
         scrub.Step = ScrubStep.Marking;

@@ -8,7 +8,9 @@ namespace Storage.Osd;
 /// one.</summary>
 /// <param name="head">The live object.</param>
 /// <param name="volume">Its volume.</param>
-internal sealed class ObjectChange(ObjectId head, ulong volume)
+/// <param name="isShard">Offsets are those of a shard, and the <see cref="BlockMap"/> says what the object
+/// takes.</param>
+internal sealed class ObjectChange(ObjectId head, ulong volume, bool isShard)
 {
     // Clones' numbers, and NoSnapshot for the live object, whose blocks or existence may change.
     private readonly HashSet<ulong> _changed = [];
@@ -22,7 +24,16 @@ internal sealed class ObjectChange(ObjectId head, ulong volume)
     private ulong? _copyOfHead;
 
     /// <summary>Collects the changes that a transaction makes to volumes' objects.</summary>
-    public static List<ObjectChange> Of(Transaction transaction, IObjectStore store, CollectionId collection)
+    /// <param name="transaction">What this member does.</param>
+    /// <param name="store">Does not have the transaction yet.</param>
+    /// <param name="collection">The PG's.</param>
+    /// <param name="layout">The pool's erasure code; null for copies.</param>
+    public static List<ObjectChange> Of(
+        Transaction transaction,
+        IObjectStore store,
+        CollectionId collection,
+        StripeLayout? layout
+    )
     {
         var changes = new List<ObjectChange>();
         var byHead = new Dictionary<ObjectId, ObjectChange>();
@@ -52,7 +63,7 @@ internal sealed class ObjectChange(ObjectId head, ulong volume)
             ObjectId live = id.WithSnapshot(ObjectId.NoSnapshot);
             if (!byHead.TryGetValue(live, out ObjectChange? change))
             {
-                changes.Add(byHead[live] = change = new ObjectChange(live, volume));
+                changes.Add(byHead[live] = change = new ObjectChange(live, volume, layout is not null));
             }
 
             return change;
@@ -111,12 +122,14 @@ internal sealed class ObjectChange(ObjectId head, ulong volume)
         bool isHead = id.Snapshot == ObjectId.NoSnapshot;
         switch (step.Code)
         {
-            case TransactionCode.Write or TransactionCode.Zero:
+            case TransactionCode.Write or TransactionCode.Zero when !isShard:
                 NoteChanged(id.Snapshot);
                 _from = Math.Min(_from, Math.Max(0, step.Offset));
                 _to = Math.Max(_to, step.Offset + Math.Min(step.Length, long.MaxValue - Math.Max(0, step.Offset)));
                 break;
-            case TransactionCode.Truncate:
+            case TransactionCode.Truncate when !isShard:
+            case TransactionCode.SetAttribute
+            or TransactionCode.RemoveAttribute when isShard && step.Name == BlockMap.Attribute:
                 NoteChanged(id.Snapshot);
                 _isWhole = true;
                 break;

@@ -6,7 +6,8 @@ namespace Storage.Osd;
 
 /// <summary>
 /// Keeps the counters of what volumes take in this copy of a PG. Every transaction of the copy passes here, so a
-/// client's write, recovery, backfill, trimming and an undone log entry are all counted alike.
+/// client's write, recovery, backfill, trimming and an undone log entry are all counted alike. In an erasure-coded PG
+/// every member counts the bytes of whole objects, not those of its shard.
 /// <para>
 /// The effect of a single write is known beforehand, and the counters change in the write's own transaction. For any
 /// other change the objects are measured before and after, and a second transaction brings the difference. The first
@@ -45,19 +46,19 @@ internal sealed class UsageCounters(IPlacementGroupHost host, GroupState state)
     public void BeforeSubmit(Transaction transaction)
     {
         _extents.Clear(); // the store may have thrown at the last one
-        if (State == default || TryFollowWrite(transaction))
+        if (State == default || (state.Layout is null ? TryFollowWrite(transaction) : TryFollowMap(transaction)))
         {
             return;
         }
 
-        foreach (ObjectChange change in ObjectChange.Of(transaction, host.Store, state.Collection))
+        foreach (ObjectChange change in ObjectChange.Of(transaction, host.Store, state.Collection, state.Layout))
         {
             _extents.Add(change.ExtentIn(host.Store, state.Collection));
         }
 
         if (_extents.Count > 0)
         {
-            (_current, _next) = (new(host.Store, state.Collection), new(host.Store, state.Collection));
+            (_current, _next) = (new(state.Content, state.Collection), new(state.Content, state.Collection));
             Measure(-1);
             default(UsageState).Write(transaction, state.Collection);
         }
@@ -113,7 +114,7 @@ internal sealed class UsageCounters(IPlacementGroupHost host, GroupState state)
 
     private string? Compare(UsageTable table, List<ObjectId> ids)
     {
-        var tally = new UsageTally(host.Store, state.Collection);
+        var tally = new UsageTally(state.Content, state.Collection);
         ids.ForEach(tally.Add);
         IReadOnlyList<VolumeSum> kept = table.List(VolumeRange.All, int.MaxValue).Sums;
         return kept.SequenceEqual(tally.Sums)
@@ -197,6 +198,42 @@ internal sealed class UsageCounters(IPlacementGroupHost host, GroupState state)
         {
             StoredSize old = store.Measure(state.Collection, id.WithSnapshot(clone), id, offset, length);
             Add(transaction, id, new VolumeSum(volume, clone, 0, old.Bytes - old.OwnBytes));
+        }
+
+        return true;
+    }
+
+    // The same for a shard, where only a new block map changes the counters.
+    private bool TryFollowMap(Transaction transaction)
+    {
+        IObjectStore store = host.Store;
+        if (
+            !BlockMapChange.IsSimple(transaction, out ObjectId? id, out ReadOnlySpan<byte> packed)
+            || (id is not null && !store.TryStat(state.Collection, id, out _))
+        )
+        {
+            return false;
+        }
+
+        if (packed.IsEmpty || !VolumeObjects.TryParseData(id!.Name, out ulong volume))
+        {
+            return true;
+        }
+
+        store.TryGetAttribute(state.Collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> set);
+        if (!SnapSet.TryPeekNewestClone(set.Span, out ulong clone))
+        {
+            return false;
+        }
+
+        BlockMap before = BlockMap.Of(store, state.Collection, id);
+        var after = new BlockMap(packed);
+        long filled = (long)(after.CountData() - before.CountData()) * BlockSize;
+        Add(transaction, id, new VolumeSum(volume, ObjectId.NoSnapshot, 0, filled));
+        if (clone != 0)
+        {
+            BlockMap newest = BlockMap.Of(store, state.Collection, id.WithSnapshot(clone));
+            Add(transaction, id, new VolumeSum(volume, clone, 0, BlockMapChange.UnsharedBytes(newest, before, after)));
         }
 
         return true;

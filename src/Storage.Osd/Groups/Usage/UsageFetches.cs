@@ -41,6 +41,44 @@ internal static class UsageFetches
         }
     }
 
+    /// <summary>In an erasure-coded PG: follows the fetch of an object whose <see cref="BlockMap"/> changes, and does
+    /// nothing until that object is in memory.</summary>
+    public static void FetchForMap(IObjectStore store, CollectionId collection, ObjectId id, FetchWait wait)
+    {
+        if (
+            wait.IsPending
+            || ReferenceEquals(wait, FetchWait.None)
+            || !VolumeObjects.TryParseData(id.Name, out ulong volume)
+        )
+        {
+            return;
+        }
+
+        store.Fetcher.FetchForOmapChange(collection, UsageTable.Current, wait);
+        FetchCounter(store, collection, volume, ObjectId.NoSnapshot, wait);
+        store.TryGetAttribute(collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> set);
+        if (SnapSet.TryPeekNewestClone(set.Span, out ulong clone) && clone != 0)
+        {
+            store.Fetcher.FetchAttributes(collection, id.WithSnapshot(clone), wait);
+            FetchCounter(store, collection, volume, clone, wait);
+        }
+    }
+
+    /// <summary>In an erasure-coded PG, on the primary, which has not made the new map yet: the same for a range that a
+    /// client writes, unless the write only replaces blocks of the live object's own.</summary>
+    public static void FetchForCodedWrite(GroupState state, ObjectId id, long offset, long length, FetchWait wait)
+    {
+        if (
+            !wait.IsPending
+            && !ReferenceEquals(wait, FetchWait.None)
+            && id.Name.StartsWith(VolumeObjects.DataPrefix, StringComparison.Ordinal)
+            && state.Content.GetGrowth(state.Collection, id, offset, length).DataBytes > 0
+        )
+        {
+            FetchForMap(state.Content, state.Collection, id, wait);
+        }
+    }
+
     /// <summary>A new clone is measured against the one before it.</summary>
     public static void FetchForClone(IObjectStore store, CollectionId collection, ObjectId id, FetchWait wait)
     {

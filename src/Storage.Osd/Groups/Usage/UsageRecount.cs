@@ -69,10 +69,11 @@ internal sealed class UsageRecount(IPlacementGroupHost host, GroupState state, U
     /// The copy was read from the store. Before a crash, a small write may have reached its place, so that a clone
     /// shared the block and was not charged for it. The replay finds that write in the journal and gives the clone its
     /// own copy, but it replays the counters as they were. The snapshot would lack that block in them for good.
+    /// The counters of shards do not depend on what the store shares.
     /// </summary>
     public void OnLoaded()
     {
-        if (host.Store.HasUnsharedClones(state.Collection))
+        if (state.Layout is null && host.Store.HasUnsharedClones(state.Collection))
         {
             Invalidate();
         }
@@ -130,7 +131,8 @@ internal sealed class UsageRecount(IPlacementGroupHost host, GroupState state, U
         int fetched = 0;
         foreach (ObjectId id in ids.Where(id => id > cursor && VolumeObjects.TryParseData(id.Name, out _)))
         {
-            fetcher.FetchObject(state.Collection, id, 0, long.MaxValue, DataUse.Read, wait);
+            long length = state.Layout is null ? long.MaxValue : 0; // a shard is measured by an attribute
+            fetcher.FetchObject(state.Collection, id, 0, length, DataUse.Read, wait);
             if (++fetched >= MeasuredPerStep && id.Snapshot == ObjectId.NoSnapshot)
             {
                 return;
@@ -153,7 +155,7 @@ internal sealed class UsageRecount(IPlacementGroupHost host, GroupState state, U
 
         var ids = new List<ObjectId>();
         bool hasMore = host.Store.ListObjects(collection, cursor, ListedPerStep, ids);
-        var tally = new UsageTally(host.Store, collection);
+        var tally = new UsageTally(state.Content, collection);
         foreach (ObjectId id in ids.FindAll(id => id > cursor))
         {
             if (tally.Measured >= MeasuredPerStep)

@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.ObjectStore;
+using Storage.Wire;
 
 namespace Storage.Osd;
 
@@ -9,7 +10,7 @@ namespace Storage.Osd;
 /// blocks. A clone counts if the live object's snapshot set names it, with the blocks that it does not share with the
 /// next clone of that set, or with the live object if it is the newest.
 /// </summary>
-/// <param name="store">The store.</param>
+/// <param name="store">The PG's <see cref="GroupState.Content"/>.</param>
 /// <param name="collection">The PG's collection.</param>
 internal sealed class UsageTally(IObjectStore store, CollectionId collection)
 {
@@ -51,13 +52,27 @@ internal sealed class UsageTally(IObjectStore store, CollectionId collection)
 
         void Measure(ObjectId id, ObjectId? newer)
         {
-            if (store.TryStat(collection, id, out _))
+            if (OwnBytesOf(id, newer, extent) is { } own)
             {
-                long own = store.Measure(collection, id, newer, extent.Offset, extent.Length).OwnBytes;
                 (long objects, long bytes) = _sums.GetValueOrDefault((extent.Volume, id.Snapshot));
                 _sums[(extent.Volume, id.Snapshot)] = (objects + sign, bytes + (sign * own));
                 Measured++;
             }
+        }
+    }
+
+    // Null for an object that does not count.
+    private long? OwnBytesOf(ObjectId id, ObjectId? newer, ObjectExtent extent)
+    {
+        try
+        {
+            return store.TryStat(collection, id, out _)
+                ? store.Measure(collection, id, newer, extent.Offset, extent.Length).OwnBytes
+                : null;
+        }
+        catch (MalformedDataException)
+        {
+            return null; // scrub reports a garbled block map, and the transaction that replaces it must go through
         }
     }
 
