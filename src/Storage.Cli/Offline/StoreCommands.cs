@@ -90,7 +90,8 @@ internal static class StoreCommands
         };
         return new Verb(
             "list",
-            "Lists placement groups with their objects' number, or the objects of one with their sizes.",
+            "Lists placement groups with their objects' number, or the objects of one with the sizes that they have "
+                + "here. A third column tells shards of erasure-coded pools from whole copies.",
             "storage store list --data osd.3",
             "storage store list 2.1f --data osd.3"
         )
@@ -102,11 +103,13 @@ internal static class StoreCommands
                     if (run.Get(group) is { } text)
                     {
                         CollectionId collection = OfflineStore.FindGroup(store, text);
+                        bool isShard = StoredShards.ShardOf(store, collection) is not null;
                         OfflineStore.ForEachObject(store, collection, id =>
                         {
                             store.TryStat(collection, id, out long size);
+                            string what = isShard ? "\t" + StoredShards.Describe(store, collection, id) : "";
                             Console.Out.WriteLine(
-                                string.Create(CultureInfo.InvariantCulture, $"{Describe(id)}\t{size}")
+                                string.Create(CultureInfo.InvariantCulture, $"{Describe(id)}\t{size}{what}")
                             );
                         });
                         return 0;
@@ -116,7 +119,10 @@ internal static class StoreCommands
                     {
                         long count = 0;
                         OfflineStore.ForEachObject(store, collection, _ => count++);
-                        Console.Out.WriteLine(string.Create(CultureInfo.InvariantCulture, $"{collection}\t{count}"));
+                        string shard = ShardText(store, collection, "\t");
+                        Console.Out.WriteLine(
+                            string.Create(CultureInfo.InvariantCulture, $"{collection}\t{count}{shard}")
+                        );
                     }
 
                     return 0;
@@ -127,6 +133,10 @@ internal static class StoreCommands
     {
         var name = new Argument<string>("OBJECT") { Description = "The object's name as 'list' prints it." };
         var output = new Option<string?>("--output") { Description = "Write the object's data to this file." };
+        var shard = new Option<bool>("--shard")
+        {
+            Description = "In an erasure-coded pool, let --output write this OSD's shard, which is not the object.",
+        };
         return new Verb(
             "dump",
             "Prints an object's size, extents, attributes and omap.",
@@ -136,6 +146,7 @@ internal static class StoreCommands
             s_group,
             name,
             output,
+            shard,
         }.Does((run, _) => WithStoreAsync(run, async store =>
                 {
                     CollectionId collection = OfflineStore.FindGroup(store, run.Get(s_group));
@@ -146,6 +157,14 @@ internal static class StoreCommands
                     );
                     ObjectId target = found
                         ?? throw new OperatorException($"{collection} has no object '{run.Get(name)}'.");
+                    if (run.Get(output) is not null && !run.Get(shard) && StoredShards.ShardOf(store, collection) is not null)
+                    {
+                        throw new OperatorException(
+                            $"{collection} is erasure-coded, so this OSD has only a shard of '{run.Get(name)}'. Read "
+                                + "the object from the running cluster, or add --shard to write the shard's bytes."
+                        );
+                    }
+
                     await DumpAsync(store, collection, target, run.Get(output));
                     return 0;
                 }));
@@ -156,7 +175,7 @@ internal static class StoreCommands
         var file = new Argument<string>("FILE") { Description = "The file to write." };
         return new Verb(
             "export-pg",
-            "Writes a placement group to a file. Every block is verified.",
+            "Writes this OSD's copy or shard of a placement group to a file. Every block is verified.",
             "storage store export-pg 2.1f /tmp/2.1f --data osd.3"
         )
         {
@@ -174,12 +193,7 @@ internal static class StoreCommands
                     await FinishSplitsAsync(store);
                     (long objects, long bytes) = await CollectionArchive.ExportAsync(store, collection, stream);
                     stream.Commit();
-                    Console.Out.WriteLine(
-                        string.Create(
-                            CultureInfo.InvariantCulture,
-                            $"{collection}: {objects} objects, {bytes} bytes of data"
-                        )
-                    );
+                    PrintMoved(store, collection, objects, bytes);
                     return 0;
                 }));
     }
@@ -189,7 +203,7 @@ internal static class StoreCommands
         var file = new Argument<string>("FILE") { Description = "A file that export-pg wrote." };
         return new Verb(
             "import-pg",
-            "Makes a placement group from a file. The store must not have it.",
+            "Makes a placement group from a file. The store must not have it, nor another shard of it.",
             "storage store import-pg /tmp/2.1f --data osd.4"
         )
         {
@@ -201,12 +215,7 @@ internal static class StoreCommands
                         store,
                         stream
                     );
-                    Console.Out.WriteLine(
-                        string.Create(
-                            CultureInfo.InvariantCulture,
-                            $"{collection}: {objects} objects, {bytes} bytes of data"
-                        )
-                    );
+                    PrintMoved(store, collection, objects, bytes);
                     return 0;
                 }));
     }
@@ -294,6 +303,13 @@ internal static class StoreCommands
         Console.Out.WriteLine(
             string.Create(CultureInfo.InvariantCulture, $"{collection}/{Describe(id)} hash {id.Hash:x8} size {size}")
         );
+        if (StoredShards.ShardOf(store, collection) is not null)
+        {
+            Console.Out.WriteLine(
+                $"{StoredShards.Describe(store, collection, id)}; size and data are those of this OSD's part"
+            );
+        }
+
         var extents = new List<DataExtent>();
         store.ListExtents(collection, id, 0, size, extents);
         foreach (DataExtent extent in extents)
@@ -320,6 +336,20 @@ internal static class StoreCommands
         await OfflineStore.CopyDataAsync(store, collection, id, stream);
         stream.Commit();
     }
+
+    // Empty for a whole copy.
+    private static string ShardText(DiskObjectStore store, CollectionId collection, string separator) =>
+        StoredShards.ShardOf(store, collection) is { } shard
+            ? string.Create(CultureInfo.InvariantCulture, $"{separator}shard {shard}")
+            : "";
+
+    private static void PrintMoved(DiskObjectStore store, CollectionId collection, long objects, long bytes) =>
+        Console.Out.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"{collection}{ShardText(store, collection, ", ")}: {objects} objects, {bytes} bytes of data"
+            )
+        );
 
     private static string Describe(ObjectId id) =>
         id.Snapshot == ObjectId.NoSnapshot
