@@ -197,7 +197,10 @@ public sealed class ShardScrubTests
         Assert.Equal(ResultCode.Ok, _cluster.Write(Name, [1, 2, 3]));
         _cluster.Start(primary);
         _cluster.WaitClean();
-        _cluster.RunUntil(() => Primary.FindGroup(_cluster.Group)!.Receipts.All[^1].Number > before.Number, "a receipt");
+        _cluster.RunUntil(
+            () => Primary.FindGroup(_cluster.Group)!.Receipts.All[^1].Number > before.Number,
+            "a receipt"
+        );
         Receipt after = Primary.FindGroup(_cluster.Group)!.Receipts.All[^1];
         Assert.Equal((ReceiptCause.Recovery, 1), (after.Cause, after.Objects));
         Assert.True(after.Follows(before));
@@ -243,9 +246,12 @@ public sealed class ShardScrubTests
                         () => ObjectStore.Offline.StoreAwait.ReadAsync(store, Collection, s_id, 0, 64 * Block),
                         TimeSpan.FromSeconds(1)
                     );
-                    string text = $"{status} {Coding.Crc32C.Compute(data.Span.TrimEnd((byte)0))} "
+                    string text =
+                        $"{status} {Coding.Crc32C.Compute(data.Span.TrimEnd((byte)0))} "
                         + $"{store.AllOmap(Collection, s_id).Count()} "
-                        + string.Concat(store.GetAttributes(Collection, s_id).Select(one => Convert.ToHexString(one.Value.Span)));
+                        + string.Concat(
+                            store.GetAttributes(Collection, s_id).Select(one => Convert.ToHexString(one.Value.Span))
+                        );
                     data.Buffer?.Release();
                     return text;
                 }),

@@ -157,7 +157,11 @@ internal static class StoreCommands
                     );
                     ObjectId target = found
                         ?? throw new OperatorException($"{collection} has no object '{run.Get(name)}'.");
-                    if (run.Get(output) is not null && !run.Get(shard) && StoredShards.ShardOf(store, collection) is not null)
+                    if (
+                        run.Get(output) is not null
+                        && !run.Get(shard)
+                        && StoredShards.ShardOf(store, collection) is not null
+                    )
                     {
                         throw new OperatorException(
                             $"{collection} is erasure-coded, so this OSD has only a shard of '{run.Get(name)}'. Read "

@@ -11,7 +11,14 @@ public static class StoredShards
     /// <exception cref="MalformedDataException">The PG's own record is garbled.</exception>
     public static int? ShardOf(IObjectStore store, CollectionId collection)
     {
-        if (!store.TryGetAttribute(collection, GroupStore.MetaObject, GroupStore.InfoAttribute, out ReadOnlyMemory<byte> info))
+        if (
+            !store.TryGetAttribute(
+                collection,
+                GroupStore.MetaObject,
+                GroupStore.InfoAttribute,
+                out ReadOnlyMemory<byte> info
+            )
+        )
         {
             return null;
         }

@@ -145,12 +145,18 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     }
 
     /// <summary>As <see cref="VersionOf"/>, but Zero if the object is another shard than this copy is now.</summary>
-    public PgVersion OwnVersionOf(ObjectId id) =>
-        state.Layout is not null
-        && BlockMap.Of(host.Store, state.Collection, id).Shard is not PgInfo.NoShard and int shard
-        && shard != state.Info.Shard
+    public PgVersion OwnVersionOf(ObjectId id)
+    {
+        // A shard whose map a scrub found garbled has lost its version, so that map is not read.
+        PgVersion version = VersionOf(id);
+        return
+            version != PgVersion.Zero
+            && state.Layout is not null
+            && BlockMap.Of(host.Store, state.Collection, id).Shard is not PgInfo.NoShard and int shard
+            && shard != state.Info.Shard
             ? PgVersion.Zero
-            : VersionOf(id);
+            : version;
+    }
 
     public void SetVersion(Transaction transaction, ObjectId id, PgVersion version)
     {

@@ -412,7 +412,8 @@ internal sealed class ScrubMapBuilder(
         }
 
         DataExtent extent = build.Extents[build.NextExtent];
-        int length = (int)Math.Min(ReadBytes, Math.Min(extent.Offset + extent.Length, build.StoredBytes) - build.Offset);
+        int length = (int)
+            Math.Min(ReadBytes, Math.Min(extent.Offset + extent.Length, build.StoredBytes) - build.Offset);
         reads.Start(build, 0, build.Object, build.Offset, length);
         return false;
     }
@@ -422,8 +423,14 @@ internal sealed class ScrubMapBuilder(
         if (status == ReadStatus.Ok && data.Length > 0)
         {
             build.Entry = state.Layout is null
-                ? build.Entry with { Data = Crc32C.Compute(data.Span, build.Entry.Data) }
-                : build.Entry with { ShardData = build.Entry.ShardData ^ ShardDigest.Of(build.Offset, data.Span) };
+                ? build.Entry with
+                {
+                    Data = Crc32C.Compute(data.Span, build.Entry.Data),
+                }
+                : build.Entry with
+                {
+                    ShardData = build.Entry.ShardData ^ ShardDigest.Of(build.Offset, data.Span),
+                };
             build.Offset += data.Length;
         }
         else
@@ -443,7 +450,8 @@ internal sealed class ScrubMapBuilder(
     private void Finish(ScrubBuild build)
     {
         _build = null;
-        built(build.Sequence, 
+        built(
+            build.Sequence,
             new ScrubMap(build.Entries, build.End) { HasShardDigests = build.Deep && state.Layout is not null }
         );
     }
