@@ -4,7 +4,8 @@ using Storage.ObjectStore;
 namespace Storage.Osd;
 
 /// <summary>The data path of <see cref="UsageCounters"/> in an erasure-coded PG. There the counters follow from the
-/// objects' <see cref="BlockMap"/> alone, so steps on a shard's data and on undo objects mean nothing to them.</summary>
+/// objects' <see cref="BlockMap"/> alone, so steps on a shard's data and on undo objects mean nothing to
+/// them.</summary>
 internal static class BlockMapChange
 {
     /// <summary>Recognises a transaction that changes at most one live data object of a volume, and neither removes it
