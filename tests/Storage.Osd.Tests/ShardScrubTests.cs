@@ -291,7 +291,7 @@ public sealed class ShardScrubTests
                 transaction.SetAttribute(Collection, s_id, BlockMap.Attribute, map);
                 break;
             case Damage.GarbledMap:
-                transaction.SetAttribute(Collection, s_id, BlockMap.Attribute, map[..7]);
+                transaction.SetAttribute(Collection, s_id, BlockMap.Attribute, map.AsSpan(0, 7));
                 break;
             case Damage.NoMap:
                 transaction.RemoveAttribute(Collection, s_id, BlockMap.Attribute);
