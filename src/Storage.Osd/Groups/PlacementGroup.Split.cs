@@ -19,6 +19,7 @@ internal sealed partial class PlacementGroup
         NoteSplit(phaseBefore, wasBackfilling);
         _recount.BeforeSplit();
         _receiver.DropParts();
+        _store.Erasure?.Undo.BeforeSplit();
 
         int bitsBefore = PgSplit.BitsOf(_state.Id.Seed, countBefore);
         long objects = _state.Info.Objects,
@@ -220,6 +221,5 @@ internal sealed partial class PlacementGroup
         }
 
         _faults.KeepOwn();
-        _store.Erasure?.Undo.OnSplit();
     }
 }

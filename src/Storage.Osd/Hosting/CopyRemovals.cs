@@ -47,6 +47,7 @@ internal sealed class CopyRemovals(OsdState state, PendingSplits splits, Backgro
         var collection = new CollectionId(group);
         var transaction = new Transaction();
         transaction.Remove(collection, GroupStore.MetaObject);
+        transaction.Remove(collection, UndoPlace.Slots);
         transaction.TrimLog(collection, long.MaxValue);
         GroupStore.MarkForRemoval(transaction, group);
         state.Store.Submit(transaction, null, 0);

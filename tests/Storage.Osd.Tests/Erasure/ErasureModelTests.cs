@@ -45,9 +45,8 @@ public sealed class ErasureModelTests
         }
 
         cluster.RunFor(1);
-        Assert.All(
-            cluster.Monitor.Map.Locate(cluster.Group).Acting,
-            osd => Assert.All(model.Kit.Objects(osd.Value), id => Assert.True(StoredIds.IsContent(id), $"{id} is left"))
+        Assert.All(cluster.Monitor.Map.Locate(cluster.Group).Acting, osd =>
+            Assert.All(model.Kit.Objects(osd.Value), id => Assert.True(StoredIds.IsContent(id), $"{id} is left"))
         );
     }
 

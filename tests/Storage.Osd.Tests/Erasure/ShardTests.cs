@@ -29,13 +29,14 @@ public sealed class ShardTests
 
     private int[] Acting => [.. _cluster.Monitor.Map.Locate(_cluster.Group).Acting.Select(osd => osd.Value)];
 
-    public static TheoryData<string, int> Cuts()
+    public static TheoryData<string, int, bool> Cuts()
     {
-        var cuts = new TheoryData<string, int>();
+        var cuts = new TheoryData<string, int, bool>();
         foreach (string write in (string[])["overwrite", "append", "truncate", "remove", "omap"])
         {
-            cuts.Add(write, 1);
-            cuts.Add(write, 3);
+            cuts.Add(write, 1, false);
+            cuts.Add(write, 3, false);
+            cuts.Add(write, 2, true);
         }
 
         return cuts;
@@ -43,7 +44,7 @@ public sealed class ShardTests
 
     [Theory]
     [MemberData(nameof(Cuts))]
-    public void AWriteThatOnlySomeShardsHaveIsUndone(string kind, int unreached)
+    public void AWriteThatOnlySomeShardsHaveIsUndone(string kind, int unreached, bool splits)
     {
         int[] acting = Acting;
         string[] before = [.. acting.Select(osd => _cluster.CopyOf(osd, _cluster.Group, s_id))];
@@ -70,12 +71,14 @@ public sealed class ShardTests
         });
         Array.ForEach(acting, _cluster.Crash);
         _cluster.Network.HealAll();
+        _cluster.Split(splits ? 16 : 1);
         Array.ForEach(acting, _cluster.Start);
         _cluster.RunFor(1);
         _cluster.WaitClean();
 
         Assert.Equal(6 - unreached, Reached(RarePath.WriteUndone));
-        Assert.Equal(before, acting.Select(osd => _cluster.CopyOf(osd, _cluster.Group, s_id)));
+        Assert.Equal(splits, _cluster.GroupOf(Name) != _cluster.Group);
+        Assert.Equal(before, acting.Select(osd => _cluster.CopyOf(osd, _cluster.GroupOf(Name), s_id)));
         Assert.Equal(_content, _cluster.Read(Name));
         operation.Clear();
     }

@@ -1,5 +1,8 @@
+using System.Numerics;
 using Storage.Cluster;
 using Storage.ObjectStore;
+using Storage.Osd.Protocol;
+using Storage.Wire;
 
 namespace Storage.Osd;
 
@@ -11,22 +14,22 @@ namespace Storage.Osd;
 /// <param name="host">For the store.</param>
 /// <param name="state">The group's, with the log.</param>
 /// <param name="store">Whose transaction the steps go into.</param>
-internal sealed class UndoLog(IGroupEnvironment host, GroupState state, GroupStore store)
+internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupStore store)
 {
     // After a start, so many entries and those of one tick are searched for undo objects.
     private const int MostUnnoted = 256;
 
     private readonly UndoRecord _records = new(host, state, store);
-    private readonly List<(PgVersion Version, ObjectId Undo)> _saving = [];
-    private Queue<(PgVersion Version, ObjectId Undo)>? _kept;
+    private readonly List<UndoPlace> _saving = [];
+    private Queue<UndoPlace>? _kept;
     private PgVersion _committed;
     private PgVersion _newestAtTick;
 
-    /// <summary>Undo objects that there are.</summary>
+    /// <summary>Places in which something is kept.</summary>
     public int Count => Kept.Count;
 
     // In the order of their entries.
-    private Queue<(PgVersion Version, ObjectId Undo)> Kept => _kept ??= Search();
+    private Queue<UndoPlace> Kept => _kept ??= Search();
 
     /// <summary>All members have every entry up to this one, in an interval that has started.</summary>
     public void OnCommitted(PgVersion version)
@@ -35,13 +38,13 @@ internal sealed class UndoLog(IGroupEnvironment host, GroupState state, GroupSto
         _committed = version > _committed ? version : _committed;
     }
 
-    /// <summary>Adds to the group's transaction, ahead of a write: what undoes it, and the removal of undo objects
-    /// that are no longer needed. <see cref="OnSaved"/> follows if the store takes it.</summary>
+    /// <summary>Adds to the group's transaction, ahead of a write: what undoes it, and the removal of what
+    /// is no longer needed. <see cref="OnSaved"/> follows if the store takes it.</summary>
     /// <param name="entry">The write's entry, which the log does not have yet.</param>
     /// <param name="steps">What this member does for it.</param>
     public void Save(in PgLogEntry entry, Transaction steps)
     {
-        RemoveCommitted();
+        uint usedSlots = RemoveCommitted();
         _saving.Clear();
         if (steps.Count == 0)
         {
@@ -53,21 +56,21 @@ internal sealed class UndoLog(IGroupEnvironment host, GroupState state, GroupSto
             ObjectId clone = entry.Object.WithSnapshot(effect.Snapshot);
             if (effect.Kind == LogEntryKind.Delete && host.Store.TryStat(state.Collection, clone, out _))
             {
-                _saving.Add((entry.Version, StoredIds.UndoOfClone(clone)));
-                store.Transaction.Move(state.Collection, clone, state.Collection, _saving[^1].Undo);
+                _saving.Add(new UndoPlace(entry.Version, StoredIds.UndoOfClone(clone)));
+                store.Transaction.Move(state.Collection, clone, state.Collection, _saving[^1].Holder);
             }
         }
 
-        if (_records.Save(in entry, steps, store.Transaction) is { } undo)
+        if (_records.Save(in entry, steps, BitOperations.TrailingZeroCount(~usedSlots), store.Transaction) is { } place)
         {
-            _saving.Add((entry.Version, undo));
+            _saving.Add(place);
         }
     }
 
     public void OnSaved()
     {
         ForgetCommitted();
-        foreach ((PgVersion, ObjectId) saved in _saving)
+        foreach (UndoPlace saved in _saving)
         {
             Kept.Enqueue(saved);
         }
@@ -122,7 +125,7 @@ internal sealed class UndoLog(IGroupEnvironment host, GroupState state, GroupSto
         bool isWhole = applied > 0;
         for (int i = applied - 1; i >= 0 && isWhole; i--)
         {
-            isWhole = _records.TryRestore(own[i], steps, ref after);
+            isWhole = _records.TryRestore(own[i], Find(own[i]), steps, ref after);
         }
 
         if (isWhole)
@@ -140,59 +143,106 @@ internal sealed class UndoLog(IGroupEnvironment host, GroupState state, GroupSto
     /// caller persists the info.</summary>
     public void RemoveAfter(PgVersion version)
     {
-        foreach ((_, ObjectId undo) in Kept.Where(kept => kept.Version > version))
+        foreach (UndoPlace place in Kept.Where(kept => kept.Entry > version))
         {
-            store.Transaction.Remove(state.Collection, undo);
+            place.Remove(store.Transaction, state.Collection);
         }
 
-        _kept = new(Kept.Where(kept => kept.Version <= version));
+        _kept = new(Kept.Where(kept => kept.Entry <= version));
         _committed = _committed < version ? _committed : version;
         state.Info.UndoAfter = state.Info.UndoAfter < version ? state.Info.UndoAfter : version;
     }
 
-    /// <summary>The PG was split: some undo objects are its children's now.</summary>
-    public void OnSplit() => _kept = null;
-
-    private void RemoveCommitted()
+    /// <summary>The PG is about to be split. Its slots stay with it, so what they hold moves to undo objects, which
+    /// follow their objects.</summary>
+    public void BeforeSplit()
     {
-        foreach ((PgVersion version, ObjectId undo) in Kept)
+        foreach (UndoPlace slot in Kept.Where(place => place.IsSlot))
         {
-            if (version > _committed)
-            {
-                break;
-            }
-
-            store.Transaction.Remove(state.Collection, undo);
+            var place = new UndoPlace(
+                slot.Entry,
+                StoredIds.UndoOf(state.Log.Find(slot.Entry)!.Value.Object, slot.Entry)
+            );
+            host.Store.TryGetAttribute(state.Collection, slot.Holder, slot.Attribute, out ReadOnlyMemory<byte> record);
+            store.Transaction.SetAttribute(state.Collection, place.Holder, place.Attribute, record.Span);
+            store.Transaction.CloneRange(state.Collection, slot.Holder, place.Holder, slot.Offset, slot.Bytes, 0);
+            slot.Remove(store.Transaction, state.Collection);
         }
+
+        store.SubmitMeta();
+        _kept = null;
+    }
+
+    private UndoPlace? Find(PgLogEntry entry)
+    {
+        ObjectId undo = StoredIds.UndoOf(entry.Object, entry.Version);
+        return Kept.Where(place => place.Entry == entry.Version && (place.IsSlot || place.Holder == undo))
+            .Cast<UndoPlace?>()
+            .FirstOrDefault();
+    }
+
+    // Returns the slots that stay in use, a bit for each.
+    private uint RemoveCommitted()
+    {
+        uint used = 0;
+        foreach (UndoPlace place in Kept)
+        {
+            if (place.Entry <= _committed)
+            {
+                place.Remove(store.Transaction, state.Collection);
+            }
+            else if (place.IsSlot)
+            {
+                used |= 1u << place.Slot;
+            }
+        }
+
+        return used;
     }
 
     private void ForgetCommitted()
     {
-        while (Kept.TryPeek(out (PgVersion Version, ObjectId Undo) oldest) && oldest.Version <= _committed)
+        while (Kept.TryPeek(out UndoPlace oldest) && oldest.Entry <= _committed)
         {
             Kept.Dequeue();
         }
     }
 
-    private Queue<(PgVersion, ObjectId)> Search()
+    private Queue<UndoPlace> Search()
     {
-        var found = new Queue<(PgVersion, ObjectId)>();
-        for (int i = state.Log.IndexAfter(state.Info.UndoAfter); i < state.Log.Count; i++)
+        var found = new List<UndoPlace>();
+        for (int slot = 0; slot < UndoPlace.SlotCount; slot++)
         {
-            PgLogEntry entry = state.Log.Entries[i];
-            IEnumerable<ObjectId> candidates = entry
-                .Clones.Where(effect => effect.Kind == LogEntryKind.Delete)
-                .Select(effect => StoredIds.UndoOfClone(entry.Object.WithSnapshot(effect.Snapshot)))
-                .Append(StoredIds.UndoOf(entry.Object, entry.Version));
-            foreach (ObjectId undo in entry.Kind == LogEntryKind.Elsewhere ? [] : candidates)
+            var place = new UndoPlace(default, UndoPlace.Slots, slot, UndoPlace.SlotBytes);
+            if (
+                host.Store.TryGetAttribute(
+                    state.Collection,
+                    place.Holder,
+                    place.Attribute,
+                    out ReadOnlyMemory<byte> record
+                )
+            )
             {
-                if (host.Store.TryStat(state.Collection, undo, out _))
-                {
-                    found.Enqueue((entry.Version, undo));
-                }
+                var reader = new WireReader(record.Span);
+                found.Add(place with { Entry = reader.ReadPgVersion() });
             }
         }
 
-        return found;
+        for (int i = state.Log.IndexAfter(state.Info.UndoAfter); i < state.Log.Count; i++)
+        {
+            PgLogEntry entry = state.Log.Entries[i];
+            found.AddRange(
+                entry
+                    .Clones.Where(effect => effect.Kind == LogEntryKind.Delete)
+                    .Select(effect => StoredIds.UndoOfClone(entry.Object.WithSnapshot(effect.Snapshot)))
+                    .Append(StoredIds.UndoOf(entry.Object, entry.Version))
+                    .Where(undo =>
+                        entry.Kind != LogEntryKind.Elsewhere && host.Store.TryStat(state.Collection, undo, out _)
+                    )
+                    .Select(undo => new UndoPlace(entry.Version, undo))
+            );
+        }
+
+        return new(found.OrderBy(place => place.Entry));
     }
 }

@@ -1,25 +1,25 @@
 using Storage.Cluster;
 using Storage.ObjectStore;
+using Storage.Osd.Protocol;
 using Storage.Wire;
 
 namespace Storage.Osd;
 
 /// <summary>
-/// Keeps what a write replaces of one member's object, in an undo object beside it, and puts it back. Data is shared
+/// Keeps what a write replaces of one member's object in an <see cref="UndoPlace"/>, and puts it back. Data is shared
 /// with the object, not copied. There are three forms:
 /// <list type="bullet">
-/// <item>for a plain overwrite, the old rows alone, since the log entry says the rest; nothing on a shard that it does
-/// not touch;</item>
-/// <item>for a write that replaces the object, or much of its omap, the whole object;</item>
-/// <item>else the old rows, and an attribute with the steps that bring them and all metadata back.</item>
+/// <item>for a plain overwrite, the old rows and a record with the entry's version, since the log entry says the rest;
+/// nothing on a shard that it does not touch;</item>
+/// <item>for a write that replaces the object, or much of its omap, the whole object, and no record;</item>
+/// <item>else the old rows, and a record with the version and the steps that bring rows and metadata back.</item>
 /// </list>
 /// </summary>
 /// <param name="host">For the store.</param>
 /// <param name="state">The group's.</param>
 /// <param name="store">For objects' versions.</param>
-internal sealed class UndoRecord(IGroupEnvironment host, GroupState state, GroupStore store)
+internal sealed class UndoRecord(IPlacementGroupHost host, GroupState state, GroupStore store)
 {
-    private const string Attribute = "u";
     private const int MostBytes = 256 << 10;
     private const int MostRemovedKeys = 1024;
 
@@ -28,9 +28,10 @@ internal sealed class UndoRecord(IGroupEnvironment host, GroupState state, Group
     /// <summary>Adds the steps that keep an entry's object, ahead of the entry's own.</summary>
     /// <param name="entry">The entry.</param>
     /// <param name="steps">What this member does for it.</param>
+    /// <param name="freeSlot">A slot that may be used, or <see cref="UndoPlace.SlotCount"/>.</param>
     /// <param name="to">The transaction.</param>
-    /// <returns>The undo object; null if none is needed.</returns>
-    public ObjectId? Save(in PgLogEntry entry, Transaction steps, Transaction to)
+    /// <returns>Null if nothing has to be kept.</returns>
+    public UndoPlace? Save(in PgLogEntry entry, Transaction steps, int freeSlot, Transaction to)
     {
         ObjectId id = entry.Object;
         RowRange rows = entry.IsPlain ? RowsOf(in entry) : default;
@@ -40,42 +41,41 @@ internal sealed class UndoRecord(IGroupEnvironment host, GroupState state, Group
             return null;
         }
 
-        ObjectId undo = StoredIds.UndoOf(id, entry.Version);
-        if (entry.IsPlain)
+        WireWriter record = host.Scratch();
+        record.WriteVersion(entry.Version);
+        var old = new DataExtent(rows.Offset, rows.Bytes);
+        if (!entry.IsPlain && !TryInvert(id, length, steps, record, out old))
         {
-            to.CloneRange(Collection, id, undo, rows.Offset, rows.Bytes, 0);
-            return undo;
+            return SaveWhole(in entry, steps, to);
         }
 
-        Transaction inverse = host.Pools.TakeTransaction();
-        if (TryInvertMetadata(id, steps, inverse))
+        // Blocks are shared only within a collection, and after a split the object may still lie in another one.
+        bool fitsSlot =
+            freeSlot < UndoPlace.SlotCount
+            && old.Length <= UndoPlace.SlotBytes
+            && record.Length <= UndoPlace.SlotRecordBytes
+            && host.Splits.Locate(Collection, id) == Collection;
+        UndoPlace place = fitsSlot
+            ? new UndoPlace(entry.Version, UndoPlace.Slots, freeSlot, old.Length)
+            : new UndoPlace(entry.Version, StoredIds.UndoOf(id, entry.Version));
+        to.SetAttribute(Collection, place.Holder, place.Attribute, record.WrittenSpan);
+        if (old.Length > 0)
         {
-            InvertData(id, undo, length, steps, inverse, to);
-            WireWriter record = host.Scratch();
-            inverse.Encode(record);
-            to.SetAttribute(Collection, undo, Attribute, record.WrittenSpan);
-        }
-        else if (steps.Steps[0].Code == TransactionCode.Remove && steps.Steps[0].Object == id)
-        {
-            to.Move(Collection, id, Collection, undo);
-        }
-        else
-        {
-            to.Clone(Collection, id, undo);
+            to.CloneRange(Collection, id, place.Holder, old.Offset, old.Length, place.Offset);
         }
 
-        host.Pools.Return(inverse);
-        return undo;
+        return place;
     }
 
     /// <summary>Adds the steps that take an entry's object back to its prior version.</summary>
     /// <param name="entry">The entry; the steps so far leave the object in its version.</param>
+    /// <param name="kept">What was kept for it, if anything.</param>
     /// <param name="to">The transaction.</param>
     /// <param name="snapshots">The object's packed snapshot set, which follows.</param>
-    /// <returns>False if nothing was kept.</returns>
-    public bool TryRestore(in PgLogEntry entry, Transaction to, ref ReadOnlyMemory<byte> snapshots)
+    /// <returns>False if that is not enough.</returns>
+    public bool TryRestore(in PgLogEntry entry, UndoPlace? kept, Transaction to, ref ReadOnlyMemory<byte> snapshots)
     {
-        (ObjectId id, ObjectId undo) = (entry.Object, StoredIds.UndoOf(entry.Object, entry.Version));
+        ObjectId id = entry.Object;
         if (entry.Prior == PgVersion.Zero)
         {
             to.Remove(Collection, id);
@@ -87,31 +87,73 @@ internal sealed class UndoRecord(IGroupEnvironment host, GroupState state, Group
         {
             RowRange rows = RowsOf(in entry);
             store.SetVersion(to, id, entry.Prior);
-            if (!rows.IsEmpty)
+            if (kept is { } old)
             {
-                to.CloneRange(Collection, undo, id, 0, rows.Bytes, rows.Offset);
+                to.CloneRange(Collection, old.Holder, id, old.Offset, rows.Bytes, rows.Offset);
             }
 
-            return rows.IsEmpty || host.Store.TryStat(Collection, undo, out _);
+            return kept is not null || rows.IsEmpty;
         }
 
-        if (!host.Store.TryGetAttribute(Collection, undo, Attribute, out ReadOnlyMemory<byte> record))
+        if (kept is not { } place)
         {
-            to.Move(Collection, undo, Collection, id);
-            host.Store.TryGetAttribute(Collection, undo, SnapSet.Attribute, out snapshots);
-            return store.VersionOf(undo) == entry.Prior;
+            return false;
+        }
+
+        if (!host.Store.TryGetAttribute(Collection, place.Holder, place.Attribute, out ReadOnlyMemory<byte> record))
+        {
+            to.Move(Collection, place.Holder, Collection, id);
+            host.Store.TryGetAttribute(Collection, place.Holder, SnapSet.Attribute, out snapshots);
+            return store.VersionOf(place.Holder) == entry.Prior;
         }
 
         var inverse = new Transaction();
         var reader = new WireReader(record.Span);
+        reader.ReadPgVersion();
         inverse.Decode(ref reader, default);
+
+        // A split may have given the record another collection and another place since.
         foreach (TransactionStep step in inverse.Steps)
         {
-            to.Append(step with { Collection = Collection }, default); // the PG may have been split since
+            TransactionStep placed =
+                step.Code == TransactionCode.CloneRange
+                    ? step with
+                    {
+                        Object = place.Holder,
+                        Offset = place.Offset,
+                    }
+                    : step;
+            to.Append(placed with { Collection = Collection }, default);
             snapshots = step.Name == SnapSet.Attribute ? step.Value : snapshots;
         }
 
         return true;
+    }
+
+    private UndoPlace SaveWhole(in PgLogEntry entry, Transaction steps, Transaction to)
+    {
+        ObjectId undo = StoredIds.UndoOf(entry.Object, entry.Version);
+        if (steps.Steps[0].Code == TransactionCode.Remove && steps.Steps[0].Object == entry.Object)
+        {
+            to.Move(Collection, entry.Object, Collection, undo);
+        }
+        else
+        {
+            to.Clone(Collection, entry.Object, undo);
+        }
+
+        return new UndoPlace(entry.Version, undo);
+    }
+
+    // Writes the inverse steps, and says which range of data they take back.
+    private bool TryInvert(ObjectId id, long length, Transaction steps, WireWriter record, out DataExtent old)
+    {
+        Transaction inverse = host.Pools.TakeTransaction();
+        bool isInverted = TryInvertMetadata(id, steps, inverse);
+        old = isInverted ? InvertData(id, length, steps, inverse) : default;
+        inverse.Encode(record);
+        host.Pools.Return(inverse);
+        return isInverted;
     }
 
     private RowRange RowsOf(in PgLogEntry plain) =>
@@ -203,21 +245,14 @@ internal sealed class UndoRecord(IGroupEnvironment host, GroupState state, Group
         return false;
     }
 
-    private void InvertData(
-        ObjectId id,
-        ObjectId undo,
-        long length,
-        Transaction steps,
-        Transaction inverse,
-        Transaction to
-    )
+    private DataExtent InvertData(ObjectId id, long length, Transaction steps, Transaction inverse)
     {
         TouchedRange touched = TouchedRange.Of(steps, Collection, id);
         long bytes = Math.Min(touched.To, length) - touched.From;
-        if (bytes > 0 && host.Store.Measure(Collection, id, null, touched.From, bytes).Bytes > 0)
+        bool hadData = bytes > 0 && host.Store.Measure(Collection, id, null, touched.From, bytes).Bytes > 0;
+        if (hadData)
         {
-            to.CloneRange(Collection, id, undo, touched.From, bytes, 0);
-            inverse.CloneRange(Collection, undo, id, 0, bytes, touched.From);
+            inverse.CloneRange(Collection, UndoPlace.Slots, id, 0, bytes, touched.From);
         }
         else if (bytes > 0)
         {
@@ -228,5 +263,7 @@ internal sealed class UndoRecord(IGroupEnvironment host, GroupState state, Group
         {
             inverse.Truncate(Collection, id, length);
         }
+
+        return hadData ? new DataExtent(touched.From, bytes) : default;
     }
 }
