@@ -71,7 +71,10 @@ public enum RarePath
     WaitedForMinSize,
 
     /// <summary>A member that is not the primary answered a read.</summary>
-    ReadNear,
+    DirectRead,
+
+    /// <summary>A member that is not the primary sent a read back.</summary>
+    DirectReadRefused,
 
     /// <summary>An operation waited because the PG was peering.</summary>
     WaitedForActive,

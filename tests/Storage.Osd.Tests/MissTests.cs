@@ -167,10 +167,10 @@ public sealed class MissTests
             cluster.RunFor(2);
         }
 
-        long before = Reached(cluster, RarePath.ReadNear);
+        long before = Reached(cluster, RarePath.DirectRead);
         Task<int>[] reads = [.. Enumerable.Range(0, 30).Select(i => cluster.Loop.Invoke(() => ReadAsync(i)))];
         cluster.RunUntil(() => Array.TrueForAll(reads, read => read.IsCompleted), "all reads");
-        Assert.Equal(30, Reached(cluster, RarePath.ReadNear) - before);
+        Assert.Equal(30, Reached(cluster, RarePath.DirectRead) - before);
         Assert.Equal(Enumerable.Range(0, 30), answered);
 
         async Task<int> ReadAsync(int number)

@@ -226,9 +226,16 @@ internal sealed partial class ClientGate(
         PgId id = ClusterMap.GroupOf(pool, operation.Object.Hash);
         if (map.Locate(id).Primary == state.Id && groups.Find(id) is { } group)
         {
+            if ((operation.Flags & OperationFlags.WantsShardHolders) != 0 && group.ListShardHolders() is { } holders)
+            {
+                WireWriter body = state.Body();
+                new ShardHolders(operation.Id.Sequence, holders).Encode(body);
+                operation.Connection.Send(MessageType.ShardHolders, body.WrittenSpan);
+            }
+
             group.Operations.Execute(operation);
         }
-        else if ((operation.Flags & OperationFlags.Direct) == 0 || groups.Find(id)?.TryReadNear(operation) != true)
+        else if ((operation.Flags & OperationFlags.Direct) == 0 || groups.Find(id)?.TryReadDirectly(operation) != true)
         {
             SendElsewhere(operation);
         }
@@ -236,7 +243,12 @@ internal sealed partial class ClientGate(
 
     private void SendElsewhere(ClientOperation operation)
     {
-        state.Counters.RefusedDirectReads += (operation.Flags & OperationFlags.Direct) != 0 ? 1 : 0;
+        if ((operation.Flags & OperationFlags.Direct) != 0)
+        {
+            state.Counters.RefusedDirectReads++;
+            state.RarePaths.Reached(RarePath.DirectReadRefused);
+        }
+
         maps.Send(operation.Connection, operation.MapEpoch);
         Complete(operation, ResultCode.WrongPrimary, PgVersion.Zero, 0, default, default);
     }

@@ -10,7 +10,7 @@ namespace Storage.Osd;
 // Messages, commits and slots go to whose they are.
 internal sealed partial class PlacementGroup
 {
-    private NearReadQueue? _nearQueue;
+    private DirectReadQueue? _directQueue;
 
     /// <summary>Handles a message, unless metadata has to be fetched for it first.</summary>
     /// <param name="from">The sender.</param>
@@ -79,7 +79,7 @@ internal sealed partial class PlacementGroup
                 _lease.HandleReply(from, ref reader);
                 break;
             case OsdMessageType.LeaseShare:
-                _near.HandleShare(from, ref reader);
+                _directReads.HandleShare(from, ref reader);
                 break;
             case OsdMessageType.Push:
                 Doubt(reader, _state.Info.IsComplete ? ReceiptCause.Recovery : ReceiptCause.Backfill);
@@ -302,28 +302,38 @@ internal sealed partial class PlacementGroup
         }
     }
 
+    /// <inheritdoc cref="DirectReads.ListShardHolders"/>
+    public OsdId[]? ListShardHolders() => _directReads.ListShardHolders();
+
     /// <summary>Answers a read although this copy is not the primary, if that is safe.</summary>
-    public bool TryReadNear(ClientOperation operation)
+    public bool TryReadDirectly(ClientOperation operation)
     {
-        if (_store.Erasure is not null || !_near.MayAnswer(operation))
+        if (!_directReads.MayAnswer(operation))
         {
             return false;
         }
 
-        if ((_nearQueue ??= new NearReadQueue(_operationFetches, RetryNear)).TryHold(operation))
+        if ((_directQueue ??= new DirectReadQueue(_operationFetches, RetryDirectRead)).TryHold(operation))
         {
             return true;
         }
 
-        _host.Reached(RarePath.ReadNear);
+        // The object itself says which shard it is. That attribute is in memory only now.
+        if (_store.IsOtherShard(operation.Object))
+        {
+            return false;
+        }
+
+        _host.Reached(RarePath.DirectRead);
+        _host.Counters.DirectReads++;
         operation.Target = _snapshots.Resolve(operation);
         CarryOut(operation);
         return true;
     }
 
-    private void RetryNear(ClientOperation operation)
+    private void RetryDirectRead(ClientOperation operation)
     {
-        if (_state.IsRemoved || !_state.Holds(operation.Object.Hash) || !TryReadNear(operation))
+        if (_state.IsRemoved || !_state.Holds(operation.Object.Hash) || !TryReadDirectly(operation))
         {
             _host.Reroute(operation);
         }

@@ -69,7 +69,7 @@ internal sealed partial class PlacementGroup
     private readonly Backfiller _backfiller;
     private readonly UnfoundObjects _unfound;
     private readonly ReadLease _lease;
-    private readonly NearReads _near;
+    private readonly DirectReads _directReads;
     private readonly LogMerger _merger;
     private readonly Survivors _survivors;
     private readonly PeeringMember _peeringMember;
@@ -137,9 +137,9 @@ internal sealed partial class PlacementGroup
             this
         );
         _lease = new ReadLease(host, host, _state, () => _operations!.RetryLease(), () => _replication.CommittedTo);
-        _near = new NearReads(host, _state);
+        _directReads = new DirectReads(host, _state);
         _merger = new LogMerger(host, _state, _store, _log, _faults, _snapshots, _receiver);
-        _replicaWrites = new ReplicaWrites(host, _state, _store, _faults, _log, _counts, _merger, _near);
+        _replicaWrites = new ReplicaWrites(host, _state, _store, _faults, _log, _counts, _merger, _directReads);
         _survivors = new Survivors(host, _state);
         _peeringMember = new PeeringMember(host, _state, _store, _faults, _merger, _lease, _receipts);
         _peering = new Peering(

@@ -69,8 +69,8 @@ public static class OsdMessageType
     /// <summary>Primary → member: what the PG's history has become.</summary>
     public const MessageType HistoryUpdate = (MessageType)0x313;
 
-    /// <summary>Primary to member, in a stretched cluster: a time of the member's clock from which on it may read; the
-    /// primary's epoch, last write, and last committed write.</summary>
+    /// <summary>Primary to member, in a stretched cluster or an erasure-coded PG: a time of the member's clock from
+    /// which on it may read; the primary's epoch, last write, and last committed write.</summary>
     public const MessageType LeaseShare = (MessageType)0x314;
 
     /// <summary>Primary → member of an erasure-coded PG: all members have every write up to this version.</summary>

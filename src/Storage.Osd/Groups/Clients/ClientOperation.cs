@@ -47,6 +47,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
     /// <summary>In whose name it is done, beside the client's; 0 for nobody's.</summary>
     public ulong LockOwner { get; private set; }
 
+    /// <summary>See <see cref="OperationRequest.Committed"/>.</summary>
+    public PgVersion Committed { get; private set; }
+
     /// <summary>For reads: the object that shows what is asked for. Set when the read begins to run.</summary>
     public ObjectId Target { get; set; } = null!;
 
@@ -98,6 +101,7 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
         ReadSnapshot = request.ReadSnapshot;
         SnapshotBarrier = request.SnapshotBarrier;
         LockOwner = request.LockOwner;
+        Committed = request.Committed;
         Target = id;
         if (_snapshots.Length < request.Snapshots.Length)
         {

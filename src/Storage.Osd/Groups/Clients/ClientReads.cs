@@ -177,9 +177,15 @@ internal sealed class ClientReads
             read.Positions.Add(position);
             if (_store.Erasure is { } erasure)
             {
-                ContentRead
-                    .For(_host.Pools.Shards.Reads, read, read.Pieces.Count - 1)
-                    .ReadContent(erasure.Reader, id, step.Offset, (int)length);
+                ContentRead content = ContentRead.For(_host.Pools.Shards.Reads, read, read.Pieces.Count - 1);
+                if (_state.IsPrimary)
+                {
+                    content.ReadContent(erasure.Reader, id, step.Offset, (int)length);
+                }
+                else
+                {
+                    content.ReadOwnUnit(_reads, _state.Layout!, id, step.Offset, (int)length);
+                }
             }
             else
             {

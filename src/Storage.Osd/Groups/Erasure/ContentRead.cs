@@ -5,8 +5,9 @@ using Storage.Reactor;
 
 namespace Storage.Osd;
 
-/// <summary>Reads bytes of an erasure-coded object, or of one of its shards, by a gather. Pooled by the OSD.</summary>
-internal sealed class ContentRead : IGatherOwner
+/// <summary>Reads bytes of an erasure-coded object, or of one of its shards, by a gather or from this disk alone.
+/// Pooled by the OSD.</summary>
+internal sealed class ContentRead : IGatherOwner, IReadOwner
 {
     private const int BlockBytes = StripeLayout.BlockBytes;
 
@@ -35,8 +36,7 @@ internal sealed class ContentRead : IGatherOwner
         (int first, int end) = ((int)(offset / BlockBytes), StripeLayout.BlocksOf(offset + length));
         if (first / layout.UnitBlocks == (end - 1) / layout.UnitBlocks)
         {
-            long within = ((long)layout.RowOf(first) * BlockBytes) + (offset % BlockBytes);
-            ReadShard(reader, gather, layout.ShardOf(first), within, length);
+            ReadShard(reader, gather, layout.ShardOf(first), OffsetInShard(layout, offset), length);
             return;
         }
 
@@ -47,6 +47,14 @@ internal sealed class ContentRead : IGatherOwner
         }
 
         reader.Start(gather);
+    }
+
+    /// <summary>Reads for a client, as a member: bytes of the object within one unit of this copy's shard. Damage ends
+    /// the read; the primary meets the same damage when the client asks it.</summary>
+    public void ReadOwnUnit(StoreReads reads, StripeLayout layout, ObjectId id, long offset, int length)
+    {
+        _length = length;
+        reads.Start(this, 0, id, OffsetInShard(layout, offset), length);
     }
 
     /// <summary>Reads at least one byte of a shard, with a gather that was begun for this read.</summary>
@@ -70,6 +78,22 @@ internal sealed class ContentRead : IGatherOwner
             data.Buffer!.Retain();
         }
 
+        End(status, data);
+    }
+
+    void IReadOwner.OnRead(int index, ReadStatus status, BufferSegment data)
+    {
+        // A shard ends with its last block of data, and the object may go on with a hole.
+        BufferSegment whole = status == ReadStatus.Ok ? ShardBlocks.Pad(data, _length) : default;
+        data.Buffer?.Release();
+        End(status, whole);
+    }
+
+    private static long OffsetInShard(StripeLayout layout, long offset) =>
+        ((long)layout.RowOf((int)(offset / BlockBytes)) * BlockBytes) + (offset % BlockBytes);
+
+    private void End(ReadStatus status, BufferSegment data)
+    {
         (IReadOwner owner, int index) = (_owner, _index);
         _owner = null!;
         _spares.Return(this);

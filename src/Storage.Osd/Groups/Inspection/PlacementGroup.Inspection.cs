@@ -77,7 +77,7 @@ internal sealed partial class PlacementGroup
     public bool HasEnough => _state.HasEnough;
 
     /// <summary>Whether it may read though it is not the primary.</summary>
-    public bool HasLeaseShare => _near.HasShare;
+    public bool HasLeaseShare => _directReads.HasShare;
 
     /// <summary>pg_num by the newest map that this copy took account of.</summary>
     public int PgCount => _state.Pool.PgCount;

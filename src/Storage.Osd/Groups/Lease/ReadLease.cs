@@ -42,7 +42,7 @@ internal sealed class ReadLease(
     public bool IsHeld => state.Acting.Length == 1 || host.Now < Until;
 
     // Whether members that are not the primary answer reads.
-    private bool IsShared => state.Map.Stretch is not null || state.Pool.Layout is not null;
+    private bool IsShared => state.Map.Stretch is not null || state.Layout is not null;
 
     /// <summary>When the last lease may end that an older primary still holds: no primary serves before.</summary>
     public TimeSpan EndOfOlderLeases()
@@ -198,7 +198,7 @@ internal sealed class ReadLease(
 
     // Intervals in which a member that we cannot ask may still read.
     private PastInterval[] FindSharedLeases() =>
-        state.Pool.Layout is null && !state.Map.Configuration.ContainsKey(Stretch.StateKey)
+        state.Layout is null && !state.Map.Configuration.ContainsKey(Stretch.StateKey)
             ? []
             :
             [
@@ -220,11 +220,14 @@ internal sealed class ReadLease(
         }
 
         _sharedBy = state.Map.Epoch;
-        if (state.Pool.Layout is not null)
+        if (state.Layout is { } layout)
         {
             foreach (OsdId osd in state.Acting.AsSpan(1))
             {
-                ShareWith(osd);
+                if (state.Peers[osd].Info.Shard < layout.DataShards)
+                {
+                    ShareWith(osd);
+                }
             }
         }
         else if (state.Map.Stretch is { } stretch)

@@ -149,14 +149,14 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     {
         // A shard whose map a scrub found garbled has lost its version, so that map is not read.
         PgVersion version = VersionOf(id);
-        return
-            version != PgVersion.Zero
-            && state.Layout is not null
-            && BlockMap.Of(host.Store, state.Collection, id).Shard is not PgInfo.NoShard and int shard
-            && shard != state.Info.Shard
-            ? PgVersion.Zero
-            : version;
+        return version != PgVersion.Zero && IsOtherShard(id) ? PgVersion.Zero : version;
     }
+
+    /// <summary>Whether an object has data, and is another shard than this copy is now.</summary>
+    public bool IsOtherShard(ObjectId id) =>
+        state.Layout is not null
+        && BlockMap.Of(host.Store, state.Collection, id).Shard is not PgInfo.NoShard and int shard
+        && shard != state.Info.Shard;
 
     public void SetVersion(Transaction transaction, ObjectId id, PgVersion version)
     {

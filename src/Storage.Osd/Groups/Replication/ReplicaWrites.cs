@@ -15,7 +15,7 @@ namespace Storage.Osd;
 /// <param name="log">The log on disk.</param>
 /// <param name="counts">How many objects there are.</param>
 /// <param name="merger">Makes objects what the log says.</param>
-/// <param name="near">Hears of each write.</param>
+/// <param name="directReads">Hears of each write.</param>
 internal sealed class ReplicaWrites(
     IPlacementGroupHost host,
     GroupState state,
@@ -24,7 +24,7 @@ internal sealed class ReplicaWrites(
     LogRecords log,
     ObjectCounts counts,
     LogMerger merger,
-    NearReads near
+    DirectReads directReads
 )
 {
     private readonly Queue<StalledWrite> _stalled = new();
@@ -73,7 +73,7 @@ internal sealed class ReplicaWrites(
             return true;
         }
 
-        near.OnCommitted(committed);
+        directReads.OnCommitted(committed);
         store.Erasure?.Undo.OnCommitted(committed);
         if (_stalled.Count > 0 || !TryApply(in write))
         {
@@ -90,7 +90,7 @@ internal sealed class ReplicaWrites(
         PgVersion committed = reader.ReadPgVersion();
         if (from == state.Primary && state.IsReplicaActive)
         {
-            near.OnCommitted(committed);
+            directReads.OnCommitted(committed);
             store.Erasure!.Undo.OnCommitted(committed);
         }
     }
@@ -245,7 +245,7 @@ internal sealed class ReplicaWrites(
             faults.LoadMissing(clone, write.Entry.Version);
         }
 
-        near.OnWrite(write.Entry.Object, write.Entry.Version);
+        directReads.OnWrite(write.Entry.Object, write.Entry.Version);
         log.Trim(trim);
         _pools.Return(write.Transaction);
         return true;

@@ -359,7 +359,7 @@ internal sealed class Replication : IEntryWriter
 
         if (_state.Map.Stretch is not null || _memberSteps is not null)
         {
-            body.WriteVersion(CommittedTo); // for NearReads and UndoLog
+            body.WriteVersion(CommittedTo); // for DirectReads and UndoLog
         }
 
         return body;

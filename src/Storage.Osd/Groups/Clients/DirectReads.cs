@@ -5,9 +5,12 @@ using Storage.Wire;
 
 namespace Storage.Osd;
 
-/// <summary>Says whether a member that is not the primary may answer a read, for clients at its site. It may while it
-/// has a share of the lease, for objects whose writes here are known to be on all members.</summary>
-internal sealed class NearReads(IGroupEnvironment host, GroupState state)
+/// <summary>
+/// Says whether a member that is not the primary may answer a read: for clients at its site, or from the shard that it
+/// holds. It may while it has a share of the lease, for objects whose writes here are known to be on all members. Also
+/// a write to other bytes of the object counts, because the answer shows the object's version.
+/// </summary>
+internal sealed class DirectReads(IGroupEnvironment host, GroupState state)
 {
     private readonly Queue<(uint Hash, PgVersion Version)> _unsure = new();
     private readonly Dictionary<uint, PgVersion> _lastUnsure = [];
@@ -50,7 +53,7 @@ internal sealed class NearReads(IGroupEnvironment host, GroupState state)
 
     public void OnWrite(ObjectId id, PgVersion version)
     {
-        _interval = state.Map.Stretch is null ? Epoch.None : _interval;
+        _interval = state.Map.Stretch is null && state.Layout is null ? Epoch.None : _interval;
         if (_interval == state.Interval)
         {
             _unsure.Enqueue((id.Hash, _lastUnsure[id.Hash] = version));
@@ -73,13 +76,39 @@ internal sealed class NearReads(IGroupEnvironment host, GroupState state)
     public bool MayAnswer(ClientOperation operation) =>
         HasShare
         && operation.MapEpoch <= _primarysMap
-        && _committed >= _notedAfter
-        && !_lastUnsure.ContainsKey(operation.Object.Hash)
+        && IsCommitted(_notedAfter, operation)
+        && IsCommitted(_lastUnsure.GetValueOrDefault(operation.Object.Hash), operation)
         && state.Info.IsComplete
         && !state.Missing.ContainsKey(operation.Object)
         && (state.Map.Flags & ClusterFlags.Pause) == 0
         && !state.IsFenced(operation)
-        && IsPlainRead(operation);
+        && IsPlainRead(operation)
+        && (state.Layout is null || IsWithinOwnShard(state.Layout, operation));
+
+    /// <summary>As the primary: the acting members that hold the data shards, by shard.</summary>
+    /// <returns>Null in a pool of copies, and while the shards have not been given out.</returns>
+    public OsdId[]? ListShardHolders()
+    {
+        if (state.Layout is not { } layout || state.Phase != GroupPhase.Active)
+        {
+            return null;
+        }
+
+        var holders = new OsdId[layout.Shards];
+        Array.Fill(holders, OsdId.None);
+        foreach (OsdId osd in state.Acting)
+        {
+            holders[osd == state.Self ? state.Info.Shard : state.Peers[osd].Info.Shard] = osd;
+        }
+
+        return holders[..layout.DataShards];
+    }
+
+    // The writer knows first: its acknowledgement comes before the primary's next message to this member.
+    private bool IsCommitted(PgVersion write, ClientOperation read) => write <= _committed || write <= read.Committed;
+
+    private bool IsWithinOwnShard(StripeLayout layout, ClientOperation operation) =>
+        SingleShardReads.TryFindShard(layout, operation.Steps, out int shard) && shard == state.Info.Shard;
 
     // A write that belongs into a snapshot may still be on its way here.
     private static bool IsPlainRead(ClientOperation operation)

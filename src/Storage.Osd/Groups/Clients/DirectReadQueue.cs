@@ -6,7 +6,7 @@ namespace Storage.Osd;
 /// order: else the later read could show older data than the earlier one.</summary>
 /// <param name="fetches">Fetches what a read needs.</param>
 /// <param name="retry">Judges a read anew after its wait, since a write or a map may have come meanwhile.</param>
-internal sealed class NearReadQueue(OperationFetches fetches, Action<ClientOperation> retry)
+internal sealed class DirectReadQueue(OperationFetches fetches, Action<ClientOperation> retry)
 {
     private readonly Dictionary<ObjectId, Queue<ClientOperation>> _waiting = [];
     private Action<ClientOperation, ObjectId>? _fetched;
