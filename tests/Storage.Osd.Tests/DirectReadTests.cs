@@ -283,17 +283,15 @@ public sealed class DirectReadTests
             _cluster.RunFor(2);
         }
 
-        _cluster.WaitClean();
+        _cluster.RunUntil(
+            () => _cluster.StateOf(_cluster.Group).StartsWith("active+clean", StringComparison.Ordinal),
+            "the shards are rebuilt"
+        );
         _cluster.RunFor(SecondsToShare);
-        for (int shard = 0; shard < DataShards; shard++)
-        {
-            AssertReads(_reader, shard * Unit, 4096);
-        }
-
-        long refused = Refused;
-        int direct = Enumerable.Range(0, DataShards).Count(shard => IsDirect(_reader, shard * Unit));
-        Assert.InRange(direct, DataShards - 1, DataShards);
-        Assert.Equal(refused, Refused);
+        Assert.False(IsDirect(_reader, _offset));
+        Assert.Equal(1, _cluster.Reached(_holder, RarePath.DirectReadRefused));
+        Assert.True(IsDirect(_reader, _offset));
+        Assert.Equal(1, _cluster.Reached(other, RarePath.DirectRead));
     }
 
     private void CutReaderFromAllButTheHolder() =>
