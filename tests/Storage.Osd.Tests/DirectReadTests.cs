@@ -283,10 +283,7 @@ public sealed class DirectReadTests
             _cluster.RunFor(2);
         }
 
-        _cluster.RunUntil(
-            () => _cluster.StateOf(_cluster.Group).StartsWith("active+clean", StringComparison.Ordinal),
-            "the shards are rebuilt"
-        );
+        _cluster.WaitClean();
         _cluster.RunFor(SecondsToShare);
         Assert.False(IsDirect(_reader, _offset));
         Assert.Equal(1, _cluster.Reached(_holder, RarePath.DirectReadRefused));
