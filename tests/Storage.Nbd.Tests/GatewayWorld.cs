@@ -14,7 +14,7 @@ namespace Storage.Nbd.Tests;
 /// refuse.</summary>
 internal sealed class GatewayWorld
 {
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
     private ulong _clients = 100;

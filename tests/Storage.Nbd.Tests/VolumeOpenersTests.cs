@@ -23,7 +23,7 @@ public sealed class VolumeOpenersTests
     private static readonly VolumeName s_snapshot = new("pool", "disk", "monday");
     private static readonly Initiator s_guest = Initiator.At(new IPEndPoint(IPAddress.Loopback, 40123), []);
 
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
     private readonly Dictionary<string, Gateway> _listening = [];

@@ -23,7 +23,7 @@ public sealed partial class DiffImportTests
     private static readonly VolumeName s_source = new("pool", "source");
     private static readonly VolumeName s_copy = new("pool", "copy");
 
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(7);
     private readonly List<string> _notices = [];
     private readonly List<string> _doubts = [];

@@ -16,7 +16,7 @@ public sealed class ObjectMapTests
     private static readonly VolumeName s_disk = new("pool", "disk");
     private static readonly VolumeName s_monday = s_disk with { Snapshot = "monday" };
 
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
     private ulong _clients = 100;

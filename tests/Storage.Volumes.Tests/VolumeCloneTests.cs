@@ -17,7 +17,7 @@ public sealed class VolumeCloneTests
     private static readonly VolumeName s_first = s_golden with { Snapshot = "v1" };
     private static readonly VolumeName s_clone = new("pool", "clone");
 
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
 

@@ -20,7 +20,7 @@ public sealed class VolumeInterruptionTests
     private static readonly VolumeName s_other = new("pool", "other");
     private static readonly VolumeName s_snapshot = s_disk with { Snapshot = "monday" };
 
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
     private ulong _clients = 100;

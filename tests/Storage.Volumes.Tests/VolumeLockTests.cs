@@ -18,7 +18,7 @@ public sealed class VolumeLockTests
     private static readonly VolumeName s_disk = new("pool", "disk");
     private static readonly VolumeLockTimes s_neverRenewed = new() { Renewal = TimeSpan.FromHours(1) };
 
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
     private int _clients = 100;

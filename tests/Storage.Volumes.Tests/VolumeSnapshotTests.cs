@@ -17,7 +17,7 @@ public sealed class VolumeSnapshotTests
     private const int ObjectBytes = 1 << VolumeInfo.SmallestObjectOrder;
     private static readonly VolumeName s_disk = new("pool", "disk");
 
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
 

@@ -16,7 +16,7 @@ public sealed class VolumeTransferTests
     private static readonly VolumeName s_source = new("pool", "source");
     private static readonly VolumeName s_copy = new("pool", "copy");
 
-    private readonly OsdCluster _cluster = new(3, pgCount: 4);
+    private readonly OsdCluster _cluster = VolumeClusters.Create(pgCount: 4);
     private readonly Random _random = new(5);
     private readonly ClusterAuthority _authority;
 

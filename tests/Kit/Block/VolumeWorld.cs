@@ -18,9 +18,11 @@ internal sealed class VolumeWorld
     private readonly ClusterAuthority _authority;
     private ulong _clients = 100;
 
-    public VolumeWorld(byte level = FormatLevel.Newest)
+    /// <param name="level">The cluster's format level.</param>
+    /// <param name="layout">An erasure code for the pool <c>pool</c>; the others keep copies.</param>
+    public VolumeWorld(byte level = FormatLevel.Newest, StripeLayout? layout = null)
     {
-        Cluster = new(3, pgCount: 2, level: level);
+        Cluster = VolumeClusters.Create(pgCount: 2, level, layout);
         Cluster.Monitor.ChangeNow(increment =>
         {
             foreach ((long id, string name) in ((long, string)[])[(2, "fast"), (3, "slow")])
