@@ -112,7 +112,10 @@ public sealed class CodedVolumeTests
     private static List<string> Work(VolumeWorld world, int seed, StripeLayout? layout)
     {
         var random = new Random(seed);
-        var model = new SortedDictionary<string, Image>(StringComparer.Ordinal) { ["v"] = new(new byte[Size], new string[Size / Block]) };
+        var model = new SortedDictionary<string, Image>(StringComparer.Ordinal)
+        {
+            ["v"] = new(new byte[Size], new string[Size / Block]),
+        };
         var told = new List<string>();
         world.Run(async () => await world.Store.CreateAsync(Name("v"), Size, VolumeInfo.SmallestObjectOrder));
         for (int round = 0; round < 4; round++)
@@ -203,14 +206,24 @@ public sealed class CodedVolumeTests
                 break;
             default:
                 random.NextBytes(model[name].Change(offset, length, fresh));
-                await WriteAsync(await store.OpenAsync(Name(name)), offset, model[name].Bytes[offset..(offset + length)]);
+                await WriteAsync(
+                    await store.OpenAsync(Name(name)),
+                    offset,
+                    model[name].Bytes[offset..(offset + length)]
+                );
                 break;
         }
 
-        string? Pick(IEnumerable<string> names) => names.ToArray() is { Length: > 0 } all ? all[random.Next(all.Length)] : null;
+        string? Pick(IEnumerable<string> names) =>
+            names.ToArray() is { Length: > 0 } all ? all[random.Next(all.Length)] : null;
     }
 
-    private static async Task CompareAsync(VolumeStore store, SortedDictionary<string, Image> model, List<string> told, bool isCoded)
+    private static async Task CompareAsync(
+        VolumeStore store,
+        SortedDictionary<string, Image> model,
+        List<string> told,
+        bool isCoded
+    )
     {
         foreach ((string name, Image image) in model)
         {
@@ -220,19 +233,26 @@ public sealed class CodedVolumeTests
             var extents = new List<VolumeExtent>();
             Assert.Equal(ResultCode.Ok, await volume.ListExtentsAsync(0, Size, extents));
             told.Add($"{name}: {Describe(extents)}");
-            foreach (VolumeSnapshot since in volume.Info.Snapshots.All.Where(one => model.ContainsKey($"{name}@{one.Name}")))
+            foreach (
+                VolumeSnapshot since in volume.Info.Snapshots.All.Where(one => model.ContainsKey($"{name}@{one.Name}"))
+            )
             {
                 extents.Clear();
                 Assert.Equal(ResultCode.Ok, await volume.ListChangesAsync(0, Size, since, extents));
                 Image older = model[$"{name}@{since.Name}"];
                 for (int at = 0; at < Size; at += Block)
                 {
-                    bool isListed = extents.Exists(one => one.IsAllocated && one.Offset < at + Block && at < one.Offset + one.Length);
+                    bool isListed = extents.Exists(one =>
+                        one.IsAllocated && one.Offset < at + Block && at < one.Offset + one.Length
+                    );
                     bool isSame = image.Bytes.AsSpan(at, Block).SequenceEqual(older.Bytes.AsSpan(at, Block));
                     bool wasTouched = image.Steps[at / Block] != older.Steps[at / Block];
 
                     // The store in memory lists more than it has to; the maps of shards are exact.
-                    Assert.True(isListed ? wasTouched || !isCoded : isSame, $"{name} since {since.Name}, at {at}: listed {isListed}");
+                    Assert.True(
+                        isListed ? wasTouched || !isCoded : isSame,
+                        $"{name} since {since.Name}, at {at}: listed {isListed}"
+                    );
                 }
             }
         }

@@ -8,10 +8,13 @@ namespace Storage.Tests.Kit.Block;
 internal static class VolumeClusters
 {
     // A stripe is smaller than the smallest object, so that the tests' few blocks lie on all shards.
-    private static readonly StripeLayout? s_default =
-        Environment.GetEnvironmentVariable("STORAGE_TEST_REDUNDANCY") is { } code
-            ? StripeLayout.Parse(code)! with { UnitBytes = StripeLayout.BlockBytes }
-            : null;
+    private static readonly StripeLayout? s_default = Environment.GetEnvironmentVariable("STORAGE_TEST_REDUNDANCY")
+        is { } code
+        ? StripeLayout.Parse(code)! with
+        {
+            UnitBytes = StripeLayout.BlockBytes,
+        }
+        : null;
 
     public static OsdCluster Create(int pgCount, byte level = FormatLevel.Newest, StripeLayout? layout = null)
     {
