@@ -21,6 +21,10 @@ internal static class SimulateCommand
             Description = $"A fault mix: {string.Join(", ", Scenario.Named.Select(named => named.Name))}, or a file.",
             DefaultValueFactory = _ => "default",
         };
+        var redundancy = new Option<string?>("--redundancy")
+        {
+            Description = "Run the scenario on a pool with this erasure code, such as 4+2, instead of copies.",
+        };
         var follow = new Option<bool>("--follow") { Description = "Print every event as it happens." };
         var watch = new Option<string?>("--watch")
         {
@@ -48,13 +52,15 @@ internal static class SimulateCommand
             "Runs whole clusters on virtual time under faults and checks that nothing acknowledged is lost.",
             "storage simulate --seed 42",
             "storage simulate --seeds 1..200 --jobs 2",
-            "storage simulate --seeds 1..50 --scenario power"
+            "storage simulate --seeds 1..50 --scenario power",
+            "storage simulate --seeds 1..50 --scenario disks --redundancy 4+2"
         )
         {
             seed,
             seeds,
             jobs,
             scenario,
+            redundancy,
             keepGoing,
             follow,
             watch,
@@ -76,12 +82,20 @@ internal static class SimulateCommand
                     throw new OperatorException("--jobs takes 1 to 256.");
                 }
 
+                Scenario chosen = Scenario.Load(run.Get(scenario) ?? "default");
+                if (run.Get(redundancy) is { } code)
+                {
+                    chosen = run.Get(standard)
+                        ? throw new OperatorException("--standard chooses its own codes: leave --redundancy out.")
+                        : ErasureScenarios.WithRedundancy(chosen, code);
+                }
+
                 var request = new SimulationRequest
                 {
                     FirstSeed = first,
                     LastSeed = last,
                     Jobs = run.Get(jobs),
-                    Scenario = Scenario.Load(run.Get(scenario) ?? "default"),
+                    Scenario = chosen,
                     Json = run.Json,
                     ShowProgress = !run.Json && !Console.IsOutputRedirected,
                     KeepGoing = run.Get(keepGoing),

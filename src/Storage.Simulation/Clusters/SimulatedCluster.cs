@@ -221,32 +221,10 @@ internal sealed class SimulatedCluster
             TimeSpan.FromSeconds(30),
             "not every OSD came up"
         );
-        PoolCreateReply pool = Command(
-            "PoolCreate",
-            new PoolCreateRequest
-            {
-                Name = PoolName,
-                Size = (uint)Scenario.Size,
-                MinSize = (uint)Scenario.MinSize,
-                PgNum = (uint)Scenario.PgCount,
-                FailureDomain = "host",
-                Application = Scenario.Mirrors > 0 ? "block" : "simulation",
-            },
-            PoolCreateReply.Parser
-        );
-        Pool = pool.PoolId;
+        Pool = CreatePool(PoolName, Scenario.PgCount, Scenario.Mirrors > 0 ? "block" : "simulation");
         if (Scenario.JobGateways > 0)
         {
-            var other = new PoolCreateRequest
-            {
-                Name = Jobs.JobWorkload.OtherPool,
-                Size = (uint)Scenario.Size,
-                MinSize = (uint)Scenario.MinSize,
-                PgNum = 1,
-                FailureDomain = "host",
-                Application = "simulation",
-            };
-            Command("PoolCreate", other, PoolCreateReply.Parser);
+            CreatePool(Jobs.JobWorkload.OtherPool, pgCount: 1, "simulation");
         }
 
         if (Scenario.Sites == 2)
@@ -255,6 +233,31 @@ internal sealed class SimulatedCluster
         }
 
         Await(IsClean, TimeSpan.FromSeconds(60), "the new pool did not become clean");
+    }
+
+    private long CreatePool(string name, int pgCount, string application)
+    {
+        var request = new PoolCreateRequest
+        {
+            Name = name,
+            MinSize = (uint)Scenario.MinSize,
+            PgNum = (uint)pgCount,
+            FailureDomain = "host",
+            Application = application,
+        };
+        if (Scenario.Layout is { } layout)
+        {
+            request.Type = PoolType.Erasure;
+            request.DataChunks = (uint)layout.DataShards;
+            request.CodingChunks = (uint)layout.ParityShards;
+            request.StripeUnit = (uint)layout.UnitBytes;
+        }
+        else
+        {
+            request.Size = (uint)Scenario.Size;
+        }
+
+        return Command("PoolCreate", request, PoolCreateReply.Parser).PoolId;
     }
 
     /// <summary>Whether the newest map names a monitor, or there is no map yet. Monitors that are dead by now may have

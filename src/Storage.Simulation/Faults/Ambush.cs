@@ -181,6 +181,13 @@ internal sealed class Ambush
             if (osd.FindGroup(id) is { } group && Holds(osd, id, group, out other))
             {
                 Members = [.. group.Acting.ToArray().Select(OsdOf).OfType<OsdNode>()];
+                if (Condition is AmbushCondition.SomeShardsWritten or AmbushCondition.SomeShardsActivated)
+                {
+                    // A strike at the members hits only those that are ahead, or only those that are behind.
+                    bool ahead = Random.Next(2) == 0;
+                    Members = [.. Members.Where(member => IsAhead(member, group) == ahead)];
+                }
+
                 other ??= OtherMember(osd);
                 return true;
             }
@@ -259,6 +266,10 @@ internal sealed class Ambush
                 }
 
                 return false;
+            case AmbushCondition.SomeShardsWritten:
+                return group.IsActive && group.HasWritesInFlight && AreSomeAhead(group);
+            case AmbushCondition.SomeShardsActivated:
+                return group.Phase == GroupPhase.Activating && AreSomeAhead(group);
             case AmbushCondition.JustSplit:
                 return group.PgCount > _pgCount;
             case AmbushCondition.UnderWay:
@@ -283,6 +294,22 @@ internal sealed class Ambush
 
         return group.Acting.Length > 1;
     }
+
+    private bool AreSomeAhead(GroupView primary)
+    {
+        int ahead = 0;
+        foreach (OsdId member in primary.Acting)
+        {
+            ahead += IsAhead(_cluster.Osds[member.Value], primary) ? 1 : 0;
+        }
+
+        return ahead < primary.Acting.Length && ahead > Detail % Math.Max(1, primary.Acting.Length - 1);
+    }
+
+    private bool IsAhead(OsdNode member, GroupView primary) =>
+        Condition == AmbushCondition.SomeShardsWritten
+            ? member.Durable.Of(primary.Id).LastUpdate >= primary.Info.LastUpdate
+            : member.Durable.Of(primary.Id).LastEpochStarted >= primary.Interval;
 
     private OsdNode? OtherMember(OsdNode osd)
     {

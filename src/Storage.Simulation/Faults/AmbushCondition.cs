@@ -59,6 +59,15 @@ internal enum AmbushCondition
     /// chooses.</summary>
     UnderWay,
 
+    // Erasure codes.
+
+    /// <summary>Some members' disks have the newest write and others do not. The fourth number chooses how many have
+    /// it, so it is fewer than k in some runs and enough to decode in others.</summary>
+    SomeShardsWritten,
+
+    /// <summary>Some members' disks have the start of an interval, and others do not.</summary>
+    SomeShardsActivated,
+
     // Anything.
 
     /// <summary>An OSD takes a rare turn (<see cref="Osd.RarePath"/>), which the fourth number chooses.</summary>

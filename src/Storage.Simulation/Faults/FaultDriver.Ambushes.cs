@@ -10,6 +10,7 @@ namespace Storage.Simulation.Faults;
 internal sealed partial class FaultDriver
 {
     private const int LongestChain = 2;
+    private const int LongestShardChain = 6;
 
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(20);
 
@@ -54,6 +55,13 @@ internal sealed partial class FaultDriver
         AmbushCondition.CommittedUnknown,
         AmbushCondition.Candidate,
         AmbushCondition.MembersChanging,
+    ];
+
+    private static readonly AmbushCondition[] s_shardConditions =
+    [
+        .. s_conditions.Where(condition => condition < AmbushCondition.NewLeader),
+        .. Enumerable.Repeat(AmbushCondition.SomeShardsWritten, 20),
+        .. Enumerable.Repeat(AmbushCondition.SomeShardsActivated, 8),
     ];
 
     private static readonly AmbushStrike[] s_monitorStrikes =
@@ -162,6 +170,18 @@ internal sealed partial class FaultDriver
         AmbushStrike.CrashMembers,
     ];
 
+    private static readonly AmbushStrike[] s_whileShardsDiffer =
+    [
+        AmbushStrike.CrashMembers,
+        AmbushStrike.CrashMembers,
+        AmbushStrike.Crash,
+        AmbushStrike.CrashOther,
+        AmbushStrike.CrashBoth,
+        AmbushStrike.CrashBoth,
+        AmbushStrike.PowerLoss,
+        AmbushStrike.ReplaceOthersDisk,
+    ];
+
     private static readonly AmbushStrike[] s_whileLeading =
     [
         AmbushStrike.SlowSender,
@@ -174,9 +194,11 @@ internal sealed partial class FaultDriver
 
     private AmbushLookout? _lookout;
 
+    private AmbushCondition[] OsdConditions => _cluster.Scenario.Layout is null ? s_conditions : s_shardConditions;
+
     private void LieInWait(Fault fault)
     {
-        AmbushCondition[] conditions = _cluster.Osds.Length > 0 ? s_conditions : s_monitorConditions;
+        AmbushCondition[] conditions = _cluster.Osds.Length > 0 ? OsdConditions : s_monitorConditions;
         Wait(
             conditions[fault.Targets[0] % conditions.Length],
             fault.Targets[3],
@@ -254,10 +276,26 @@ internal sealed partial class FaultDriver
             Carry(strike, self, other, ambush.Length, ambush.Random);
         }
 
-        if (ambush.Depth < LongestChain && ambush.Random.Next(3) == 0)
+        if (
+            ambush.Condition is AmbushCondition.SomeShardsWritten or AmbushCondition.SomeShardsActivated
+            && ambush.Depth < LongestShardChain
+            && ambush.Random.Next(3) > 0
+        )
+        {
+            // The peering that has to decide about the interrupted write is interrupted too, again and again.
+            Wait(
+                AmbushCondition.SomeShardsActivated,
+                ambush.Random.Next(1 << 20),
+                ambush.Length * (0.2 + ambush.Random.NextDouble()),
+                new Random(ambush.Random.Next()),
+                pick: ambush.Random.Next(1 << 20),
+                depth: ambush.Depth + 1
+            );
+        }
+        else if (ambush.Depth < LongestChain && ambush.Random.Next(3) == 0)
         {
             // What comes of a fault is met by the next one.
-            AmbushCondition[] next = self is MonitorNode ? s_monitorConditions : s_conditions;
+            AmbushCondition[] next = self is MonitorNode ? s_monitorConditions : OsdConditions;
             Wait(
                 next[ambush.Random.Next(next.Length)],
                 ambush.Random.Next(1 << 20),
@@ -277,6 +315,7 @@ internal sealed partial class FaultDriver
             or AmbushCondition.NobodyHeard
             or AmbushCondition.ReplicaDiskFirst
             or AmbushCondition.DivergentCopy => s_whileOneDiskHasIt,
+            AmbushCondition.SomeShardsWritten or AmbushCondition.SomeShardsActivated => s_whileShardsDiffer,
             AmbushCondition.UnderWay or AmbushCondition.Sent or AmbushCondition.Received or AmbushCondition.RareTurn =>
                 s_whileUnderWay,
             _ => s_whileRolesMove,

@@ -26,6 +26,11 @@ public static class MixDraw
     {
         ArgumentNullException.ThrowIfNull(scenario);
         var draws = new Random(unchecked((int)(seed ^ (seed >> 32)) * 15485863));
+        if (scenario.DrawsCode)
+        {
+            return ErasureScenarios.Draw(scenario, draws);
+        }
+
         if (draws.NextDouble() >= scenario.OtherMixShare || scenario.Plan is not null)
         {
             return scenario with { OtherMixShare = 0 };
@@ -35,9 +40,20 @@ public static class MixDraw
         foreach ((string name, double weight) in s_mixes)
         {
             at -= weight;
-            if (at < 0)
+            if (at >= 0)
             {
-                return Scenario.Load(name) with { Name = scenario.Name };
+                continue;
+            }
+
+            Scenario other = Scenario.Load(name) with { Name = scenario.Name };
+            if (scenario.Layout is not { } code)
+            {
+                return other;
+            }
+
+            if (ErasureScenarios.MayHaveCode(other))
+            {
+                return ErasureScenarios.WithCode(other, code);
             }
         }
 

@@ -101,7 +101,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         served?.Stop();
 
         // Clients go on for a while on the healed cluster, then end.
-        clock.RunFor(TimeSpan.FromSeconds(5));
+        clock.RunFor(cluster.Scenario.HealedDuration);
         foreach (ClientNode client in clients)
         {
             client.Stop();
@@ -140,7 +140,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         clock.Await(() => upgrade.IsCompleted, deadline, "the upgrade is not finished");
         clock.Await(() => !cluster.HasCommandsUnderWay, deadline, "an operator's command without an answer");
         driver.Settle();
-        if (cluster.Scenario.BeyondRedundancy && cluster.Destroyed.Count >= cluster.Scenario.MinSize)
+        if (cluster.Scenario.BeyondRedundancy && cluster.Destroyed.Count > cluster.Scenario.MinSize - cluster.Scenario.MembersNeeded)
         {
             _lost.GiveUpWhatIsLost([.. clients, .. lockers], deadline);
             if (cluster.IsDataGivenUp)
@@ -150,7 +150,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
                 // Nobody may be left who even knows a group's past, or no copy that was whole; it stays unavailable.
                 _isGone =
                     !cluster.IsClean()
-                    && (cluster.Destroyed.Count >= cluster.Scenario.Size || cluster.HasIncompleteGroup());
+                    && (cluster.Destroyed.Count > cluster.Scenario.Size - cluster.Scenario.MembersNeeded || cluster.HasIncompleteGroup());
                 if (_isGone)
                 {
                     cluster.Coverage.Count("beyond.group_gone");

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Coding;
 using Storage.Simulation.Faults;
 
@@ -9,6 +10,9 @@ namespace Storage.Simulation.Running;
 /// </summary>
 public sealed record Scenario
 {
+    /// <summary>The largest <see cref="MaxOsds"/>.</summary>
+    public const int MostOsds = 24;
+
     /// <summary>Name, for messages.</summary>
     public string Name { get; init; } = "default";
 
@@ -21,11 +25,19 @@ public sealed record Scenario
     /// <summary>Most OSDs.</summary>
     public int MaxOsds { get; init; } = 6;
 
-    /// <summary>Copies of each object.</summary>
+    /// <summary>Copies of each object, or shards.</summary>
     public int Size { get; init; } = 3;
 
     /// <summary>Copies below which PGs wait.</summary>
     public int MinSize { get; init; } = 2;
+
+    /// <summary>The pool's erasure code; null for copies. <see cref="ErasureScenarios.WithRedundancy"/> sets it, and
+    /// the sizes with it. Where seeds draw their own sizes, some double the stripe unit.</summary>
+    public StripeLayout? Layout { get; init; }
+
+    /// <summary>Whether each seed draws an erasure code, unless <see cref="Layout"/> names one, and in half of the runs
+    /// a short form of another mix.</summary>
+    public bool DrawsCode { get; init; }
 
     /// <summary>Placement groups of the pool.</summary>
     public int PgCount { get; init; } = 4;
@@ -90,10 +102,7 @@ public sealed record Scenario
     /// <summary>Share of runs in which the cluster is upgraded, one daemon after the other, 0 to 1.</summary>
     public double UpgradeShare { get; init; } = 0.25;
 
-    /// <summary>Share of runs in which each member of a PG stores other bytes than the next, 0 to 1.</summary>
-    public double OtherBytesShare { get; init; } = 0.1;
-
-    /// <summary>Mean time between monitors added or removed in such runs.</summary>
+    /// <summary>Mean time between monitors added or removed, in the runs that have such changes.</summary>
     public TimeSpan MonitorChangeInterval { get; init; } = TimeSpan.FromSeconds(8);
 
     /// <summary>Clients.</summary>
@@ -161,6 +170,9 @@ public sealed record Scenario
     /// <summary>Virtual time during which faults are injected.</summary>
     public TimeSpan Duration { get; init; } = TimeSpan.FromSeconds(30);
 
+    /// <summary>Virtual time for which clients go on after all faults have ended.</summary>
+    public TimeSpan HealedDuration { get; init; } = TimeSpan.FromSeconds(5);
+
     /// <summary>Mean time between faults; no faults if zero.</summary>
     public TimeSpan FaultInterval { get; init; } = TimeSpan.FromSeconds(3);
 
@@ -176,6 +188,9 @@ public sealed record Scenario
 
     /// <summary>The mixes that have names.</summary>
     public static IReadOnlyList<Scenario> Named => NamedScenarios.All;
+
+    /// <summary>Members that an object can be read from: one copy, or k shards.</summary>
+    internal int MembersNeeded => Layout?.DataShards ?? 1;
 
     /// <summary>Finds a named scenario, or reads a file.</summary>
     /// <param name="nameOrFile">A name of <see cref="Named"/>, or a path.</param>
@@ -209,11 +224,12 @@ public sealed record Scenario
     /// <exception cref="FormatException">They do not; the message says how.</exception>
     public void Validate()
     {
+        ValidateCode();
         if (
             Monitors is < 1 or > 9
             || MinOsds < 0
             || MinOsds > MaxOsds
-            || MaxOsds > 20
+            || MaxOsds > MostOsds
             || Size < 1
             || (MinOsds > 0 && Size > MinOsds)
             || (MinOsds == 0 && MaxOsds > 0)
@@ -247,9 +263,26 @@ public sealed record Scenario
         )
         {
             throw new FormatException(
-                $"scenario {Name}: 1 to 9 monitors, min_osds up to max_osds up to 20, min_size up to size up to "
-                    + "min_osds, 1 to 256 PGs, and everything else at least 1"
+                $"scenario {Name}: 1 to 9 monitors, min_osds up to max_osds up to {MostOsds}, min_size up to size "
+                    + "up to min_osds, 1 to 256 PGs, and everything else at least 1"
             );
+        }
+    }
+
+    private void ValidateCode()
+    {
+        string? problem =
+            Layout is null && !DrawsCode ? null
+            : MaxOsds == 0 ? "it has monitors only, and no pool"
+            : Sites != 1 ? "a stretched cluster refuses erasure-coded pools"
+            : UpgradeShare > 0 ? "upgrade_share must be 0, since the older release has no erasure-coded pools"
+            : Layout is { IsValid: false } ? "stripe_unit must be a power of two from 4096 to 262144"
+            : Layout is not null && (Size != Layout.Shards || MinSize < Layout.DataShards)
+                ? $"size must be {Layout.Shards}, and min_size at least {Layout.DataShards}"
+            : null;
+        if (problem is not null)
+        {
+            throw new FormatException($"scenario {Name} cannot run on an erasure code: {problem}");
         }
     }
 
@@ -278,6 +311,9 @@ public sealed record Scenario
             BackgroundBytes = One(BackgroundBytes / 16, BackgroundBytes, BackgroundBytes * 64),
             CommitLatency = DisksVary ? CommitLatency * One(0.3, 1, 1, 10, 40) : CommitLatency,
             ReadLatency = DisksVary ? ReadLatency * One(1, 1, 20) : ReadLatency,
+            Layout = Layout is { UnitBytes: < StripeLayout.LargestUnitBytes }
+                ? Layout with { UnitBytes = Layout.UnitBytes * One(1, 1, 2) }
+                : Layout,
         };
     }
 
@@ -314,7 +350,6 @@ public sealed record Scenario
             ("monitor_change_share", MonitorChangeShare),
             ("monitor_change_interval_s", MonitorChangeInterval.TotalSeconds),
             ("upgrade_share", UpgradeShare),
-            ("other_bytes_share", OtherBytesShare),
             ("snapshot_interval_s", SnapshotInterval.TotalSeconds),
             ("snapshot_share", SnapshotShare),
             ("lockers", Lockers),
@@ -329,6 +364,7 @@ public sealed record Scenario
             ("block_gateways", BlockGateways),
             ("reporting_gateways", ReportingGateways),
             ("duration_s", Duration.TotalSeconds),
+            ("healed_s", HealedDuration.TotalSeconds),
             ("fault_interval_s", FaultInterval.TotalSeconds),
             ("fault_length", FaultLength),
             ("convergence_s", ConvergenceBound.TotalSeconds),
@@ -371,7 +407,7 @@ public sealed record Scenario
             "other_mix_share" => this with { OtherMixShare = number },
             "monitor_change_share" => this with { MonitorChangeShare = number },
             "upgrade_share" => this with { UpgradeShare = number },
-            "other_bytes_share" => this with { OtherBytesShare = number },
+            "other_bytes_share" => this, // older files have it; erasure codes have taken the place of what it chose
             "monitor_change_interval_s" => this with { MonitorChangeInterval = TimeSpan.FromSeconds(number) },
             "snapshot_interval_s" => this with { SnapshotInterval = TimeSpan.FromSeconds(number) },
             "snapshot_share" => this with { SnapshotShare = number },
@@ -388,6 +424,7 @@ public sealed record Scenario
             "groupers" => this with { Groupers = (int)number },
             "fault_length" => this with { FaultLength = number },
             "duration_s" => this with { Duration = TimeSpan.FromSeconds(number) },
+            "healed_s" => this with { HealedDuration = TimeSpan.FromSeconds(number) },
             "fault_interval_s" => this with { FaultInterval = TimeSpan.FromSeconds(number) },
             "convergence_s" => this with { ConvergenceBound = TimeSpan.FromSeconds(number) },
             _ => null,

@@ -7,8 +7,9 @@ using Storage.Simulation.Faults;
 namespace Storage.Simulation.Running;
 
 /// <summary>
-/// Scenarios as JSON: numbers by name, <c>faults</c> with the weight of each kind, and <c>plan</c> with the very faults
-/// where they are not to be drawn. What a file does not mention has its default. <c>//</c> begins a comment.
+/// Scenarios as JSON: numbers by name, <c>redundancy</c> with an erasure code and <c>stripe_unit</c> with its unit in
+/// bytes, <c>faults</c> with the weight of each kind, and <c>plan</c> with the very faults where they are not to be
+/// drawn. What a file does not mention has its default. <c>//</c> begins a comment.
 /// </summary>
 public static class ScenarioFile
 {
@@ -31,12 +32,22 @@ public static class ScenarioFile
         try
         {
             using JsonDocument document = JsonDocument.Parse(text, s_reading);
-            foreach (JsonProperty property in Members(document.RootElement, name))
+
+            // The code comes first, since it changes the defaults of the sizes.
+            foreach (JsonProperty property in Members(document.RootElement, name).OrderBy(p => p.Name != "redundancy"))
             {
                 scenario = property.Name switch
                 {
                     "faults" => scenario with { Faults = ReadMix(property.Value, name) },
                     "plan" => scenario with { Plan = ReadPlan(property.Value, name) },
+                    "redundancy" => ErasureScenarios.WithRedundancy(scenario, property.Value.GetString() ?? ""),
+                    "stripe_unit" => scenario with
+                    {
+                        Layout = (scenario.Layout ?? throw new FormatException($"{name}: stripe_unit needs redundancy")) with
+                        {
+                            UnitBytes = (int)Number(property.Value, $"{name}, {property.Name}"),
+                        },
+                    },
                     "description" => scenario,
                     "name" => scenario with { Name = property.Value.GetString() ?? name },
                     "beyond_redundancy" => scenario with { BeyondRedundancy = property.Value.GetBoolean() },
@@ -70,6 +81,12 @@ public static class ScenarioFile
         foreach ((string key, double value) in scenario.Numbers)
         {
             json[key] = value;
+        }
+
+        if (scenario.Layout is { } layout)
+        {
+            json["redundancy"] = layout.ToString();
+            json["stripe_unit"] = layout.UnitBytes;
         }
 
         json["beyond_redundancy"] = scenario.BeyondRedundancy;

@@ -51,6 +51,11 @@ public sealed class SimulationRun
             _watched is not null && _trace.Follower is { } follower
                 ? new GroupFollower(cluster, _watched, follower)
                 : null;
+        if (_scenario.Layout is { } code)
+        {
+            _coverage.Count($"code.{code}");
+        }
+
         string? failure = null;
         string stage = "forming the cluster";
         try

@@ -277,7 +277,7 @@ public static class SimulationRunner
                     string.Create(
                         CultureInfo.InvariantCulture,
                         $"replay: storage simulate --seed {result.Seed} --scenario {result.Scenario}"
-                    )
+                    ) + (request.Scenario.Layout is { } code ? $" --redundancy {code}" : "")
                 );
                 if (request.ShrinkFor > TimeSpan.Zero && result == _failed.MinBy(r => r.Seed))
                 {
@@ -334,6 +334,7 @@ public static class SimulationRunner
             return new JsonObject
             {
                 ["scenario"] = request.Scenario.Name,
+                ["redundancy"] = request.Scenario.Layout?.ToString(),
                 ["seeds"] = _done,
                 ["failed"] = new JsonArray([
                     .. _failed

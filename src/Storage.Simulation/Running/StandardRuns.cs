@@ -69,6 +69,7 @@ public static class StandardRuns
         ("refill", 1, 30),
         ("breaks", 1, 40),
         ("calm", 1, 10),
+        ("erasure", 1, 1000),
     ];
 
     /// <summary>Paths that have to be reached: every <see cref="RarePath"/> and every kind of fault, those apart that a
@@ -80,6 +81,10 @@ public static class StandardRuns
             .Concat(Enum.GetNames<FaultKind>().Select(kind => "fault." + kind))
             .Concat(Enum.GetNames<AmbushCondition>().Select(condition => "ambush." + condition))
             .Concat([
+                "code.2+1",
+                "code.4+2",
+                "code.8+3",
+                "check.rows",
                 "operator.upgrade_finished",
                 "mon.added",
                 "mon.added_late",

@@ -16,7 +16,7 @@ namespace Storage.Simulation.Workloads;
 /// </summary>
 internal sealed class ObjectWorkload : Workload
 {
-    private const int LongestObject = 24 << 10;
+    private const int LongestCopy = 24 << 10;
     private static readonly string[] s_keys = ["a", "b", "c"];
 
     private readonly string _name;
@@ -26,6 +26,7 @@ internal sealed class ObjectWorkload : Workload
     private readonly History _history;
     private readonly EventTrace _trace;
     private readonly SnapshotRegistry? _snapshots;
+    private readonly StripedCalls? _striped;
     private SnapshotContext? _context;
     private ulong[] _named = [];
 
@@ -49,6 +50,7 @@ internal sealed class ObjectWorkload : Workload
         _scenario = scenario;
         _history = history;
         _trace = trace;
+        _striped = scenario.Layout is { } layout ? new StripedCalls(layout, random) : null;
     }
 
     /// <summary>Told the object and the result of calls that were refused for want of room or of a copy that can be
@@ -57,6 +59,8 @@ internal sealed class ObjectWorkload : Workload
 
     /// <inheritdoc/>
     protected override int Lanes => _scenario.Concurrency;
+
+    private int LongestObject => _striped?.LongestObject ?? LongestCopy;
 
     /// <summary>Reads an object whole and records it as a call.</summary>
     /// <param name="objectName">The object.</param>
@@ -104,7 +108,7 @@ internal sealed class ObjectWorkload : Workload
     public static string NameOf(int index) =>
         string.Create(CultureInfo.InvariantCulture, $"{(index % 3 == 2 ? "" : "object-")}{index}");
 
-    private static ObjectCall ReadAll() =>
+    private ObjectCall ReadAll() =>
         ObjectCall.Of(
             new CallStep(OperationCode.Read, 0, LongestObject * 2),
             new CallStep(OperationCode.Stat),
@@ -124,9 +128,16 @@ internal sealed class ObjectWorkload : Workload
 
             int index = Draws.Next(_scenario.Objects);
             string name = NameOf(index);
+            if (_striped is not null && Draws.Next(12) == 0)
+            {
+                await CallTogetherAsync(name, _striped.DrawSequence());
+                continue;
+            }
+
             ObjectCall call =
                 Draws.Next(100) < 40 ? DrawRead()
                 : index == 0 && Draws.Next(2) == 0 ? DrawTurn()
+                : _striped is not null && Draws.Next(2) == 0 ? _striped.DrawWrite()
                 : DrawWrite();
             call = _snapshots is null ? call : await WithSnapshotsAsync(call);
             if (Draws.Next(25) != 0)
@@ -142,6 +153,18 @@ internal sealed class ObjectWorkload : Workload
             );
             await CallAsync(name, call, patience.Token);
         }
+    }
+
+    // No call waits for the answer to the one before, so each meets rows that are still being written.
+    private async Task CallTogetherAsync(string name, ObjectCall[] calls)
+    {
+        var answers = new List<Task>();
+        foreach (ObjectCall call in calls)
+        {
+            answers.Add(CallAsync(name, _snapshots is null ? call : await WithSnapshotsAsync(call), CancellationToken.None));
+        }
+
+        await Task.WhenAll(answers);
     }
 
     // Reads often look at a snapshot, and some writes go back to one.
@@ -199,12 +222,18 @@ internal sealed class ObjectWorkload : Workload
 
     private ObjectCall DrawRead()
     {
+        if (_striped is not null && Draws.Next(2) == 0)
+        {
+            return _striped.DrawUnitRead();
+        }
+
         if (Draws.Next(3) > 0)
         {
             return ReadAll();
         }
 
-        return ObjectCall.Of(new CallStep(OperationCode.Read, Draws.Next(LongestObject), Draws.Next(1, 8192)));
+        int longest = _striped is not null && Draws.Next(2) == 0 ? LongestObject : 8192;
+        return ObjectCall.Of(new CallStep(OperationCode.Read, Draws.Next(LongestObject), Draws.Next(1, longest)));
     }
 
     private ObjectCall DrawWrite()
