@@ -13,6 +13,14 @@ public sealed partial class MemoryObjectStore
     public long ChangesOf(CollectionId collection) =>
         _disk.Collections.TryGet(collection, out MemoryCollection found) ? found.Changes : 0;
 
+    /// <summary>A block of an object, past all latencies and faults; for simulators.</summary>
+    /// <param name="collection">The collection.</param>
+    /// <param name="id">The object.</param>
+    /// <param name="block">The block's number.</param>
+    /// <returns>The whole block, valid until the next change; empty for a hole.</returns>
+    public ReadOnlyMemory<byte> PeekBlock(CollectionId collection, ObjectId id, long block) =>
+        Find(collection, id) is { } found && found.Blocks.TryGet(block, out MemoryBlock stored) ? stored.Data : default;
+
     /// <summary>A hash over an object's size, data, attributes and omap, past all latencies and faults; for
     /// simulators.</summary>
     /// <param name="collection">The collection.</param>

@@ -20,6 +20,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
     private readonly Dictionary<OperationId, PgVersion> _carriedOut = [];
     private readonly List<ObjectId> _heads = [];
     private readonly List<ObjectId> _otherHeads = [];
+    private readonly ShardWatch? _shards = cluster.Scenario.Layout is { } layout ? new(cluster, layout) : null;
     private TimeSpan _copiesAt;
     private int _pgCount;
 
@@ -59,6 +60,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 )
                 {
                     CompareMembers(id, record, record.Primary, primary);
+                    _shards?.Check(primary);
                     if (primary.HasEnough)
                     {
                         CheckRedundancy(id, record, pool);
@@ -248,7 +250,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 {
                     // What it was committed with: an entry that peering brought along may have had a single copy of its
                     // object, and min_size changes.
-                    record.Latest[entry.Target] = (entry, entry.Version.Epoch == group.Interval ? group.MinSize : 1);
+                    record.Latest[entry.Target] = (entry, entry.Version.Epoch == group.Interval ? group.MinSize : cluster.Scenario.MembersNeeded);
                 }
             }
 
@@ -464,7 +466,8 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
             }
 
             if (
-                first.Store!.Inner.TryHash(first.Locate(collection, head), head, out ulong left)
+                _shards is null
+                && first.Store!.Inner.TryHash(first.Locate(collection, head), head, out ulong left)
                 && osd.Store!.Inner.TryHash(osd.Locate(collection, head), head, out ulong right)
                 && left != right
             )
@@ -486,13 +489,17 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
             }
 
             int copies = 0;
+            uint shards = 0;
             foreach (OsdNode osd in cluster.Osds)
             {
                 PgVersion has = NewestOn(osd, id, head);
-                copies +=
-                    has >= entry.Version || (has == PgVersion.Zero && HasLost(record, osd, head, entry.Version))
-                        ? 1
-                        : 0;
+                if (has >= entry.Version || (has == PgVersion.Zero && HasLost(record, osd, head, entry.Version)))
+                {
+                    // Two disks with the same shard count once.
+                    uint shard = osd.ShardOf(new CollectionId(id), head) is { } stored ? 1u << stored.Shard : 0;
+                    copies += (shards & shard) == 0 ? 1 : 0;
+                    shards |= shard;
+                }
             }
 
             // Destroyed disks took theirs along.

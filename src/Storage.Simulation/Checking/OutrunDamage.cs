@@ -8,7 +8,8 @@ namespace Storage.Simulation.Checking;
 /// <summary>
 /// A bad block on one disk, and then a write to that object that reached all others and was never committed, because
 /// only the disk with the bad block took part in the next interval: what the log goes back to is whole nowhere. Clients
-/// wait until an operator decides.
+/// wait until an operator decides. With an erasure code it is a row that had damaged shards when a write went to fewer
+/// members than all: fewer than k of those that have the write can read the row.
 /// </summary>
 internal static class OutrunDamage
 {
@@ -46,9 +47,26 @@ internal static class OutrunDamage
     )
     {
         OsdNode[] holders = [.. cluster.Osds.Where(osd => osd.VersionOf(collection, id) == version)];
+        if (cluster.Scenario.Layout is { } layout)
+        {
+            return holders.Any(osd => cluster.Damaged.Contains((osd.Id, id.Name)) && osd.Disk.HasDamage(id.Name))
+                && !new ShardRows(layout, collection, id, ByShard(layout, collection, id, holders)).CanDecode();
+        }
+
         return holders.Length > 0
             && Array.TrueForAll(holders, osd =>
                 cluster.Damaged.Contains((osd.Id, id.Name)) && osd.Disk.HasDamage(id.Name)
             );
     }
+
+    private static OsdNode?[] ByShard(StripeLayout layout, CollectionId collection, ObjectId id, OsdNode[] holders) =>
+        [
+            .. Enumerable
+                .Range(0, layout.Shards)
+                .Select(shard =>
+                    holders
+                        .Where(osd => osd.ShardOf(collection, id)?.Shard == shard)
+                        .MinBy(osd => osd.Disk.HasDamage(id.Name))
+                ),
+        ];
 }

@@ -134,7 +134,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
                 if (
                     ended.IsKnown
                     && ended.Acting.Length > 0
-                    && ended.Acting.Length >= ended.MinSize
+                    && ended.Acting.Length >= (pool.Layout?.DataShards ?? ended.MinSize)
                     && SiteLayout.AreEnough(before, ended.Acting)
                     && before.FindOsd(ended.Acting[0]) is { } primary
                     && primary.UpThru >= ended.First

@@ -27,7 +27,7 @@ internal sealed class QuietWatch(SimulatedCluster cluster, History history)
     public void Check()
     {
         // Where more is gone than the redundancy survives, PGs are down until an operator gives up what is lost.
-        if (!cluster.IsQuiet || cluster.Scenario.BeyondRedundancy)
+        if (!cluster.IsQuiet || cluster.Scenario.BeyondRedundancy || OutrunDamage.Exists(cluster))
         {
             _waiting.Clear();
             _calls.Clear();

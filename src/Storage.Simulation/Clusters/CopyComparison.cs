@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.ObjectStore;
+using Storage.Osd;
 using Storage.Simulation.Processes;
 using Storage.Simulation.Running;
 
@@ -56,7 +57,8 @@ internal static class CopyComparison
             osd.Store.ListObjects(new CollectionId(group), null, int.MaxValue, objects);
         }
 
-        objects.RemoveAll(id => id.Name.Length == 0); // the PG's own record
+        // The PG's own record differs. Undo objects go after a while, which LeakCheck and RestCheck see to.
+        objects.RemoveAll(id => id.Name.Length == 0 || (osd.Cluster.Scenario.Layout is not null && !StoredGroups.IsContent(id)));
         return objects;
     }
 
@@ -67,7 +69,8 @@ internal static class CopyComparison
         NodeStore right = other.Store!;
         left.TryStat(collection, id, out long leftSize);
         right.TryStat(collection, id, out long rightSize);
-        if (leftSize != rightSize)
+        bool areShards = cluster.Scenario.Layout is not null;
+        if (leftSize != rightSize && !areShards)
         {
             throw Differs($"{leftSize} and {rightSize} bytes");
         }
@@ -85,6 +88,11 @@ internal static class CopyComparison
         if (!Omap(left).SequenceEqual(Omap(right)))
         {
             throw Differs($"omap [{string.Join(' ', Omap(left))}] and [{string.Join(' ', Omap(right))}]");
+        }
+
+        if (areShards)
+        {
+            return; // DecodeCheck looks at their data
         }
 
         byte[] leftData = Read(cluster, first, collection, id, (int)leftSize);
@@ -105,7 +113,7 @@ internal static class CopyComparison
         }
 
         static string Text(KeyValuePair<string, ReadOnlyMemory<byte>> attribute) =>
-            $"{attribute.Key}={Convert.ToHexString(attribute.Value.Span)}";
+            $"{attribute.Key}={Convert.ToHexString(StoredGroups.SharedValueOf(attribute.Key, attribute.Value.Span))}";
     }
 
     private static byte[] Read(SimulatedCluster cluster, OsdNode osd, CollectionId collection, ObjectId id, int length)

@@ -106,6 +106,25 @@ internal sealed class OsdNode : SimulatedNode
     public PgVersion VersionOf(CollectionId collection, ObjectId id) =>
         Store is null ? PgVersion.Zero : StoredGroups.VersionOf(Store, Locate(collection, id), id);
 
+    /// <summary>Which shard of an object its disk has; null for a whole copy, and if there are no bytes.</summary>
+    public StoredShard? ShardOf(CollectionId collection, ObjectId id) =>
+        Store is null ? null : StoredGroups.ShardOf(Store, Locate(collection, id), id);
+
+    /// <summary>All objects on its disk that a predicate accepts.</summary>
+    public List<(CollectionId Collection, ObjectId Object)> ListObjects(Predicate<ObjectId> which)
+    {
+        var copies = new List<(CollectionId, ObjectId)>();
+        var objects = new List<ObjectId>();
+        foreach (CollectionId collection in Store?.ListCollections() ?? [])
+        {
+            objects.Clear();
+            Store!.ListObjects(collection, null, int.MaxValue, objects);
+            copies.AddRange(objects.Where(id => which(id)).Select(id => (collection, id)));
+        }
+
+        return copies;
+    }
+
     protected override IMessageWatch CreateWatch() => new OsdMessageWatch(Cluster, this);
 
     /// <summary>Puts an empty disk in the place of the old one; the process must not run.</summary>

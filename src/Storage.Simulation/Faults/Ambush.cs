@@ -59,7 +59,26 @@ internal sealed class Ambush
         MessageType.OperationBackoff,
     ];
 
-    private static readonly GroupActivity[] s_activities = Enum.GetValues<GroupActivity>();
+    private static readonly MessageType[] s_shardMessages =
+    [
+        .. s_messages,
+        .. Enumerable.Repeat(OsdMessageType.ShardRead, 4),
+        .. Enumerable.Repeat(OsdMessageType.ShardReadReply, 4),
+        OsdMessageType.Committed,
+        OsdMessageType.Committed,
+        OsdMessageType.ShardDamaged,
+    ];
+
+    private static readonly GroupActivity[] s_activities =
+    [
+        .. Enum.GetValues<GroupActivity>().Where(activity => activity != GroupActivity.Gathering),
+    ];
+
+    private static readonly GroupActivity[] s_shardActivities =
+    [
+        .. s_activities,
+        .. Enumerable.Repeat(GroupActivity.Gathering, 6),
+    ];
 
     private readonly SimulatedCluster _cluster;
     private readonly HashSet<(string Node, PgId Group, Epoch Interval)> _known = [];
@@ -124,7 +143,7 @@ internal sealed class Ambush
     /// <summary>The members of the PG for which the condition held; none if it concerned no PG.</summary>
     public IReadOnlyList<OsdNode> Members { get; private set; } = [];
 
-    private MessageType Type => s_messages[Detail % s_messages.Length];
+    private MessageType Type => Choose(s_messages, s_shardMessages);
 
     /// <summary>Whether the condition holds at a daemon that has just done something.</summary>
     /// <param name="node">The daemon.</param>
@@ -143,6 +162,12 @@ internal sealed class Ambush
     /// <summary>Whether the condition is that a message of this kind is sent, or was dealt with.</summary>
     public bool IsMessage(AmbushCondition condition, MessageType type) =>
         Condition == condition && Type == type && _skip-- <= 0;
+
+    private T Choose<T>(T[] withCopies, T[] withShards)
+    {
+        T[] all = _cluster.Scenario.Layout is null ? withCopies : withShards;
+        return all[Detail % all.Length];
+    }
 
     private bool Holds(OsdNode osd, out SimulatedNode? other)
     {
@@ -273,7 +298,7 @@ internal sealed class Ambush
             case AmbushCondition.JustSplit:
                 return group.PgCount > _pgCount;
             case AmbushCondition.UnderWay:
-                bool isUnderWay = group.IsUnderWay(s_activities[Detail % s_activities.Length], out OsdId part);
+                bool isUnderWay = group.IsUnderWay(Choose(s_activities, s_shardActivities), out OsdId part);
                 other = OsdOf(part);
                 return isUnderWay;
             default:

@@ -8,16 +8,31 @@ namespace Storage.Simulation.Faults;
 // What the redundancy promises to survive, and what is left out.
 internal sealed partial class FaultDriver
 {
+    private bool MayDamage(string name, OsdNode osd) => _shards?.MayDamage(name, osd) ?? MayDamageCopy(name, osd);
+
+    // Of copies, one at a time is what the redundancy survives; a damaged copy elsewhere would be the second.
+    private int CountDestroyable(OsdNode osd) =>
+        _shards?.CountDestroyable(osd)
+        ?? (
+            Pool is { Size: > 1 }
+            && MayLoseCopy
+            && _cluster.Destroyed.Count == 0
+            && !_cluster.HasDamage(null, osd)
+            && !HoldsAlone(osd)
+                ? 1
+                : 0
+        );
+
     // One copy may be bad, on one disk at a time, if enough others are whole. A write that an interval's end interrupts
     // costs the copy that it reached: there it has overwritten what the log goes back to. That may happen on as many
     // disks as the PG can be active without; whoever is left must not be the bad one. Nor may the only copy of a
     // version be bad: a log may win whose newest entry nobody else has.
-    private bool MayDamage(string name, OsdNode osd) =>
+    private bool MayDamageCopy(string name, OsdNode osd) =>
         Pool is { MinSize: > 1 } pool
         && MayLoseCopy
         && _cluster.Destroyed.Count == 0
         && !_cluster.HasDamage(name, osd)
-        && Copies(osd, id => id.Name == name)
+        && osd.ListObjects(id => id.Name == name)
             .All(copy => SameElsewhere(copy.Collection, copy.Object, osd) > pool.Size - pool.MinSize);
 
     // Every block stays whole on all disks but one: with all copies at the same version that is enough.
@@ -37,7 +52,7 @@ internal sealed partial class FaultDriver
         var extents = new List<DataExtent>();
         var whole = new List<(CollectionId Collection, ObjectId Object, long Blocks)>();
         foreach (
-            (CollectionId collection, ObjectId id) in Copies(osd, id =>
+            (CollectionId collection, ObjectId id) in osd.ListObjects(id =>
                 id.Name.Length > 0 && id.Snapshot == ObjectId.NoSnapshot && !_cluster.HasDamage(id.Name, null)
             )
         )
@@ -88,7 +103,7 @@ internal sealed partial class FaultDriver
     // decides. A copy that enough others have left behind is not missed, if their logs are not from before an interval
     // that went on without them: then they go back to it.
     private bool HoldsAlone(OsdNode osd) =>
-        Copies(osd, id => id.Name.Length > 0)
+        osd.ListObjects(id => id.Name.Length > 0)
             .Any(copy =>
                 SameElsewhere(copy.Collection, copy.Object, osd) == 0
                 && _cluster.Osds.Count(other =>
@@ -112,18 +127,4 @@ internal sealed partial class FaultDriver
     // What is still on its way to a disk may be lost in the next moment.
     private static bool IsDurable(OsdNode osd, CollectionId collection, ObjectId id) =>
         osd.Store?.IsUndurable(osd.Locate(collection, id), id) != true;
-
-    private static List<(CollectionId Collection, ObjectId Object)> Copies(OsdNode osd, Predicate<ObjectId> which)
-    {
-        var copies = new List<(CollectionId, ObjectId)>();
-        var objects = new List<ObjectId>();
-        foreach (CollectionId collection in osd.Store?.ListCollections() ?? [])
-        {
-            objects.Clear();
-            osd.Store!.ListObjects(collection, null, int.MaxValue, objects);
-            copies.AddRange(objects.Where(id => which(id)).Select(id => (collection, id)));
-        }
-
-        return copies;
-    }
 }

@@ -5,6 +5,7 @@ using Storage.ObjectStore.Memory;
 using Storage.Osd;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
 using Storage.Simulation.Tracing;
 using Storage.Simulation.Workloads;
 
@@ -20,6 +21,7 @@ internal sealed partial class FaultDriver
     private readonly SimulatedCluster _cluster;
     private readonly IReadOnlyList<SimulatedNode> _clients;
     private readonly Action<Exception> _failed;
+    private readonly ShardBudget? _shards;
     private readonly HashSet<OsdNode> _out = [];
     private readonly HashSet<OsdNode> _light = [];
     private bool _sizesChanged;
@@ -36,6 +38,7 @@ internal sealed partial class FaultDriver
         _cluster = cluster;
         _clients = clients;
         _failed = failed;
+        _shards = cluster.Scenario.Layout is { } layout ? new ShardBudget(cluster, layout) : null;
     }
 
     /// <summary>Schedules a plan, from now on.</summary>
@@ -76,8 +79,7 @@ internal sealed partial class FaultDriver
             && _cluster.Coverage.Counts.Keys.Any(key => key.StartsWith("fault.Pool", StringComparison.Ordinal))
         )
         {
-            SetPool("size", Math.Max(_cluster.Scenario.Size, pool.Size));
-            SetPool("min_size", Math.Min(2, _cluster.Scenario.Size));
+            RestoreSizes(pool);
         }
 
         UnsetFlags();
@@ -131,12 +133,11 @@ internal sealed partial class FaultDriver
         if (
             Pool is { } pool
             && _sizesChanged
-            && (pool.Size < _cluster.Scenario.Size || pool.MinSize != Math.Min(2, _cluster.Scenario.Size))
+            && (pool.Size < _cluster.Scenario.Size || pool.MinSize != UsualMinSize)
         )
         {
             _cluster.Coverage.Count("operator.overtaken");
-            SetPool("size", Math.Max(_cluster.Scenario.Size, pool.Size));
-            SetPool("min_size", Math.Min(2, _cluster.Scenario.Size));
+            RestoreSizes(pool);
         }
     }
 
@@ -292,29 +293,12 @@ internal sealed partial class FaultDriver
                 done = TakeOut(osd!, fault.Duration);
                 break;
             case FaultKind.ReplaceDisk:
-                // One at a time is what the redundancy survives; a damaged copy elsewhere would be the second.
-                done =
-                    Pool is { Size: > 1 }
-                    && MayLoseCopy
-                    && _cluster.Destroyed.Count == 0
-                    && !_cluster.HasDamage(null, osd!)
-                    && !HoldsAlone(osd!);
-                if (done)
-                {
-                    Destroy(osd!, fault.Duration);
-                }
-
+                int most = CountDestroyable(osd!);
+                done = most > 0;
+                DestroyDisks(fault, done ? 1 + (fault.Targets[1] % most) : 0);
                 break;
             case FaultKind.DestroyDisks:
-                int count = Math.Min(_cluster.Osds.Length, 2 + (fault.Targets[1] % 2));
-                for (int i = 0; i < count; i++)
-                {
-                    Destroy(
-                        _cluster.Osds[(fault.Targets[0] + i) % _cluster.Osds.Length],
-                        fault.Duration * (1 + (i * 0.3))
-                    );
-                }
-
+                DestroyDisks(fault, (_cluster.Scenario.Layout?.ParityShards ?? 1) + 1 + (fault.Targets[1] % 2));
                 break;
             case FaultKind.FlipBit or FaultKind.ReadError:
                 done = osd!.Damage(
@@ -324,7 +308,7 @@ internal sealed partial class FaultDriver
                 );
                 break;
             case FaultKind.DamageCopies:
-                done = DamageCopies(fault.Targets[1], osd!);
+                done = _shards?.DamageRows(fault.Targets[1], osd!) ?? DamageCopies(fault.Targets[1], osd!);
                 break;
             case FaultKind.MisdirectedWrite:
                 osd!.MisdirectWrite(fault.Targets[1], name => MayDamage(name, osd));
@@ -395,16 +379,17 @@ internal sealed partial class FaultDriver
                 break;
             case FaultKind.PoolSize:
                 done =
-                    Pool is { } sized
+                    Pool is { Layout: null } sized
                     && (sized.Size != 2 || _cluster.Osds.Length > 2)
                     && SetPool("size", sized.Size == 2 ? 3 : 2);
                 break;
             case FaultKind.PoolMinSize:
-                // One copy is enough only while none is damaged.
+                // One copy, or k shards, are enough only while none is damaged.
+                int fewest = _cluster.Scenario.MembersNeeded;
                 done =
                     Pool is { Size: > 1 } served
-                    && (served.MinSize == 1 || _cluster.Damaged.Count == 0)
-                    && SetPool("min_size", served.MinSize == 1 ? 2 : 1);
+                    && (served.MinSize == fewest || _cluster.Damaged.Count == 0)
+                    && SetPool("min_size", served.MinSize == fewest ? fewest + 1 : fewest);
                 break;
             case FaultKind.LoseSite:
                 HurtSite(fault, wasWell && _cluster.Scenario.Sites == 2);
@@ -474,10 +459,28 @@ internal sealed partial class FaultDriver
 
     private Storage.Cluster.PoolInfo? Pool => _cluster.NewestMap?.FindPool(_cluster.Pool);
 
+    private int UsualMinSize =>
+        _cluster.Scenario.Layout is { } code ? ErasureScenarios.UsualMinSize(code) : Math.Min(2, _cluster.Scenario.Size);
+
+    private void RestoreSizes(Storage.Cluster.PoolInfo pool)
+    {
+        if (pool.Layout is null)
+        {
+            SetPool("size", Math.Max(_cluster.Scenario.Size, pool.Size));
+        }
+
+        SetPool("min_size", UsualMinSize);
+    }
+
     private bool SetPool(string key, int value, bool spread = false)
     {
         Note($"the pool's {key} becomes {value}");
         _sizesChanged |= key is "size" or "min_size";
+        if (key == "min_size" && _shards is not null)
+        {
+            _shards.LowestMinSize = Math.Min(_shards.LowestMinSize, value);
+        }
+
         string name = Pool!.Name;
         Workload.Watch(Set(key), _failed);
         if (spread)
@@ -505,6 +508,14 @@ internal sealed partial class FaultDriver
     {
         SimulatedNode[] all = [.. _cluster.Daemons.Concat(_clients)];
         return all[pick % all.Length];
+    }
+
+    private void DestroyDisks(Fault fault, int count)
+    {
+        for (int i = 0; i < Math.Min(count, _cluster.Osds.Length); i++)
+        {
+            Destroy(_cluster.Osds[(fault.Targets[0] + i) % _cluster.Osds.Length], fault.Duration * (1 + (i * 0.3)));
+        }
     }
 
     private void Destroy(OsdNode osd, TimeSpan away)

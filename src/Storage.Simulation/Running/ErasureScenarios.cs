@@ -88,7 +88,9 @@ public static class ErasureScenarios
             PgCount = Math.Min(mix.PgCount, model.PgCount),
             Objects = Math.Min(mix.Objects, 2 * model.Objects),
             Operators = model.Operators,
-            HealedDuration = model.HealedDuration,
+            
+            // The map shows the earlier life of a reporting gateway until the new one has reported.
+            HealedDuration = mix.ReportingGateways > 0 ? mix.HealedDuration : model.HealedDuration,
         };
         if (mix.Plan is not null)
         {

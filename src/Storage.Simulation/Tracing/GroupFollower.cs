@@ -71,6 +71,7 @@ internal sealed class GroupFollower(SimulatedCluster cluster, string what, Actio
         return $"{group.StateWords} interval {group.Interval} "
             + $"acting [{string.Join<OsdId>(',', group.Acting.ToArray())}] "
             + $"log {info.LogTail}..{info.LastUpdate} started {info.LastEpochStarted}"
+            + (info.Shard is { } shard ? $" shard {shard}" : "")
             + (info.IsComplete ? "" : $" filled to {info.BackfillCursor?.ToString() ?? "nothing"}")
             + (missing.Length > 0 ? $" misses {missing}" : "")
             + $" has {objects}";

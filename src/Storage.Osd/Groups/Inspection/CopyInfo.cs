@@ -8,17 +8,20 @@ namespace Storage.Osd;
 /// <param name="LastEpochStarted">First epoch of the newest interval that the copy has started.</param>
 /// <param name="IsComplete">False while the copy is being filled.</param>
 /// <param name="BackfillCursor">While it is being filled: the last object that it has; null for none.</param>
+/// <param name="Shard">Which shard of an erasure-coded PG the copy is; null for a whole copy, and before it has
+/// one.</param>
 public readonly record struct CopyInfo(
     PgVersion LastUpdate,
     PgVersion LogTail,
     Epoch LastEpochStarted,
     bool IsComplete,
-    ObjectId? BackfillCursor
+    ObjectId? BackfillCursor,
+    int? Shard
 )
 {
     /// <summary>Whether the copy is filled as far as an object.</summary>
     public bool Covers(ObjectId id) => IsComplete || (BackfillCursor is not null && id <= BackfillCursor);
 
     internal static CopyInfo Of(PgInfo info) =>
-        new(info.LastUpdate, info.LogTail, info.LastEpochStarted, info.IsComplete, info.BackfillCursor);
+        new(info.LastUpdate, info.LogTail, info.LastEpochStarted, info.IsComplete, info.BackfillCursor, info.Shard == PgInfo.NoShard ? null : info.Shard);
 }

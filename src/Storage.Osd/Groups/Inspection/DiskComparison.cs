@@ -78,6 +78,8 @@ internal sealed class DiskComparison(
             || info.LastEpochStarted != state.Info.LastEpochStarted
             || info.IsComplete != state.Info.IsComplete
             || info.BackfillCursor != state.Info.BackfillCursor
+            || info.Shard != state.Info.Shard
+            || info.UndoAfter != state.Info.UndoAfter
             || info.Objects != state.Info.Objects
             || info.Bytes != state.Info.Bytes
             ? $"on disk the copy has log {info.LogTail}..{info.LastUpdate}, started {info.LastEpochStarted}, "

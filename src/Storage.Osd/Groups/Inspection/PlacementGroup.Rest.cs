@@ -57,7 +57,7 @@ internal sealed partial class PlacementGroup
             if (
                 StoredIds.IsContent(id)
                 && !(id.Snapshot == ObjectId.NoSnapshot && _snapshots.Peek(id).IsTombstone)
-                && _host.Store.TryStat(_state.Collection, id, out long size)
+                && _state.Content.TryStat(_state.Collection, id, out long size)
             )
             {
                 objects++;
@@ -93,6 +93,9 @@ internal sealed partial class PlacementGroup
             ("slots for recovery", _recovery.Reservation.Stage == ReservationStage.None ? 0 : 1),
             ("slots for backfill", _backfiller.Reservation.Stage == ReservationStage.None ? 0 : 1),
             ("slots given to the primary", _targetSlots.Count),
+            ("undo objects", _store.Erasure?.Undo.Count ?? 0),
+            ("objects whose rows are being gathered", _store.Erasure?.Reader.Held ?? 0),
+            ("cached stripes", _store.Erasure?.Cache.Count ?? 0),
             ("scrubs", _scrubber.IsBusy || _scrubMember.IsBusy ? 1 : 0),
             ("slots for scrub", _scrubMember.IsReserved ? 1 : 0),
             ("objects being repaired", _findings.Repairing),

@@ -61,6 +61,9 @@ public enum GroupActivity
 
     /// <summary>Primary: clones are being trimmed, and members lack objects.</summary>
     TrimmingWhileIncomplete,
+
+    /// <summary>Rows of shards are being gathered; in erasure-coded PGs only.</summary>
+    Gathering,
 }
 
 // For the simulator.
@@ -106,6 +109,8 @@ internal sealed partial class PlacementGroup
                 return _trimming.Trimming > 0;
             case GroupActivity.TrimmingWhileIncomplete:
                 return _trimming.Trimming > 0 && FindIncomplete(out other);
+            case GroupActivity.Gathering:
+                return _store.Erasure?.Reader.Held > 0;
             default:
                 return FindTarget(activity, out other);
         }

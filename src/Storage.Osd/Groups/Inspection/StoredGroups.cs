@@ -5,6 +5,11 @@ using Storage.Wire;
 
 namespace Storage.Osd;
 
+/// <summary>What an object of an erasure-coded PG says of itself.</summary>
+/// <param name="Shard">The shard that it is, from 0.</param>
+/// <param name="ObjectSize">The length that clients know, in bytes.</param>
+public readonly record struct StoredShard(int Shard, long ObjectSize);
+
 /// <summary>Reads what PGs keep in an object store, with or without a running OSD. Bytes that no OSD wrote cause a
 /// <see cref="MalformedDataException"/>.</summary>
 public static class StoredGroups
@@ -47,6 +52,21 @@ public static class StoredGroups
         reader.ReadByte(); // the format
         return reader.ReadPgVersion();
     }
+
+    /// <summary>Whether an id is a client's object or a clone of one, and nothing that the PG keeps for
+    /// itself.</summary>
+    public static bool IsContent(ObjectId id) => StoredIds.IsContent(id);
+
+    /// <summary>Which shard an object of an erasure-coded PG says that it is.</summary>
+    /// <returns>Null for a whole copy, and for an object without bytes.</returns>
+    public static StoredShard? ShardOf(IObjectStore store, CollectionId collection, ObjectId id) =>
+        BlockMap.Of(store, collection, id) is { Shard: not PgInfo.NoShard } map
+            ? new StoredShard(map.Shard, map.Size)
+            : null;
+
+    /// <summary>An attribute's value without the number of the shard: all members of a PG have the same.</summary>
+    public static byte[] SharedValueOf(string attribute, ReadOnlySpan<byte> value) =>
+        attribute == BlockMap.Attribute ? [.. value[..BlockMap.ShardAt], .. value[(BlockMap.ShardAt + 1)..]] : [.. value];
 
     /// <summary>Whether an object is deleted, and stays only for its snapshots.</summary>
     public static bool IsTombstone(IObjectStore store, CollectionId collection, ObjectId id) =>

@@ -1,0 +1,66 @@
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.ObjectStore;
+using Storage.Osd;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
+
+namespace Storage.Simulation.Checking;
+
+/// <summary>
+/// At the end of a run on an erasure code, every object has all of its shards undamaged, and its data shards put
+/// together are what a client reads. The history ties what clients read to the model. Together with the parity equations
+/// this means that any k shards decode to the model.
+/// </summary>
+internal static class DecodeCheck
+{
+    /// <summary>Checks a cluster that is clean, and to which nobody writes.</summary>
+    /// <exception cref="SimulationFailedException">The disks hold something else.</exception>
+    public static async Task RunAsync(SimulatedCluster cluster, StripeLayout layout, IObjectClient reader)
+    {
+        ClusterMap map = cluster.NewestMap!;
+        var watch = new ShardWatch(cluster, layout);
+        var reads = new List<Task>();
+        for (uint seed = 0; seed < map.FindPool(cluster.Pool)!.PgCount; seed++)
+        {
+            var group = new PgId(cluster.Pool, seed);
+            var collection = new CollectionId(group);
+            OsdNode first = cluster.Osds[map.Locate(group).Primary.Value];
+            watch.Check(first.FindGroup(group)!);
+            OsdNode?[] members =
+            [
+                .. map.Locate(group)
+                    .Acting.Select(osd => cluster.Osds[osd.Value])
+                    .OrderBy(osd => osd.FindGroup(group)!.Info.Shard),
+            ];
+            var objects = new List<ObjectId>();
+            first.Store!.ListObjects(collection, null, int.MaxValue, objects);
+            foreach (ObjectId id in objects.Where(StoredGroups.IsContent))
+            {
+                long size = first.ShardOf(collection, id)?.ObjectSize ?? 0;
+                byte[] content = new ShardRows(layout, collection, id, members).Assemble(size)
+                    ?? throw new SimulationFailedException($"pg {group}: a shard of {id} is damaged after repair");
+                if (id.Snapshot == ObjectId.NoSnapshot && size > 0)
+                {
+                    reads.Add(CompareAsync(reader, cluster.Pool, id, content));
+                }
+            }
+        }
+
+        cluster.Coverage.Count("check.decoded", reads.Count);
+        await Task.WhenAll(reads);
+    }
+
+    private static async Task CompareAsync(IObjectClient reader, long pool, ObjectId id, byte[] content)
+    {
+        ObjectOperation read = new ObjectOperation().Add(OperationCode.Read, 0, content.Length + 1);
+        using OperationResult result = await reader.ExecuteAsync(pool, id.Name, read, default, CancellationToken.None);
+        if (!result.IsOk || !result.DataOf(0).Span.SequenceEqual(content))
+        {
+            throw new SimulationFailedException(
+                $"the data shards of {id} hold {content.Length} bytes, and a client reads others: {result.Result}"
+            );
+        }
+    }
+}
