@@ -47,6 +47,10 @@ internal static class SimulateCommand
             DefaultValueFactory = _ => 60,
         };
         var keepGoing = new Option<bool>("--keep-going") { Description = "Go on after a seed failed." };
+        var logSeeds = new Option<bool>("--log-seeds")
+        {
+            Description = "Print a line for each seed to standard error, as soon as the seed has ended.",
+        };
         return new Verb(
             "simulate",
             "Runs whole clusters on virtual time under faults and checks that nothing acknowledged is lost.",
@@ -62,6 +66,7 @@ internal static class SimulateCommand
             scenario,
             redundancy,
             keepGoing,
+            logSeeds,
             follow,
             watch,
             standard,
@@ -97,7 +102,8 @@ internal static class SimulateCommand
                     Jobs = run.Get(jobs),
                     Scenario = chosen,
                     Json = run.Json,
-                    ShowProgress = !run.Json && !Console.IsOutputRedirected,
+                    ShowProgress = !run.Json && !run.Get(logSeeds) && !Console.IsOutputRedirected,
+                    SeedLog = run.Get(logSeeds) ? Console.Error : null,
                     KeepGoing = run.Get(keepGoing),
                     Follow = run.Get(follow) || run.Get(watch) is not null,
                     Watch = run.Get(watch),

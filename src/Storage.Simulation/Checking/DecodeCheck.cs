@@ -10,8 +10,8 @@ namespace Storage.Simulation.Checking;
 
 /// <summary>
 /// At the end of a run on an erasure code, every object has all of its shards undamaged, and its data shards put
-/// together are what a client reads. The history ties what clients read to the model. Together with the parity equations
-/// this means that any k shards decode to the model.
+/// together are what a client reads. The history ties what clients read to the model. Together with the parity
+/// equations this means that any k shards decode to the model.
 /// </summary>
 internal static class DecodeCheck
 {

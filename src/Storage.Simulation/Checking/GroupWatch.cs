@@ -250,7 +250,10 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                 {
                     // What it was committed with: an entry that peering brought along may have had a single copy of its
                     // object, and min_size changes.
-                    record.Latest[entry.Target] = (entry, entry.Version.Epoch == group.Interval ? group.MinSize : cluster.Scenario.MembersNeeded);
+                    record.Latest[entry.Target] = (
+                        entry,
+                        entry.Version.Epoch == group.Interval ? group.MinSize : cluster.Scenario.MembersNeeded
+                    );
                 }
             }
 

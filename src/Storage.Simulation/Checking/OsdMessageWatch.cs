@@ -196,7 +196,11 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             );
         }
 
-        if (group.Acting[0] != node.Id && !arrival.IsWrite && (node.Map!.Stretch is not null || cluster.Scenario.Layout is not null))
+        if (
+            group.Acting[0] != node.Id
+            && !arrival.IsWrite
+            && (node.Map!.Stretch is not null || cluster.Scenario.Layout is not null)
+        )
         {
             CheckNearRead(group, reply.Version);
             return; // a near read: the rest is about primaries

@@ -58,7 +58,9 @@ internal static class CopyComparison
         }
 
         // The PG's own record differs. Undo objects go after a while, which LeakCheck and RestCheck see to.
-        objects.RemoveAll(id => id.Name.Length == 0 || (osd.Cluster.Scenario.Layout is not null && !StoredGroups.IsContent(id)));
+        objects.RemoveAll(id =>
+            id.Name.Length == 0 || (osd.Cluster.Scenario.Layout is not null && !StoredGroups.IsContent(id))
+        );
         return objects;
     }
 

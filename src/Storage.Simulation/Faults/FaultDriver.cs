@@ -130,11 +130,7 @@ internal sealed partial class FaultDriver
             }
         }
 
-        if (
-            Pool is { } pool
-            && _sizesChanged
-            && (pool.Size < _cluster.Scenario.Size || pool.MinSize != UsualMinSize)
-        )
+        if (Pool is { } pool && _sizesChanged && (pool.Size < _cluster.Scenario.Size || pool.MinSize != UsualMinSize))
         {
             _cluster.Coverage.Count("operator.overtaken");
             RestoreSizes(pool);
@@ -460,7 +456,9 @@ internal sealed partial class FaultDriver
     private Storage.Cluster.PoolInfo? Pool => _cluster.NewestMap?.FindPool(_cluster.Pool);
 
     private int UsualMinSize =>
-        _cluster.Scenario.Layout is { } code ? ErasureScenarios.UsualMinSize(code) : Math.Min(2, _cluster.Scenario.Size);
+        _cluster.Scenario.Layout is { } code
+            ? ErasureScenarios.UsualMinSize(code)
+            : Math.Min(2, _cluster.Scenario.Size);
 
     private void RestoreSizes(Storage.Cluster.PoolInfo pool)
     {

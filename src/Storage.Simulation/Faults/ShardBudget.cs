@@ -29,7 +29,10 @@ internal sealed class ShardBudget(SimulatedCluster cluster, StripeLayout layout)
     public int CountDestroyable(OsdNode osd) =>
         cluster.HasDamage(null, osd) ? 0
         : cluster.Destroyed.Count == 0 && cluster.IsClean() ? (cluster.HasDamage(null, null) ? 1 : layout.ParityShards)
-        : HasSpare && osd.ListObjects(StoredGroups.IsContent).TrueForAll(copy => IsDecodableWithout(osd, copy.Collection, copy.Object)) ? 1
+        : HasSpare
+        && osd.ListObjects(StoredGroups.IsContent)
+            .TrueForAll(copy => IsDecodableWithout(osd, copy.Collection, copy.Object))
+            ? 1
         : 0;
 
     /// <summary>Whether a block of the objects with a name may be damaged on a disk.</summary>

@@ -26,7 +26,7 @@ public static class ErasureScenarios
         {
             throw new FormatException(
                 $"'{redundancy}' is no erasure code: write K+M, as in 4+2, with {StripeLayout.FewestDataShards} to "
-                    + $"{StripeLayout.MostDataShards} data shards and 1 to {StripeLayout.MostParityShards} parity shards"
+                    + $"{StripeLayout.MostDataShards} data shards and 1 to {StripeLayout.MostParityShards} for parity"
             );
         }
 
@@ -50,9 +50,10 @@ public static class ErasureScenarios
             Size = code.Shards,
 
             // A scenario that writes to a single copy writes to as few shards as can be decoded.
-            MinSize = scenario.MinSize == scenario.MembersNeeded && scenario.MinSize < scenario.Size - 1
-                ? code.DataShards
-                : UsualMinSize(code),
+            MinSize =
+                scenario.MinSize == scenario.MembersNeeded && scenario.MinSize < scenario.Size - 1
+                    ? code.DataShards
+                    : UsualMinSize(code),
             UpgradeShare = 0, // the release before has no such pools
         };
     }
@@ -73,6 +74,7 @@ public static class ErasureScenarios
         return WithCode(mix, scenario.Layout ?? drawn) with
         {
             Name = scenario.Name,
+            DrawnMix = mix.Name,
             OtherMixShare = 0,
             DrawsCode = false,
         };
@@ -88,9 +90,9 @@ public static class ErasureScenarios
             PgCount = Math.Min(mix.PgCount, model.PgCount),
             Objects = Math.Min(mix.Objects, 2 * model.Objects),
             Operators = model.Operators,
-            
-            // The map shows the earlier life of a reporting gateway until the new one has reported.
-            HealedDuration = mix.ReportingGateways > 0 ? mix.HealedDuration : model.HealedDuration,
+
+            // A reporting gateway may need seconds to find a monitor again, and nothing else waits for that.
+            HealedDuration = mix.ReportingGateways > 0 ? mix.HealedDuration * 3 : model.HealedDuration,
         };
         if (mix.Plan is not null)
         {

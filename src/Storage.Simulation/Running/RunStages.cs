@@ -140,7 +140,10 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         clock.Await(() => upgrade.IsCompleted, deadline, "the upgrade is not finished");
         clock.Await(() => !cluster.HasCommandsUnderWay, deadline, "an operator's command without an answer");
         driver.Settle();
-        if (cluster.Scenario.BeyondRedundancy && cluster.Destroyed.Count > cluster.Scenario.MinSize - cluster.Scenario.MembersNeeded)
+        if (
+            cluster.Scenario.BeyondRedundancy
+            && cluster.Destroyed.Count > cluster.Scenario.MinSize - cluster.Scenario.MembersNeeded
+        )
         {
             _lost.GiveUpWhatIsLost([.. clients, .. lockers], deadline);
             if (cluster.IsDataGivenUp)
@@ -150,7 +153,10 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
                 // Nobody may be left who even knows a group's past, or no copy that was whole; it stays unavailable.
                 _isGone =
                     !cluster.IsClean()
-                    && (cluster.Destroyed.Count > cluster.Scenario.Size - cluster.Scenario.MembersNeeded || cluster.HasIncompleteGroup());
+                    && (
+                        cluster.Destroyed.Count > cluster.Scenario.Size - cluster.Scenario.MembersNeeded
+                        || cluster.HasIncompleteGroup()
+                    );
                 if (_isGone)
                 {
                     cluster.Coverage.Count("beyond.group_gone");

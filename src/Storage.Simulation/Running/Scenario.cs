@@ -189,6 +189,9 @@ public sealed record Scenario
     /// <summary>The mixes that have names.</summary>
     public static IReadOnlyList<Scenario> Named => NamedScenarios.All;
 
+    /// <summary>The mix that a seed has drawn by <see cref="DrawsCode"/>, for the coverage; else null.</summary>
+    internal string? DrawnMix { get; init; }
+
     /// <summary>Members that an object can be read from: one copy, or k shards.</summary>
     internal int MembersNeeded => Layout?.DataShards ?? 1;
 
@@ -312,7 +315,10 @@ public sealed record Scenario
             CommitLatency = DisksVary ? CommitLatency * One(0.3, 1, 1, 10, 40) : CommitLatency,
             ReadLatency = DisksVary ? ReadLatency * One(1, 1, 20) : ReadLatency,
             Layout = Layout is { UnitBytes: < StripeLayout.LargestUnitBytes }
-                ? Layout with { UnitBytes = Layout.UnitBytes * One(1, 1, 2) }
+                ? Layout with
+                {
+                    UnitBytes = Layout.UnitBytes * One(1, 1, 2),
+                }
                 : Layout,
         };
     }

@@ -43,7 +43,9 @@ public static class ScenarioFile
                     "redundancy" => ErasureScenarios.WithRedundancy(scenario, property.Value.GetString() ?? ""),
                     "stripe_unit" => scenario with
                     {
-                        Layout = (scenario.Layout ?? throw new FormatException($"{name}: stripe_unit needs redundancy")) with
+                        Layout = (
+                            scenario.Layout ?? throw new FormatException($"{name}: stripe_unit needs redundancy")
+                        ) with
                         {
                             UnitBytes = (int)Number(property.Value, $"{name}, {property.Name}"),
                         },

@@ -54,6 +54,7 @@ public sealed class SimulationRun
         if (_scenario.Layout is { } code)
         {
             _coverage.Count($"code.{code}");
+            _coverage.Count($"mix.{_scenario.DrawnMix ?? _scenario.Name}");
         }
 
         string? failure = null;

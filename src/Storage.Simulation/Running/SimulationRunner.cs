@@ -33,6 +33,9 @@ public sealed record SimulationRequest
     /// <summary>Redraws a line of progress; for terminals.</summary>
     public bool ShowProgress { get; init; }
 
+    /// <summary>Gets a line for each seed as soon as it has ended; null for nobody.</summary>
+    public TextWriter? SeedLog { get; init; }
+
     /// <summary>Goes on after a seed that failed.</summary>
     public bool KeepGoing { get; init; }
 
@@ -229,6 +232,7 @@ public static class SimulationRunner
                 _failed.Add(result);
             }
 
+            request.SeedLog?.WriteLine(Summarize(result));
             if (request.ShowProgress && !request.Json)
             {
                 ulong total = request.LastSeed - request.FirstSeed + 1;
@@ -241,6 +245,17 @@ public static class SimulationRunner
                     )
                 );
             }
+        }
+
+        private static string Summarize(SimulationResult result)
+        {
+            IEnumerable<string> drawn = result.Coverage.Keys.Where(path => path.Split('.')[0] is "code" or "mix");
+            return string.Create(
+                CultureInfo.InvariantCulture,
+                $"seed {result.Seed} [{string.Join(' ', drawn)}] {result.VirtualTime.TotalSeconds:F1} virtual s, "
+                    + $"{result.Events} events, {Environment.CpuUsage.TotalTime.TotalSeconds:F2} processor s so far: "
+                    + $"{result.Failure?.Split('\n')[0] ?? "passed"}"
+            );
         }
 
         private void Print()

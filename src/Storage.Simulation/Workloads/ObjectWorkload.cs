@@ -161,7 +161,9 @@ internal sealed class ObjectWorkload : Workload
         var answers = new List<Task>();
         foreach (ObjectCall call in calls)
         {
-            answers.Add(CallAsync(name, _snapshots is null ? call : await WithSnapshotsAsync(call), CancellationToken.None));
+            answers.Add(
+                CallAsync(name, _snapshots is null ? call : await WithSnapshotsAsync(call), CancellationToken.None)
+            );
         }
 
         await Task.WhenAll(answers);

@@ -23,5 +23,12 @@ public readonly record struct CopyInfo(
     public bool Covers(ObjectId id) => IsComplete || (BackfillCursor is not null && id <= BackfillCursor);
 
     internal static CopyInfo Of(PgInfo info) =>
-        new(info.LastUpdate, info.LogTail, info.LastEpochStarted, info.IsComplete, info.BackfillCursor, info.Shard == PgInfo.NoShard ? null : info.Shard);
+        new(
+            info.LastUpdate,
+            info.LogTail,
+            info.LastEpochStarted,
+            info.IsComplete,
+            info.BackfillCursor,
+            info.Shard == PgInfo.NoShard ? null : info.Shard
+        );
 }

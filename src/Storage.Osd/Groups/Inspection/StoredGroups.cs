@@ -66,7 +66,9 @@ public static class StoredGroups
 
     /// <summary>An attribute's value without the number of the shard: all members of a PG have the same.</summary>
     public static byte[] SharedValueOf(string attribute, ReadOnlySpan<byte> value) =>
-        attribute == BlockMap.Attribute ? [.. value[..BlockMap.ShardAt], .. value[(BlockMap.ShardAt + 1)..]] : [.. value];
+        attribute == BlockMap.Attribute
+            ? [.. value[..BlockMap.ShardAt], .. value[(BlockMap.ShardAt + 1)..]]
+            : [.. value];
 
     /// <summary>Whether an object is deleted, and stays only for its snapshots.</summary>
     public static bool IsTombstone(IObjectStore store, CollectionId collection, ObjectId id) =>
