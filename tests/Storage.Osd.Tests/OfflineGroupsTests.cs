@@ -12,7 +12,7 @@ namespace Storage.Osd.Tests;
 /// <summary>An operator moves and removes shards in the stores of stopped OSDs.</summary>
 public sealed class OfflineGroupsTests
 {
-    private readonly OsdCluster _cluster = new(6, layout: new StripeLayout(2, 1, 4096), configure: options =>
+    private readonly OsdCluster _cluster = new(7, layout: new StripeLayout(3, 1, 4096), configure: options =>
         options with
         {
             LogEntries = 10,
@@ -29,7 +29,7 @@ public sealed class OfflineGroupsTests
         Assert.Equal(ResultCode.Ok, _cluster.Write("a", _content));
         _cluster.RunFor(1);
         _members = [.. _cluster.Monitor.Map.Locate(_cluster.Group).Acting.Select(osd => osd.Value)];
-        _others = [.. Enumerable.Range(0, 6).Except(_members)];
+        _others = [.. Enumerable.Range(0, 7).Except(_members)];
     }
 
     private CollectionId Collection => new(_cluster.Group);
@@ -37,13 +37,13 @@ public sealed class OfflineGroupsTests
     [Theory]
     [InlineData(0, false, true)]
     [InlineData(1, true, true)]
-    [InlineData(2, false, true)]
+    [InlineData(3, false, true)]
     [InlineData(0, false, false)]
     [InlineData(1, true, false)]
     public void AShardFromADeadOsdBringsThePgBack(int member, bool isInUpSet, bool isOld)
     {
         Age(isOld);
-        (int saved, int gone) = (_members[member], _members[(member + 1) % 3]);
+        (int saved, int gone) = (_members[member], _members[(member + 1) % 4]);
         GiveUp(saved, gone);
         Assert.EndsWith(isOld ? "incomplete" : "unfound", _cluster.StateOf(_cluster.Group), StringComparison.Ordinal);
         using MemoryStream file = Export(saved);
@@ -75,15 +75,22 @@ public sealed class OfflineGroupsTests
     [Theory]
     [InlineData(0)]
     [InlineData(2)]
-    public void APgWithTooFewShardsBeginsEmptyOnceTheRestIsRemoved(int survivor)
+    public void APgWithTooFewShardsBeginsEmptyOnceTheRestIsRemoved(int firstSurvivor)
     {
         Age(true);
-        GiveUp([.. _members.Where(osd => osd != _members[survivor])]);
-        Assert.Equal("incomplete", _cluster.StateOf(_cluster.Group));
+        int[] survivors = _members[firstSurvivor..(firstSurvivor + 2)];
+        GiveUp([.. _members.Except(survivors)]);
 
-        _cluster.Crash(_members[survivor]);
-        Offline(_members[survivor], store => OfflineGroups.RemoveAsync(store, Collection));
-        _cluster.Start(_members[survivor]);
+        // One after the other, so that the OSDs' other PGs go on.
+        foreach (int osd in survivors)
+        {
+            Assert.Equal("incomplete", _cluster.StateOf(_cluster.Group));
+            _cluster.Crash(osd);
+            _cluster.RunFor(10);
+            Offline(osd, store => OfflineGroups.RemoveAsync(store, Collection));
+            _cluster.Start(osd);
+            _cluster.RunFor(10);
+        }
 
         _cluster.WaitClean();
         Assert.Null(_cluster.Read("a"));
