@@ -95,7 +95,20 @@ public sealed class OfflineGroupsTests
         _cluster.WaitClean();
         Assert.Null(_cluster.Read("a"));
         Assert.Equal(ResultCode.Ok, _cluster.Write("a", _content[..9000]));
+
+        // The OSDs that were given up bring nothing back.
+        foreach (int osd in _members.Except(survivors))
+        {
+            _cluster.Start(osd);
+            _cluster.Monitor.Edit(new OsdId(osd), one => one with { Weight = _cluster.Monitor.Map.FindOsd(new(_others[0]))!.Weight });
+        }
+
+        _cluster.RunFor(20);
+        _cluster.WaitClean();
         Assert.Equal(_content[..9000], _cluster.Read("a"));
+        Assert.Null(_cluster.Read("other"));
+        ScrubTests.Scrub(_cluster, deep: true);
+        Assert.Equal(0, ScrubTests.Status(_cluster).Errors);
     }
 
     [Fact]

@@ -33,6 +33,8 @@ internal static class Proofs
     private static bool IsOnlyMoving(PgView view) =>
         view.Is("active") && !view.Is("degraded") && !view.Is("undersized") && view.Report!.MissingCopies == 0;
 
+    private static string Parts(PgView view) => view.Shards.Count > 0 ? "shards" : "copies";
+
     private static string WhatIsUnknown(PgView view) =>
         view.Report is not { } report || view.Is("stale") || !report.Acting.SequenceEqual(view.Mapping.Acting)
             ? "not reported"
@@ -41,9 +43,9 @@ internal static class Proofs
                 ProofState.Verified => "",
                 ProofState.Comparing => Proof.Comparing,
                 // A primary says so of every PG that is not clean, also of one that has all its copies and moves them.
-                ProofState.CopiesMissing when IsOnlyMoving(view) => "copies are being moved",
-                ProofState.CopiesMissing => "copies are missing",
-                ProofState.Unequal => "copies differ",
+                ProofState.CopiesMissing when IsOnlyMoving(view) => $"{Parts(view)} are being moved",
+                ProofState.CopiesMissing => $"{Parts(view)} are missing",
+                ProofState.Unequal => view.Shards.Count > 0 ? "shards are damaged or do not fit" : "copies differ",
                 _ => Proof.NeverCompared,
             };
 }

@@ -32,7 +32,7 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
     /// not be decodable.</summary>
     public OsdId ChooseAuthority()
     {
-        Epoch newest = state.History.LastEpochStarted;
+        Epoch newest = AreAllShardsGivenUp() ? Epoch.None : state.History.LastEpochStarted;
         foreach ((_, PgInfo info) in Infos())
         {
             if (info.IsComplete && info.LastEpochStarted > newest)
@@ -65,6 +65,13 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
 
         return best;
     }
+
+    // More than m OSDs were declared lost, and an operator has removed the remaining shards one after the other. The
+    // empty copies have learned from those shards that the PG was once active, and would wait for them for ever.
+    private bool AreAllShardsGivenUp() =>
+        state.Layout is not null
+        && Infos().All(copy => copy.Info.IsComplete && copy.Info.LastUpdate == PgVersion.Zero && copy.Info.LastEpochStarted == Epoch.None)
+        && state.UnaskedHolders().Count == 0;
 
     /// <summary>Who serves: members of the up set that log recovery can complete; others with a whole copy stand in for
     /// the rest. Whoever lacks much is filled beside them where enough others lack nothing: as a member it would have
