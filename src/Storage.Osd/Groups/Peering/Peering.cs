@@ -486,7 +486,8 @@ internal sealed class Peering
                         _state.UnaskedHolders() is { Count: > 0 } others
                             ? $"start {string.Join(", ", others)}, or declare them lost (osd lost), which gives up "
                                 + "what cannot be decoded without them"
-                            : "no other OSD is known to have one"
+                            : "no other OSD is known to have one. Import a shard from a stopped OSD (store import-pg), "
+                                + "or give the PG's data up by removing the shards that are left (store remove-pg)"
                     );
             case GroupPhase.Incomplete:
                 return "a complete copy as new as the newest interval that was active";
