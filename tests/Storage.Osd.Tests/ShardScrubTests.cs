@@ -165,6 +165,21 @@ public sealed class ShardScrubTests
     }
 
     [Fact]
+    public void AnObjectWithDamageInDifferentRowsOfTooManyShardsCanStillBeRead()
+    {
+        Fill(2, 1);
+        Assert.True(_cluster.Store(Holder(0)).FlipBit(Collection, s_id, 3));
+        Assert.True(_cluster.Store(Holder(1)).FlipBit(Collection, s_id, 3 * Block));
+        ScrubTests.Scrub(_cluster, deep: true, repair: true);
+        Assert.False((bool)Finding["certain"]!);
+
+        Assert.Equal(_content, _cluster.Read(Name));
+        _cluster.RunFor(5);
+        ScrubTests.Scrub(_cluster, deep: true);
+        AssertRepaired();
+    }
+
+    [Fact]
     public void AShardThatAReadFindsDamagedDuringAScrubIsBlamedOnNobodyElse()
     {
         Fill(2, 1);

@@ -84,12 +84,14 @@ internal sealed record ScrubFinding(
     public OsdId[]? Trustable { get; init; }
 
     private string Advice =>
-        Trustable is [] ? "Too few shards are sound to repair this object. Write it anew or delete it, then deep-scrub."
+        Trustable is []
+            ? "Too few shards are sound to repair this object. It can still be read if the damaged blocks lie in "
+                + "different rows. Write it anew or delete it, then run a deep scrub."
         : Bad.Any(static copy => (copy.Errors & ScrubErrors.Parity) != 0)
-            ? "The shards do not fit together, and the code cannot tell which one is wrong. 'pg repair --trust' with "
-                + "an OSD of 'trustable' keeps all data shards as they are, and computes the parity anew."
-        : "The members differ. 'pg repair --trust' with an OSD of 'trustable' rebuilds the shards that differ from "
-            + "it, or removes the object if that OSD lacks it.";
+            ? "The shards do not fit together, and the code cannot tell which one is wrong. A repair with --trust and "
+                + "a trustable OSD keeps all data shards as they are, and computes the parity anew."
+        : "The members differ. A repair with --trust and a trustable OSD rebuilds the shards that differ from it, or "
+            + "removes the object if that OSD lacks it.";
 
     /// <summary>Whether a shallow scrub of this object sees everything that is wrong with it.</summary>
     public static bool NeedsDeep(IReadOnlyList<BadCopy> bad)
