@@ -47,7 +47,9 @@ public sealed class OfflineGroupsTests
         GiveUp(saved, gone);
         Assert.EndsWith(isOld ? "incomplete" : "unfound", _cluster.StateOf(_cluster.Group), StringComparison.Ordinal);
         using MemoryStream file = Export(saved);
-        int target = _others.First(osd => _cluster.Monitor.Map.Locate(_cluster.Group).Up.Contains(new(osd)) == isInUpSet);
+        int target = _others.First(osd =>
+            _cluster.Monitor.Map.Locate(_cluster.Group).Up.Contains(new(osd)) == isInUpSet
+        );
 
         _cluster.Crash(target);
         Offline(target, async store =>
@@ -100,7 +102,12 @@ public sealed class OfflineGroupsTests
         foreach (int osd in _members.Except(survivors))
         {
             _cluster.Start(osd);
-            _cluster.Monitor.Edit(new OsdId(osd), one => one with { Weight = _cluster.Monitor.Map.FindOsd(new(_others[0]))!.Weight });
+            _cluster.Monitor.Edit(new OsdId(osd), one =>
+                one with
+                {
+                    Weight = _cluster.Monitor.Map.FindOsd(new(_others[0]))!.Weight,
+                }
+            );
         }
 
         _cluster.RunFor(20);
@@ -124,7 +131,9 @@ public sealed class OfflineGroupsTests
         Assert.Contains("has not seen yet", RefusalOf(_others[0]), StringComparison.Ordinal);
 
         string RefusalOf(int osd) =>
-            Assert.Throws<OperatorException>(() => Offline(osd, store => OfflineGroups.ImportAsync(store, file))).Message;
+            Assert
+                .Throws<OperatorException>(() => Offline(osd, store => OfflineGroups.ImportAsync(store, file)))
+                .Message;
     }
 
     [Fact]
@@ -132,7 +141,10 @@ public sealed class OfflineGroupsTests
     {
         for (int i = 0; i < 3; i++)
         {
-            Assert.Equal(ResultCode.Ok, _cluster.Write($"large{i}", [.. Enumerable.Repeat(_content, 70).SelectMany(x => x)]));
+            Assert.Equal(
+                ResultCode.Ok,
+                _cluster.Write($"large{i}", [.. Enumerable.Repeat(_content, 70).SelectMany(x => x)])
+            );
         }
 
         _cluster.Crash(_members[1]);
@@ -167,7 +179,13 @@ public sealed class OfflineGroupsTests
         _cluster.RunUntil(() => osds.All(osd => !_cluster.Monitor.Map.IsUp(new OsdId(osd))), "they are down");
         foreach (int osd in osds)
         {
-            _cluster.Monitor.Edit(new OsdId(osd), one => one with { Weight = 0, LostAt = _cluster.Monitor.Map.Epoch.Next });
+            _cluster.Monitor.Edit(new OsdId(osd), one =>
+                one with
+                {
+                    Weight = 0,
+                    LostAt = _cluster.Monitor.Map.Epoch.Next,
+                }
+            );
         }
 
         _cluster.RunFor(20);

@@ -70,7 +70,12 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
     // empty copies have learned from those shards that the PG was once active, and would wait for them for ever.
     private bool AreAllShardsGivenUp() =>
         state.Layout is not null
-        && Infos().All(copy => copy.Info.IsComplete && copy.Info.LastUpdate == PgVersion.Zero && copy.Info.LastEpochStarted == Epoch.None)
+        && Infos()
+            .All(copy =>
+                copy.Info.IsComplete
+                && copy.Info.LastUpdate == PgVersion.Zero
+                && copy.Info.LastEpochStarted == Epoch.None
+            )
         && state.UnaskedHolders().Count == 0;
 
     /// <summary>Who serves: members of the up set that log recovery can complete; others with a whole copy stand in for
