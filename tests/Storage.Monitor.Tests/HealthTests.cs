@@ -110,6 +110,14 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void PgsThatStillServeReadsAreNotCalledInactive()
+    {
+        Report("peered+readonly+undersized+degraded");
+        HealthFinding finding = Assert.Single(Findings(), found => found.Code == "PG_AVAILABILITY");
+        Assert.EndsWith("4 pgs read-only, writes wait", finding.Summary);
+    }
+
+    [Fact]
     public void EachCheckIsTested() =>
         Assert.Equal(HealthReport.Codes, Checks.Select(row => (string)row[0]).Order(StringComparer.Ordinal));
 

@@ -418,10 +418,12 @@ public static class HealthReport
     {
         PgView[] unavailable = [.. views.Where(view => !view.Is("active") || view.Is("stale"))];
         bool unknownOnly = unavailable.All(view => view.State == "unknown");
-        bool readableOnly = unavailable.All(view => view.Is("readonly") && !view.Is("stale"));
+        int readable = unavailable.Count(view => view.Is("readonly") && !view.Is("stale"));
+        bool readableOnly = readable == unavailable.Length;
         string kind =
             unknownOnly ? "unknown"
             : readableOnly ? "read-only, writes wait"
+            : readable > 0 ? $"inactive, of which {readable} still serve reads"
             : "inactive";
         Add(
             findings,
