@@ -14,7 +14,7 @@ public sealed class DirectReadTests
     private const int Unit = 16 << 10;
     private const int DataShards = 3;
     private const int Size = 6 * Unit;
-    private const double SecondsToShare = 3;
+    private const double SecondsToShare = 0.6;
 
     private readonly OsdCluster _cluster = new(5, layout: new StripeLayout(DataShards, 2, Unit));
     private readonly ObjectClient _reader;

@@ -44,6 +44,9 @@ internal sealed class ReadLease(
     // Whether members that are not the primary answer reads.
     private bool IsShared => state.Map.Stretch is not null || state.Layout is not null;
 
+    // Whether all members have answered the latest request.
+    private bool HaveAllAgreed => Until >= _sentAt + SafeLength(host.Options);
+
     /// <summary>When the last lease may end that an older primary still holds: no primary serves before.</summary>
     public TimeSpan EndOfOlderLeases()
     {
@@ -103,11 +106,13 @@ internal sealed class ReadLease(
 
     public void Tick()
     {
-        if (state.Phase == GroupPhase.Active && host.Now - _sentAt >= host.Options.LeaseLength / 3)
+        // An interval's first share takes two rounds, and until then every small read of a code costs a detour.
+        bool hurries = state.Layout is not null && state.CanServe && _sharedBy < state.Interval && HaveAllAgreed;
+        if (state.Phase == GroupPhase.Active && (hurries || host.Now - _sentAt >= host.Options.LeaseLength / 3))
         {
             Renew();
         }
-        else if (state.Phase == GroupPhase.Active && _sharedBy < state.Map.Epoch)
+        else if (state.Layout is not null && _sharedBy < state.Map.Epoch)
         {
             Share();
         }
@@ -214,12 +219,11 @@ internal sealed class ReadLease(
     // All members have promised after we had a member's time, so it may read for a lease's length from that time on.
     private void Share()
     {
-        if (!IsShared || !state.CanServe || Until < _sentAt + SafeLength(host.Options))
+        if (!IsShared || !state.CanServe || !HaveAllAgreed)
         {
             return;
         }
 
-        _sharedBy = state.Map.Epoch;
         if (state.Layout is { } layout)
         {
             foreach (OsdId osd in state.Acting.AsSpan(1))
@@ -241,6 +245,7 @@ internal sealed class ReadLease(
         if (member.IsSome && state.Peers[member].Clock.BeforeRenewal is { } since)
         {
             Keep(SharedUntil = _sentAt + host.Options.LeaseLength); // the member's time is from before the request
+            _sharedBy = state.Map.Epoch;
             WireWriter body = state.Begin();
             body.WriteInt64(since);
             body.WriteUInt32(state.Map.Epoch.Value);
