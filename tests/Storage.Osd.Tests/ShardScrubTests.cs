@@ -164,17 +164,19 @@ public sealed class ShardScrubTests
         Assert.Equal(_content, _cluster.Read(Name));
     }
 
-    [Fact]
-    public void AnObjectWithDamageInDifferentRowsOfTooManyShardsCanStillBeRead()
+    [Theory]
+    [InlineData(0, 1)]
+    [InlineData(1, 2)]
+    [InlineData(0, 2)]
+    [InlineData(0, 1, 2)]
+    public void MoreThanMShardsAreRebuiltIfTheyAreDamagedInDifferentRows(params int[] shards)
     {
         Fill(2, 1);
-        Assert.True(_cluster.Store(Holder(0)).FlipBit(Collection, s_id, 3));
-        Assert.True(_cluster.Store(Holder(1)).FlipBit(Collection, s_id, 3 * Block));
-        ScrubTests.Scrub(_cluster, deep: true, repair: true);
-        Assert.False((bool)Finding["certain"]!);
+        foreach (int shard in shards)
+        {
+            Assert.True(_cluster.Store(Holder(shard)).FlipBit(Collection, s_id, (shard * 2 * Block) + 3));
+        }
 
-        Assert.Equal(_content, _cluster.Read(Name));
-        _cluster.RunFor(5);
         ScrubTests.Scrub(_cluster, deep: true);
         AssertRepaired();
     }

@@ -85,8 +85,8 @@ internal sealed record ScrubFinding(
 
     private string Advice =>
         Trustable is []
-            ? "Too few shards are sound to repair this object. It can still be read if the damaged blocks lie in "
-                + "different rows. Write it anew or delete it, then run a deep scrub."
+            ? "Too few shards are sound to repair this object. Parts of it may still be read. "
+                + "Write it anew or delete it, then run a deep scrub."
         : Bad.Any(static copy => (copy.Errors & ScrubErrors.Parity) != 0)
             ? "The shards do not fit together, and the code cannot tell which one is wrong. A repair with --trust and "
                 + "a trustable OSD keeps all data shards as they are, and computes the parity anew."

@@ -46,8 +46,17 @@ internal readonly record struct ScrubEntry(
     /// <summary>Fewest bytes of an encoded entry: that of an object without a name.</summary>
     public const int SmallestLength = 49;
 
+    /// <summary>Bits of <see cref="ReadableRows"/>.</summary>
+    public const int RowBits = 128;
+
     /// <summary>The <see cref="ShardDigest"/> of a shard in a deep scrub. It differs between members.</summary>
     public UInt128 ShardData { get; init; }
+
+    /// <summary>Of a shard with <see cref="ScrubEntryFlags.ReadError"/>: bit n is set if all its rows whose number is n
+    /// modulo 128 could be read. On the wire it takes the place of <see cref="ShardData"/>.</summary>
+    public UInt128 ReadableRows { get; init; }
+
+    public bool HasReadError => (Flags & ScrubEntryFlags.ReadError) != 0;
 
     public bool IsReadable => (Flags & ~ScrubEntryFlags.Tombstone) == 0;
 
@@ -106,7 +115,10 @@ internal sealed record ScrubMap(List<ScrubEntry> Entries, ObjectId? End)
             entry.Encode(writer);
             if (HasShardDigests)
             {
-                BinaryPrimitives.WriteUInt128LittleEndian(writer.Reserve(ShardDigest.Length), entry.ShardData);
+                BinaryPrimitives.WriteUInt128LittleEndian(
+                    writer.Reserve(ShardDigest.Length),
+                    entry.HasReadError ? entry.ReadableRows : entry.ShardData
+                );
             }
         }
     }
@@ -128,7 +140,7 @@ internal sealed record ScrubMap(List<ScrubEntry> Entries, ObjectId? End)
             UInt128 digest = hasShardDigests
                 ? BinaryPrimitives.ReadUInt128LittleEndian(reader.ReadRaw(ShardDigest.Length))
                 : 0;
-            entries.Add(entry with { ShardData = digest });
+            entries.Add(entry.HasReadError ? entry with { ReadableRows = digest } : entry with { ShardData = digest });
         }
 
         return new ScrubMap(entries, end) { HasShardDigests = hasShardDigests };

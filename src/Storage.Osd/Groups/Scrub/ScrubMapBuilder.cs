@@ -26,6 +26,7 @@ internal sealed class ScrubMapBuilder(
     private const int ReadBytes = 512 << 10;
     private const int HoleBytes = 4 << 20;
     private const int OmapEntries = 1024;
+    private const int MostDamagedBlocks = 16; // of one shard; a failing disk may take seconds for each
 
     private static readonly byte[] s_zeroes = new byte[64 << 10];
 
@@ -67,6 +68,14 @@ internal sealed class ScrubMapBuilder(
         public long Offset;
         public long StoredBytes; // of a shard, less than the entry's size
         public int NextExtent;
+
+        // A shard is read block by block up to this offset, to find the rows that made a longer read fail.
+        public long SearchEnd;
+        public UInt128 DamagedRows;
+        public int DamagedBlocks;
+
+        public int PieceBytes => Offset < SearchEnd ? StripeLayout.BlockBytes : ReadBytes;
+
         public readonly List<DataExtent> Extents = [];
 
         public ObjectId Object => Entry.Object;
@@ -222,7 +231,15 @@ internal sealed class ScrubMapBuilder(
             }
             else
             {
-                build.Entries.Add(build.Entry);
+                build.Entries.Add(
+                    build.DamagedRows == 0
+                        ? build.Entry
+                        : build.Entry with
+                        {
+                            Flags = build.Entry.Flags | ScrubEntryFlags.ReadError,
+                            ReadableRows = ~build.DamagedRows,
+                        }
+                );
                 build.InObject = false;
             }
         }
@@ -307,6 +324,7 @@ internal sealed class ScrubMapBuilder(
         build.InObject = true;
         build.Offset = 0;
         build.NextExtent = 0;
+        (build.SearchEnd, build.DamagedRows, build.DamagedBlocks) = (0, 0, 0);
         build.OmapFrom = build.Deep ? [] : null;
         if (build.Deep)
         {
@@ -413,7 +431,7 @@ internal sealed class ScrubMapBuilder(
 
         DataExtent extent = build.Extents[build.NextExtent];
         int length = (int)
-            Math.Min(ReadBytes, Math.Min(extent.Offset + extent.Length, build.StoredBytes) - build.Offset);
+            Math.Min(build.PieceBytes, Math.Min(extent.Offset + extent.Length, build.StoredBytes) - build.Offset);
         reads.Start(build, 0, build.Object, build.Offset, length);
         return false;
     }
@@ -433,6 +451,10 @@ internal sealed class ScrubMapBuilder(
                 };
             build.Offset += data.Length;
         }
+        else if (state.Layout is not null)
+        {
+            NoteDamage(build);
+        }
         else
         {
             build.Entry = build.Entry with { Data = 0, Flags = build.Entry.Flags | ScrubEntryFlags.ReadError };
@@ -443,7 +465,25 @@ internal sealed class ScrubMapBuilder(
         if (!state.IsRemoved && ReferenceEquals(_build, build))
         {
             host.Counters.ScrubbedBytes += length;
-            QueueNextTurn(build, (int)Math.Min(ReadBytes, Math.Max(0, build.StoredBytes - build.Offset)));
+            QueueNextTurn(build, (int)Math.Min(build.PieceBytes, Math.Max(0, build.StoredBytes - build.Offset)));
+        }
+    }
+
+    // Shards that are damaged in different rows can be rebuilt from each other, so it matters where the damage is.
+    private static void NoteDamage(ScrubBuild build)
+    {
+        if (build.Offset >= build.SearchEnd)
+        {
+            build.SearchEnd = build.Offset + ReadBytes;
+        }
+        else if (++build.DamagedBlocks <= MostDamagedBlocks)
+        {
+            build.DamagedRows |= UInt128.One << (int)(build.Offset / StripeLayout.BlockBytes % ScrubEntry.RowBits);
+            build.Offset += StripeLayout.BlockBytes;
+        }
+        else
+        {
+            (build.DamagedRows, build.Offset) = (UInt128.MaxValue, build.StoredBytes);
         }
     }
 

@@ -552,7 +552,8 @@ internal sealed class Scrubber
         foreach (ScrubFinding one in found)
         {
             // Copies of one version that are damaged, all of them, may make a whole one together. Where they do not,
-            // the object is unfound, so this is for an operator to order. Of shards, k always stay unmarked.
+            // the object is unfound, so this is for an operator to order. Shards are marked only if each row can be
+            // decoded.
             bool mends =
                 !one.IsCertain
                 && _state.Layout is null

@@ -5,7 +5,8 @@ namespace Storage.Osd;
 /// <summary>
 /// Compares the shards of objects of an erasure-coded pool. Pure. All members have an object's metadata, so that is
 /// compared as between copies. The data of the members that pass is checked by the parity equations. A finding is
-/// certain only if k shards are left that nothing speaks against, because the bad ones are rebuilt from those.
+/// certain only if each row has k shards left that nothing speaks against, because the bad ones are rebuilt from
+/// those.
 /// </summary>
 /// <param name="layout">The pool's.</param>
 /// <param name="copies">Each member's map of the same range, in order of OSD.</param>
@@ -55,7 +56,7 @@ internal sealed class ShardComparison(
         {
             OsdId osd = copies[i].Osd;
             errors[i] = byMetadata?.Bad.FirstOrDefault(bad => bad.Osd == osd).Errors ?? ScrubErrors.None;
-            errors[i] |= row[i]?.Flags.HasFlag(ScrubEntryFlags.ReadError) == true ? ScrubErrors.ReadError : 0;
+            errors[i] |= row[i] is { HasReadError: true } ? ScrubErrors.ReadError : 0;
         }
 
         bool isCertain = byMetadata is not { IsCertain: false } && CheckParity(row, errors, trusted);
@@ -71,7 +72,9 @@ internal sealed class ShardComparison(
             return null;
         }
 
+        // Where all shards are damaged, one of them still has the right metadata.
         int good = isCertain ? Array.IndexOf(errors, ScrubErrors.None) : -1;
+        good = isCertain && good < 0 ? Array.IndexOf(errors, ScrubErrors.ReadError) : good;
         return new ScrubFinding(
             id,
             good >= 0 ? copies[good].Osd : OsdId.None,
@@ -82,7 +85,7 @@ internal sealed class ShardComparison(
         );
     }
 
-    // Adds errors for the members whose data does not fit. Returns whether k members are certainly right.
+    // Adds errors for the members whose data does not fit. Returns whether the bad shards can be rebuilt.
     private bool CheckParity(ScrubEntry?[] row, ScrubErrors[] errors, OsdId trusted)
     {
         var digests = new UInt128[layout.Shards];
@@ -101,7 +104,7 @@ internal sealed class ShardComparison(
         bool areEnough = uint.PopCount(sound) >= layout.DataShards;
         if (!areEnough || !deep)
         {
-            return areEnough;
+            return areEnough || CanDecodeEachRow(row, errors);
         }
 
         var parity = new ParityCheck(layout.DataShards, digests);
@@ -121,6 +124,27 @@ internal sealed class ShardComparison(
 
         Blame(errors, wrong, ScrubErrors.Data);
         return true;
+    }
+
+    // A shard that only fails some checksums keeps its version when it is marked, and stays a source for its other
+    // rows.
+    private bool CanDecodeEachRow(ScrubEntry?[] row, ScrubErrors[] errors)
+    {
+        UInt128[] readable =
+        [
+            .. errors.Select(
+                (error, i) =>
+                    error switch
+                    {
+                        ScrubErrors.None => UInt128.MaxValue,
+                        ScrubErrors.ReadError => row[i]!.Value.ReadableRows,
+                        _ => UInt128.Zero,
+                    }
+            ),
+        ];
+        return Enumerable
+            .Range(0, ScrubEntry.RowBits)
+            .All(bit => readable.Count(rows => (rows >> bit & 1) != 0) >= layout.DataShards);
     }
 
     private void Blame(ScrubErrors[] errors, uint blamed, ScrubErrors error)
