@@ -450,6 +450,13 @@ internal sealed partial class FaultDriver
                 throw new NotSupportedException($"fault {fault.Kind}");
         }
 
+        if (!done && _shards is not null && ShardBudget.Limits(fault.Kind))
+        {
+            // A pool under many faults seldom has shards to spare, so the fault waits until it has.
+            After(s_poll, () => Inject(fault));
+            return;
+        }
+
         _cluster.Coverage.Count($"fault.{fault.Kind}{(done ? "" : ".skipped")}");
     }
 

@@ -25,6 +25,10 @@ internal sealed class ShardBudget(SimulatedCluster cluster, StripeLayout layout)
         cluster.Scenario
             is { Guests: 0, Cloners: 0, Groupers: 0, JobGateways: 0, Mirrors: 0, S3Gateways: 0, BlockGateways: 0 };
 
+    /// <summary>Whether a kind of fault takes shards away for good.</summary>
+    public static bool Limits(FaultKind kind) =>
+        kind is FaultKind.ReplaceDisk or FaultKind.FlipBit or FaultKind.ReadError or FaultKind.DamageCopies;
+
     /// <summary>How many disks, this one among them, may be destroyed now.</summary>
     public int CountDestroyable(OsdNode osd) =>
         cluster.HasDamage(null, osd) ? 0

@@ -279,7 +279,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             _scrub.ScrubAll();
 
             // Disks settle what was under way, then all copies are compared.
-            clock.RunFor(TimeSpan.FromSeconds(2));
+            clock.RunFor(TimeSpan.FromSeconds(Math.Min(2, cluster.Scenario.HealedDuration.TotalSeconds)));
             CopyComparison.Compare(cluster);
             if (cluster.Scenario.Layout is { } layout)
             {
