@@ -269,9 +269,7 @@ internal sealed class LogMerger(
     {
         if (version == PgVersion.Zero)
         {
-            faults.ClearMissing(id);
-            receiver.Forget(id);
-
+            StopRecovering(id);
             store.RemoveObject(id);
         }
         else if (!state.Info.Covers(id))
@@ -286,6 +284,13 @@ internal sealed class LogMerger(
         {
             faults.SetMissing(id, version);
         }
+    }
+
+    /// <summary>An object is no longer missing, and the pieces that have arrived of it go.</summary>
+    public void StopRecovering(ObjectId id)
+    {
+        faults.ClearMissing(id);
+        receiver.Forget(id);
     }
 
     /// <summary>Forgets log and missing set; the copy counts as empty until backfill has compared it object by

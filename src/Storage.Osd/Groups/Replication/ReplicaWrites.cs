@@ -189,7 +189,7 @@ internal sealed class ReplicaWrites(
             // A shard cannot be copied from the primary, so its members carry the steps out themselves.
             if (write.WithData)
             {
-                faults.ClearMissing(write.Entry.Object);
+                merger.StopRecovering(write.Entry.Object);
             }
             else
             {
