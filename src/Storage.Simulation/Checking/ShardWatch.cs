@@ -36,10 +36,13 @@ internal sealed class ShardWatch(SimulatedCluster cluster, StripeLayout layout)
 
         var collection = new CollectionId(primary.Id);
         _objects.Clear();
-        cluster.Osds[primary.Primary.Value].Store!.ListObjects(collection, null, int.MaxValue, _objects);
+        OsdNode first = cluster.Osds[primary.Primary.Value];
+        first.Store!.ListObjects(collection, null, int.MaxValue, _objects);
         foreach (ObjectId id in _objects)
         {
-            if (StoredGroups.IsContent(id) && !primary.Missing.ContainsKey(id))
+            // After a split the collection still holds objects of the PG's children for a while.
+            bool isOwn = ClusterMap.GroupOf(first.Map!.FindPool(cluster.Pool)!, id.Hash) == primary.Id;
+            if (isOwn && StoredGroups.IsContent(id) && !primary.Missing.ContainsKey(id))
             {
                 CheckObject(collection, id, primary.VersionOf(id), members);
             }

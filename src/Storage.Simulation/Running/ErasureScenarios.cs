@@ -69,8 +69,8 @@ public static class ErasureScenarios
         Scenario[] others = [.. Scenario.Named.Where(mix => MayHaveCode(mix) && !mix.DrawsCode)];
         Scenario other = others[draws.Next(others.Length)];
 
-        // Half of the runs keep the scenario's own faults, which aim at shards.
-        Scenario mix = draws.Next(2) == 0 ? scenario : Shorten(other, scenario);
+        // Two runs of three keep the scenario's own faults, which aim at shards.
+        Scenario mix = draws.Next(3) > 0 ? scenario : Shorten(other, scenario);
         return WithCode(mix, scenario.Layout ?? drawn) with
         {
             Name = scenario.Name,

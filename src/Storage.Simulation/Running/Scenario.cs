@@ -35,8 +35,8 @@ public sealed record Scenario
     /// the sizes with it. Where seeds draw their own sizes, some double the stripe unit.</summary>
     public StripeLayout? Layout { get; init; }
 
-    /// <summary>Whether each seed draws an erasure code, unless <see cref="Layout"/> names one, and in half of the runs
-    /// a short form of another mix.</summary>
+    /// <summary>Whether each seed draws an erasure code, unless <see cref="Layout"/> names one, and in a third of the
+    /// runs a short form of another mix.</summary>
     public bool DrawsCode { get; init; }
 
     /// <summary>Placement groups of the pool.</summary>
