@@ -45,7 +45,10 @@ public sealed class ErasureSimulationTests
         {
             SimulationResult drawn = new SimulationRun(seed, erasure).Execute();
             string file = ScenarioFile.Write(MixDraw.Choose(erasure, seed) with { Plan = drawn.Plan });
-            Assert.Equal(drawn.TraceHash, new SimulationRun(seed, ScenarioFile.Parse(file, "copy")).Execute().TraceHash);
+            Assert.Equal(
+                drawn.TraceHash,
+                new SimulationRun(seed, ScenarioFile.Parse(file, "copy")).Execute().TraceHash
+            );
         }
     }
 

@@ -93,16 +93,23 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
 
         foreach (((OsdId holder, string name), TimeSpan at) in _damaged)
         {
-            if (
-                at < idle.At
-                && last.Copies.Contains(holder)
-                && cluster.Osds[holder.Value].Disk.HasDamage(name, new CollectionId(group.Id))
-            )
+            if (at < idle.At && last.Copies.Contains(holder) && HasDamage(cluster.Osds[holder.Value], name, group.Id))
             {
                 throw Untrue(osd, last, $"{name} was damaged on {holder} before the comparison, and still is");
             }
         }
     }
+
+    // The collection also holds what no receipt speaks of: undo objects, and objects that a split has yet to move.
+    private static bool HasDamage(OsdNode holder, string name, PgId group) =>
+        holder.Disk.HasDamage(name, new CollectionId(group))
+        && holder
+            .ListObjects(id => id.Name == name && StoredGroups.IsContent(id))
+            .Exists(copy =>
+                holder.Map?.FindPool(group.Pool) is { } pool
+                && ClusterMap.GroupOf(pool, copy.Object.Hash) == group
+                && !holder.Store!.Inner.TryHash(copy.Collection, copy.Object, out _)
+            );
 
     private static SimulationFailedException Untrue(OsdNode osd, Receipt receipt, string why) =>
         new($"{osd.Name} shows the receipt '{receipt.Text}', and {why}");
