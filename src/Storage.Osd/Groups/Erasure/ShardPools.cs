@@ -7,7 +7,10 @@ namespace Storage.Osd;
 /// <summary>What the erasure-coded PGs of one OSD share.</summary>
 internal sealed class ShardPools
 {
-    private readonly Dictionary<OsdId, TimeSpan> _slowUntil = [];
+    private static readonly TimeSpan s_shortestAvoidance = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan s_longestAvoidance = TimeSpan.FromSeconds(32);
+
+    private readonly Dictionary<OsdId, (TimeSpan Until, TimeSpan For)> _slow = [];
 
     public BlockEdits Edits { get; } = new();
 
@@ -23,7 +26,19 @@ internal sealed class ShardPools
     public int KeptStripes { get; set; }
 
     /// <summary>Whether reads go around an OSD, because it has answered late.</summary>
-    public bool IsSlow(OsdId osd, TimeSpan now) => _slowUntil.TryGetValue(osd, out TimeSpan until) && now < until;
+    public bool IsSlow(OsdId osd, TimeSpan now) =>
+        _slow.TryGetValue(osd, out (TimeSpan Until, TimeSpan For) slow) && now < slow.Until;
 
-    public void MarkSlow(OsdId osd, TimeSpan until) => _slowUntil[osd] = until;
+    /// <summary>An OSD has answered late. One that does so again soon after it was avoided is avoided twice as
+    /// long, because each try holds a client up.</summary>
+    public void MarkSlow(OsdId osd, TimeSpan now)
+    {
+        (TimeSpan until, TimeSpan before) = _slow.GetValueOrDefault(osd);
+        if (now >= until)
+        {
+            TimeSpan next = now - until < before ? before * 2 : s_shortestAvoidance;
+            next = next < s_longestAvoidance ? next : s_longestAvoidance;
+            _slow[osd] = (now + next, next);
+        }
+    }
 }

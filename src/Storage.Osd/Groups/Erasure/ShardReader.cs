@@ -31,7 +31,6 @@ internal sealed class ShardReader(
 ) : IReadOwner
 {
     private static readonly TimeSpan s_askAgain = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_avoidSlow = TimeSpan.FromSeconds(2);
 
     private readonly ShardPools _pools = host.Pools.Shards;
     private readonly LinkedItems<ShardGather> _gathers = new();
@@ -339,7 +338,7 @@ internal sealed class ShardReader(
             host.Reached(RarePath.ShardLate);
             host.Counters.SlowShardReads++;
             piece.IsLate = true;
-            _pools.MarkSlow(osd, host.Now + s_avoidSlow);
+            _pools.MarkSlow(osd, host.Now);
             Advance(gather);
         }
         else if (host.Now >= piece.DueAt)
