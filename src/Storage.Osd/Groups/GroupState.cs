@@ -98,6 +98,10 @@ internal sealed class GroupState
     /// afterwards.</summary>
     public bool IsReplicaActive { get; set; }
 
+    /// <summary>As such a member: writes wait for room on its disk. Backfill must not overtake them, or the copy would
+    /// have objects that are newer than its log.</summary>
+    public bool HasStalledWrites { get; set; }
+
     /// <summary>The copy is gone, or the daemon ends: whatever still completes is ignored.</summary>
     public bool IsRemoved { get; set; }
 

@@ -336,6 +336,7 @@ internal sealed partial class PlacementGroup
         else
         {
             _replicaWrites.Retry();
+            _backfiller.MoveCursor();
             _scrubMember.Tick();
             _targetSlots.Tick();
             if (!_state.IsMember && _state.Primary.IsSome)

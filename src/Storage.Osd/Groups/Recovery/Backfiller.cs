@@ -19,6 +19,9 @@ internal sealed class Backfiller
     private readonly IRecoveryEvents _events;
     private readonly Lanes _lanes;
 
+    // On a target: how far the primary has said that it is filled, until that is written down.
+    private (bool IsComplete, ObjectId? Cursor)? _progress;
+
     public Backfiller(
         IPlacementGroupHost host,
         GroupState state,
@@ -303,11 +306,23 @@ internal sealed class Backfiller
     {
         bool complete = reader.ReadBoolean();
         ObjectId? cursor = reader.ReadCursor();
-        if (from != _state.Primary || !_state.IsReplicaActive)
+        if (from == _state.Primary && _state.IsReplicaActive)
+        {
+            _progress = (complete, cursor);
+            MoveCursor();
+        }
+    }
+
+    /// <summary>On a target: moves the cursor as the primary has said, once the writes that came before are
+    /// applied.</summary>
+    public void MoveCursor()
+    {
+        if (_state.HasStalledWrites || _progress is not var (complete, cursor))
         {
             return;
         }
 
+        _progress = null;
         if (!_state.Info.IsComplete)
         {
             Invariant.Holds(
@@ -323,7 +338,7 @@ internal sealed class Backfiller
             _store.PersistInfo();
         }
 
-        _store.SubmitMeta(CommitKind.BackfillProgress, from, subject: _state.Info.BackfillCursor);
+        _store.SubmitMeta(CommitKind.BackfillProgress, _state.Primary, subject: _state.Info.BackfillCursor);
     }
 
     /// <summary>Tells how far it was when what is durable now was submitted: after a broken connection the next step
@@ -403,5 +418,9 @@ internal sealed class Backfiller
     }
 
     /// <summary>The interval is over.</summary>
-    public void Abandon() => _lanes.Abandon();
+    public void Abandon()
+    {
+        _lanes.Abandon();
+        _progress = null;
+    }
 }

@@ -79,6 +79,7 @@ internal sealed class ReplicaWrites(
         {
             host.Reached(RarePath.ReplicaWriteStalled);
             _stalled.Enqueue(write);
+            state.HasStalledWrites = true;
         }
 
         return true;
@@ -302,6 +303,8 @@ internal sealed class ReplicaWrites(
         {
             _stalled.Dequeue();
         }
+
+        state.HasStalledWrites = _stalled.Count > 0;
     }
 
     /// <summary>The interval is over.</summary>
@@ -311,5 +314,7 @@ internal sealed class ReplicaWrites(
         {
             stalled.Transaction.Clear();
         }
+
+        state.HasStalledWrites = false;
     }
 }

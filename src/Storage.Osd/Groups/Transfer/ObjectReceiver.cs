@@ -307,7 +307,9 @@ internal sealed class ObjectReceiver(
         }
 
         // Backfill leaves a full disk what is left of it; recovery brings back what is here already.
-        bool hasRoom = (flags & PushFlags.Backfill) == 0 || data.Length == 0 || host.RoomOf(state.Self).Growth > 0;
+        bool hasRoom =
+            ((flags & PushFlags.Backfill) == 0 || data.Length == 0 || host.RoomOf(state.Self).Growth > 0)
+            && (!state.HasStalledWrites || state.Info.Covers(id));
         if (!hasRoom)
         {
             store.Transaction.Clear();
