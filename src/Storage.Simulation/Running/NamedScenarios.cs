@@ -619,9 +619,9 @@ internal static class NamedScenarios
             ThinkTime = TimeSpan.FromMilliseconds(200),
             SnapshotInterval = TimeSpan.FromSeconds(0.7),
             LeaseLength = TimeSpan.FromSeconds(1),
-            Duration = TimeSpan.FromSeconds(4),
+            Duration = TimeSpan.FromSeconds(3),
             HealedDuration = TimeSpan.FromSeconds(0.3),
-            FaultInterval = TimeSpan.FromSeconds(0.4),
+            FaultInterval = TimeSpan.FromSeconds(0.35),
             FaultLength = 0.15,
             Faults = Mix(
                 (FaultKind.Ambush, 30),
