@@ -140,7 +140,7 @@ internal sealed partial class PlacementGroup
                 Doubt(reader, ReceiptCause.Repair);
                 _recoveries.Mender.Copies.HandleMend(from, ref reader, data);
                 break;
-            case >= OsdMessageType.Committed and <= OsdMessageType.ShardDamaged when _store.Erasure is { } erasure:
+            case >= OsdMessageType.Committed and <= OsdMessageType.Rewind when _store.Erasure is { } erasure:
                 HandleShardMessage(erasure, from, type, ref reader, data);
                 break;
             default:
@@ -167,6 +167,9 @@ internal sealed partial class PlacementGroup
                 break;
             case OsdMessageType.ShardDamaged:
                 erasure.Server.HandleDamaged(from, ref reader, _faults);
+                break;
+            case OsdMessageType.Rewind:
+                _peeringMember.HandleRewind(from, ref reader);
                 break;
             default:
                 _replicaWrites.HandleCommitted(from, ref reader);

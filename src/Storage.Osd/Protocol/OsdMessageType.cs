@@ -86,6 +86,10 @@ public static class OsdMessageType
     /// <summary>Primary → member, ahead of a <see cref="Push"/>: your shard cannot be read; object, version.</summary>
     public const MessageType ShardDamaged = (MessageType)0x318;
 
+    /// <summary>Primary → stray of an erasure-coded PG: undo your entries after this version. Answered with
+    /// <see cref="InfoReply"/>.</summary>
+    public const MessageType Rewind = (MessageType)0x319;
+
     /// <summary>Primary → member: take part in a scrub, or no longer; body: scrub number u64, whether (bool). Carries a
     /// <see cref="GroupHeader"/> as all up to <see cref="LastOfScrub"/>.</summary>
     public const MessageType ScrubReserve = (MessageType)0x390;

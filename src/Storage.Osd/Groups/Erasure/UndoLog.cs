@@ -19,6 +19,10 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
     // After a start, so many entries and those of one tick are searched for undo objects.
     private const int MostUnnoted = 256;
 
+    // All entries are undone in one transaction, which has the steps of their records and must fit a journal. Beyond
+    // this, objects are kept whole: those come back by a change of name.
+    private const int MostRecordBytes = 4 << 20;
+
     private readonly UndoRecord _records = new(host, state, store);
     private readonly List<UndoPlace> _saving = [];
     private Queue<UndoPlace>? _kept;
@@ -44,7 +48,7 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
     /// <param name="steps">What this member does for it.</param>
     public void Save(in PgLogEntry entry, Transaction steps)
     {
-        uint usedSlots = RemoveCommitted();
+        (uint usedSlots, long recordBytes) = RemoveCommitted();
         _saving.Clear();
         if (steps.Count == 0)
         {
@@ -61,7 +65,8 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
             }
         }
 
-        if (_records.Save(in entry, steps, BitOperations.TrailingZeroCount(~usedSlots), store.Transaction) is { } place)
+        int freeSlot = BitOperations.TrailingZeroCount(~usedSlots);
+        if (_records.Save(in entry, steps, freeSlot, MostRecordBytes - recordBytes, store.Transaction) is { } place)
         {
             _saving.Add(place);
         }
@@ -181,23 +186,24 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
             .FirstOrDefault();
     }
 
-    // Returns the slots that stay in use, a bit for each.
-    private uint RemoveCommitted()
+    // Returns what stays: the slots, a bit for each, and the length of all records.
+    private (uint UsedSlots, long RecordBytes) RemoveCommitted()
     {
-        uint used = 0;
+        (uint used, long bytes) = (0, 0);
         foreach (UndoPlace place in Kept)
         {
             if (place.Entry <= _committed)
             {
                 place.Remove(store.Transaction, state.Collection);
             }
-            else if (place.IsSlot)
+            else
             {
-                used |= 1u << place.Slot;
+                used |= place.IsSlot ? 1u << place.Slot : 0;
+                bytes += place.RecordBytes;
             }
         }
 
-        return used;
+        return (used, bytes);
     }
 
     private void ForgetCommitted()

@@ -27,6 +27,9 @@ internal readonly record struct UndoPlace(PgVersion Entry, ObjectId Holder, int 
         .. Enumerable.Range('A', SlotCount).Select(letter => ((char)letter).ToString()),
     ];
 
+    /// <summary>The length of the record; 0 if there is none, and for a place that was found after a start.</summary>
+    public int RecordBytes { get; init; }
+
     public bool IsSlot => ReferenceEquals(Holder, Slots);
 
     /// <summary>Where the old rows begin in the holder.</summary>

@@ -29,9 +29,10 @@ internal sealed class UndoRecord(IPlacementGroupHost host, GroupState state, Gro
     /// <param name="entry">The entry.</param>
     /// <param name="steps">What this member does for it.</param>
     /// <param name="freeSlot">A slot that may be used, or <see cref="UndoPlace.SlotCount"/>.</param>
+    /// <param name="room">The most bytes that a record with steps may have.</param>
     /// <param name="to">The transaction.</param>
     /// <returns>Null if nothing has to be kept.</returns>
-    public UndoPlace? Save(in PgLogEntry entry, Transaction steps, int freeSlot, Transaction to)
+    public UndoPlace? Save(in PgLogEntry entry, Transaction steps, int freeSlot, long room, Transaction to)
     {
         ObjectId id = entry.Object;
         RowRange rows = entry.IsPlain ? RowsOf(in entry) : default;
@@ -44,7 +45,7 @@ internal sealed class UndoRecord(IPlacementGroupHost host, GroupState state, Gro
         WireWriter record = host.Scratch();
         record.WriteVersion(entry.Version);
         var old = new DataExtent(rows.Offset, rows.Bytes);
-        if (!entry.IsPlain && !TryInvert(id, length, steps, record, out old))
+        if (!entry.IsPlain && (!TryInvert(id, length, steps, record, out old) || record.Length > room))
         {
             return SaveWhole(in entry, steps, to);
         }
@@ -64,7 +65,10 @@ internal sealed class UndoRecord(IPlacementGroupHost host, GroupState state, Gro
             to.CloneRange(Collection, id, place.Holder, old.Offset, old.Length, place.Offset);
         }
 
-        return place;
+        return place with
+        {
+            RecordBytes = record.Length,
+        };
     }
 
     /// <summary>Adds the steps that take an entry's object back to its prior version.</summary>

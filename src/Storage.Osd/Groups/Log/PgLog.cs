@@ -473,12 +473,12 @@ internal sealed class PgLog
 
     /// <summary>The entries from the newest one not after <paramref name="since"/> on, which becomes the segment's
     /// tail.</summary>
-    public LogSegment Since(PgVersion since, PgVersion logTail)
-    {
-        int at = IndexAfter(since);
-        PgVersion tail = at > 0 ? _entries.VersionAt(at - 1) : logTail;
-        return new LogSegment(tail, From(at), []);
-    }
+    public LogSegment Since(PgVersion since, PgVersion logTail) =>
+        new(NewestUpTo(since, logTail), From(IndexAfter(since)), []);
+
+    /// <summary>The newest entry that is not after a version; the log's tail if there is none.</summary>
+    public PgVersion NewestUpTo(PgVersion version, PgVersion logTail) =>
+        IndexAfter(version) is > 0 and int at ? _entries.VersionAt(at - 1) : logTail;
 
     /// <summary>The newest entries, for a copy that is compared object by object and needs no more; the operations of
     /// others as duplicates. Clients wait until it has written them down.</summary>

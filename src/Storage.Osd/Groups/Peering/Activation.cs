@@ -146,6 +146,11 @@ internal sealed class Activation
             body.WriteByte((byte)shard);
         }
 
+        if (shard != PgInfo.NoShard && reset)
+        {
+            body.WriteVersion(_state.Log.NewestUpTo(peer.Info.LastUpdate, _state.Info.LogTail));
+        }
+
         _host.Send(peer.Osd, OsdMessageType.Activate, body);
     }
 

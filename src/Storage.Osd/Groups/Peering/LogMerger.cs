@@ -88,6 +88,16 @@ internal sealed class LogMerger(
         return true;
     }
 
+    /// <summary>Undoes the entries after one of the authoritative log, if this log has that one. It is for a shard that
+    /// does not follow that log: what the entries have replaced may be needed to decode their objects.</summary>
+    public void Rewind(PgVersion common)
+    {
+        if (common < state.Info.LastUpdate && TryMerge(new LogSegment(common, [], [])))
+        {
+            state.Info.CountsEstimated = true;
+        }
+    }
+
     /// <summary>Whether <see cref="TryMerge"/> would succeed.</summary>
     public bool CanMerge(LogSegment segment) => TryFindCommonPoint(segment, out _);
 

@@ -339,7 +339,13 @@ internal sealed class Peering
             return;
         }
 
-        if (!peer.HasInfo)
+        if (peer is { HasInfo: false, RewoundTo: { } common })
+        {
+            WireWriter body = _state.Begin();
+            body.WriteVersion(common);
+            _host.Send(osd, OsdMessageType.Rewind, body);
+        }
+        else if (!peer.HasInfo)
         {
             _host.Send(osd, OsdMessageType.InfoRequest, _state.Begin());
         }
@@ -385,7 +391,31 @@ internal sealed class Peering
             }
         }
 
+        if (_shards is not null && _state.Phase == GroupPhase.Active && _state.Unfound.Count > 0)
+        {
+            RewindStrays();
+        }
+
         Continue();
+    }
+
+    // Activation undoes torn writes on members alone, and a stray may have the shard that an object lacks under such
+    // a write. Until it answers it counts as not asked, so that nothing is given up; then the search begins again.
+    private void RewindStrays()
+    {
+        foreach (PeerState peer in _state.Peers.Values)
+        {
+            PgVersion common = _state.Log.NewestUpTo(peer.Info.LastUpdate, _state.Info.LogTail);
+            if (
+                peer is { HasInfo: true, Exists: true, RewoundTo: null }
+                && !_state.IsTarget(peer.Osd)
+                && common < peer.Info.LastUpdate
+            )
+            {
+                (peer.HasInfo, peer.RewoundTo) = (false, common);
+                Resend(peer.Osd);
+            }
+        }
     }
 
     /// <summary>All copies of the present members are whole: the up set takes over from stand-ins, or the past may be

@@ -145,6 +145,7 @@ internal sealed class PeeringMember(
         PgHistory history = PgHistory.Decode(ref reader);
         LogSegment segment = LogSegment.Decode(ref reader);
         int shard = state.Layout is null ? PgInfo.NoShard : reader.ReadShard();
+        PgVersion? common = state.Layout is not null && reset ? reader.ReadPgVersion() : null;
         bool merged = true;
         if (state.IsReplicaActive)
         {
@@ -152,6 +153,7 @@ internal sealed class PeeringMember(
         }
         else if (reset)
         {
+            merger.Rewind(common ?? state.Info.LastUpdate);
             merger.Reset(segment);
         }
         else if (!merger.TryMerge(segment))
@@ -181,6 +183,19 @@ internal sealed class PeeringMember(
         store.PersistInfo();
         store.PersistHistory();
         store.SubmitMeta(CommitKind.ReplicaActivated, from);
+    }
+
+    /// <summary>Takes the primary's <see cref="OsdMessageType.Rewind"/>.</summary>
+    public void HandleRewind(OsdId from, ref WireReader reader)
+    {
+        PgVersion common = reader.ReadPgVersion();
+        if (from == state.Primary && !state.IsMember)
+        {
+            merger.Rewind(common);
+            store.PersistInfo();
+            store.SubmitMeta();
+            AnswerInfo(from);
+        }
     }
 
     /// <summary>The start of the interval is on disk here.</summary>

@@ -67,7 +67,7 @@ internal sealed class MessageFetches(IGroupEnvironment host, GroupState state, R
     {
         if (reader.ReadBoolean())
         {
-            return; // the copy is filled anew, and looks at no object now
+            return; // the copy is filled anew, and looks at no objects but those of a torn write
         }
 
         reader.ReadEpoch();

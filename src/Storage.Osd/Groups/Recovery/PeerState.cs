@@ -31,6 +31,9 @@ internal sealed class PeerState(OsdId osd, Epoch upFrom)
     /// <summary>When its promises to earlier primaries have run out, by our clock.</summary>
     public TimeSpan PromisedUntil;
 
+    /// <summary>A stray: the version after which it was asked to undo its entries.</summary>
+    public PgVersion? RewoundTo;
+
     /// <summary>It has made the start of this interval durable.</summary>
     public bool IsActivated;
 

@@ -1,0 +1,124 @@
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.ObjectStore;
+using Storage.Reactor;
+using Storage.Tests.Kit.Osd;
+using Xunit;
+
+namespace Storage.Osd.Tests;
+
+/// <summary>Writes that only some members have, in one PG of 2+2.</summary>
+public sealed class UndoTests
+{
+    private const int Block = StripeLayout.BlockBytes;
+    private const string Name = "object";
+
+    private static readonly ObjectId s_id = Placement.ObjectOf(Name);
+
+    private readonly OsdCluster _cluster = new(5, layout: new StripeLayout(2, 2, Block));
+    private readonly byte[] _content = Bytes(1, 4 * Block);
+    private readonly int[] _members;
+
+    public UndoTests()
+    {
+        _cluster.WaitClean();
+        Assert.Equal(ResultCode.Ok, _cluster.Write(Name, _content));
+        _members = Acting;
+    }
+
+    private CollectionId Collection => new(_cluster.Group);
+
+    private int[] Acting => [.. _cluster.Monitor.Map.Locate(_cluster.Group).Acting.Select(osd => osd.Value)];
+
+    [Fact]
+    public void WhatUndoesAllWritesInFlightFitsOneTransactionOfADisk()
+    {
+        string[] names = [.. Enumerable.Range(0, 80).Select(number => $"index{number}")];
+        var kit = new SnapshotKit(_cluster);
+        Assert.All(names, name => Assert.Equal(ResultCode.Ok, kit.Run(name, SetValue(Bytes(2, 240 << 10)))));
+        string[] before = [.. names.Select(CopyOnSurvivor)];
+
+        Tear(_members[3..], names, () => SetValue([3]));
+        var stored = new List<ObjectId>();
+        _cluster.Store(_members[1]).ListObjects(Collection, null, int.MaxValue, stored);
+        long records = stored
+            .SelectMany(id => _cluster.Store(_members[1]).GetAttributes(Collection, id))
+            .Sum(attribute => (long)attribute.Value.Length);
+        Assert.InRange(records, 1, BufferPool.LargestBuffer / 2);
+
+        _cluster.Crash(_members[0]);
+        _cluster.Network.HealAll();
+        _cluster.RunUntil(() => _cluster.Reached(_members[1], RarePath.WriteUndone) == names.Length, "all undone");
+        Assert.Equal(before, names.Select(CopyOnSurvivor));
+
+        static ObjectOperation SetValue(byte[] value) =>
+            new ObjectOperation().Add(OperationCode.SetOmap, key: "key"u8, value: value);
+
+        string CopyOnSurvivor(string name) => _cluster.CopyOf(_members[1], _cluster.Group, Placement.ObjectOf(name));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void ACopyThatDoesNotServeAgainStillGivesTheShardThatATornWriteReplaced(bool isFilledAnew)
+    {
+        (int returning, int dead, int spare) = (
+            _members[0],
+            _members[1],
+            Enumerable.Range(0, 5).Except(_members).Single()
+        );
+        Tear(_members[2..], [Name], () => new ObjectOperation().AddData(OperationCode.Write, 0, Bytes(2, 4 * Block)));
+        Assert.True(_cluster.Store(_members[2]).FlipBit(Collection, s_id, 0));
+        _cluster.Crash(returning);
+        _cluster.Crash(dead);
+        _cluster.Network.HealAll();
+
+        // The spare takes the shard over. After a further write it is preferred to the copy that returns.
+        _cluster.Monitor.Edit(new OsdId(returning), osd => osd with { Weight = 0 });
+        _cluster.RunUntil(() => _cluster.StateOf(_cluster.Group).Contains("unfound"), "the object is unfound");
+        Assert.Contains(spare, Acting);
+        Assert.Equal(ResultCode.Ok, _cluster.Write("other", Bytes(3, Block)));
+
+        if (isFilledAnew)
+        {
+            _cluster.Monitor.Edit(new OsdId(returning), osd => osd with { Weight = Weight(spare) });
+            _cluster.Monitor.Edit(new OsdId(dead), osd => osd with { Weight = 0 });
+        }
+
+        _cluster.Start(returning);
+        _cluster.RunFor(10);
+        Assert.DoesNotContain("unfound", _cluster.StateOf(_cluster.Group), StringComparison.Ordinal);
+        Assert.Equal(_content, _cluster.Read(Name));
+
+        uint Weight(int osd) => _cluster.Monitor.Map.FindOsd(new OsdId(osd))!.Weight;
+    }
+
+    private static byte[] Bytes(int seed, int length)
+    {
+        byte[] bytes = new byte[length];
+        new Random(seed).NextBytes(bytes);
+        return bytes;
+    }
+
+    // A client begins writes that some members never get, and goes away.
+    private void Tear(int[] unreached, string[] names, Func<ObjectOperation> make)
+    {
+        ObjectClient writer = _cluster.NewClient(9);
+        _cluster.Loop.Run(() => OsdCluster.ReadAsync(writer, Name), TimeSpan.FromSeconds(10));
+        _cluster.Network.Partition([$"host{_members[0]}"], unreached.Select(osd => $"host{osd}"));
+        ObjectOperation[] operations = [.. names.Select(_ => make())];
+        Task[] writes = _cluster.Loop.Invoke(() =>
+            names
+                .Select((name, i) => (Task)writer.ExecuteAsync(OsdCluster.Pool, name, operations[i]).AsTask())
+                .ToArray()
+        );
+        _cluster.RunFor(0.3);
+        Assert.DoesNotContain(writes, write => write.IsCompleted);
+        _cluster.Loop.Invoke(() =>
+        {
+            writer.Dispose();
+            return 0;
+        });
+    }
+}
