@@ -56,7 +56,8 @@ internal sealed class PgInfo
     /// <summary>Which shard of an erasure-coded PG this copy is, from 0.</summary>
     public int Shard = NoShard;
 
-    /// <summary>Entries up to this one have no undo objects any more (<see cref="UndoLog"/>).</summary>
+    /// <summary>Entries up to this one were on all members, and have no undo objects any more
+    /// (<see cref="UndoLog"/>).</summary>
     public PgVersion UndoAfter;
 
     /// <summary>Whether this copy answers for an object (leaving the missing set aside).</summary>

@@ -2,8 +2,10 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.ObjectStore;
+using Storage.ObjectStore.Memory;
 using Storage.Reactor;
 using Storage.Tests.Kit.Osd;
+using Storage.Wire;
 using Xunit;
 
 namespace Storage.Osd.Tests;
@@ -92,6 +94,48 @@ public sealed class UndoTests
         Assert.Equal(_content, _cluster.Read(Name));
 
         uint Weight(int osd) => _cluster.Monitor.Map.FindOsd(new OsdId(osd))!.Weight;
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public void ADiskThatForgetsWritesWhichItHasConfirmedDoesNotUndoThemOnTheOthers(int member)
+    {
+        int osd = _members[member];
+        _cluster.RunFor(1);
+        MemoryObjectStore store = _cluster.Store(osd);
+        Assert.True(
+            store.TryGetAttribute(
+                Collection,
+                GroupStore.MetaObject,
+                GroupStore.InfoAttribute,
+                out ReadOnlyMemory<byte> info
+            )
+        );
+        var reader = new WireReader(info.Span);
+        var cut = new WireWriter();
+        PgLogRecord.WriteCut(cut, PgInfo.Decode(ref reader).LastUpdate);
+        var forget = new Transaction();
+        forget.SetAttribute(Collection, GroupStore.MetaObject, GroupStore.InfoAttribute, info.Span);
+        forget.AppendLog(Collection, cut.ToArray());
+
+        foreach (string name in (string[])["late", "last"])
+        {
+            Assert.Equal(ResultCode.Ok, _cluster.Write(name, _content));
+            forget.Remove(Collection, Placement.ObjectOf(name));
+        }
+
+        _cluster.Crash(osd);
+        var disk = new MemoryObjectStore(_cluster.Loop, new Random(1), _cluster.Disk(osd));
+        disk.Submit(forget, null, 0);
+        _cluster.RunFor(0.005);
+        disk.Close();
+        _cluster.Start(osd);
+        _cluster.RunFor(1);
+        _cluster.WaitClean();
+
+        Assert.Equal(_content, _cluster.Read("late"));
+        Assert.Equal(_content, _cluster.Read("last"));
     }
 
     private static byte[] Bytes(int seed, int length)

@@ -41,5 +41,6 @@ internal sealed class ErasureParts
     {
         Reader.Abandon();
         Cache.Abandon();
+        Undo.NoteCommitted(); // the next primary must not go back behind it
     }
 }

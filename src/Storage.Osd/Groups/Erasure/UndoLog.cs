@@ -86,10 +86,16 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
     {
         bool isIdle = _newestAtTick == state.Info.LastUpdate;
         _newestAtTick = state.Info.LastUpdate;
-        if (
-            _committed > state.Info.UndoAfter
-            && (isIdle || _committed.Number - state.Info.UndoAfter.Number >= MostUnnoted)
-        )
+        if (isIdle || _committed.Number >= state.Info.UndoAfter.Number + MostUnnoted)
+        {
+            NoteCommitted();
+        }
+    }
+
+    /// <summary>Brings <see cref="PgInfo.UndoAfter"/> up to date, on the disk as well.</summary>
+    public void NoteCommitted()
+    {
+        if (_committed > state.Info.UndoAfter)
         {
             RemoveCommitted();
             ForgetCommitted();

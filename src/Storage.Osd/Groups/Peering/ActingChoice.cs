@@ -41,11 +41,18 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
             }
         }
 
+        // A log that ends before what is known to have been on all members is on a disk that has lost confirmed
+        // writes. Following it would take them from all other shards as well.
+        PgVersion committed = Infos()
+            .Where(copy => copy.Info.IsComplete && copy.Info.LastEpochStarted >= newest)
+            .Select(copy => copy.Info.UndoAfter)
+            .DefaultIfEmpty()
+            .Max();
         OsdId best = OsdId.None;
         PgInfo? bestInfo = null;
         foreach ((OsdId osd, PgInfo info) in Infos())
         {
-            if (!info.IsComplete || info.LastEpochStarted < newest)
+            if (!info.IsComplete || info.LastEpochStarted < newest || info.LastUpdate < committed)
             {
                 continue;
             }

@@ -583,6 +583,7 @@ internal sealed class Replication : IEntryWriter
         _state.LostInFlight = 0;
         _deferred.Clear();
         _writing.Clear();
+        _store.Erasure?.Undo.OnCommitted(CommittedTo);
         CommittedTo = PgVersion.Zero;
         _durableHere = _told = PgVersion.Zero;
     }
