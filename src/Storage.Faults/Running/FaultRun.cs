@@ -53,7 +53,8 @@ public sealed class FaultRun(
             );
         }
 
-        var watch = new ClusterWatch(admin, [.. scenario.AcceptedHealth, "OSD_READ_ERRORS"]);
+        // An earlier run that flipped bits leaves these two warnings behind.
+        var watch = new ClusterWatch(admin, [.. scenario.AcceptedHealth, "OSD_READ_ERRORS", "OSD_TOO_MANY_REPAIRS"]);
         if (await watch.WaitHealthyAsync(s_answerPatience, cancellation).ConfigureAwait(false) is { } trouble)
         {
             throw new OperatorException(
