@@ -14,6 +14,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
 {
     private const string Source = "model-source";
     private const string Replica = "model-replica";
+    private const string CodedPool = "model-coded"; // for the source; the replica keeps copies
     private const int MostVersions = 60;
     private const int MostForEver = 6;
     private const int SmallestPart = 5 << 20;
@@ -70,6 +71,9 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
             );
         }
 
+        string[] coded = ["--redundancy", "2+1", "--application", "object", "--pg-num", "4"];
+        (await cluster.StorageAsync(["pool", "create", CodedPool, .. coded])).Expect();
+        (await cluster.StorageAsync("s3", "bucket", "set-pool", Source, CodedPool)).Expect();
         await _requests.ReplicateAsync(Gateway, Replica);
         for (int i = 0; i < 20; i++)
         {
@@ -88,6 +92,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
         await CheckReplicasAsync();
         await RecountAsync();
         (await cluster.StorageAsync("config", "rm", "s3", "s3_lifecycle_day")).Expect();
+        (await cluster.StorageAsync("pool", "rm", CodedPool, "--yes-i-really-mean-it")).Expect();
     }
 
     // A count is exact while a client writes, and finds that no race and no kill has left the counters wrong.

@@ -85,7 +85,9 @@ public sealed class VolumeModelTests
     {
         foreach (string pool in VolumeCommands.Pools)
         {
-            string line = $"pool create {pool} --application block --pg-num 4";
+            // One pool is erasure-coded, so that clones, copies and moves also go between the two kinds.
+            string redundancy = pool == VolumeCommands.Pools[0] ? "2+1" : "3";
+            string line = $"pool create {pool} --redundancy {redundancy} --application block --pg-num 4";
             await Task.WhenAll(_site.RunAsync(line), away.RunAsync(line));
         }
 
