@@ -107,6 +107,47 @@ public sealed class CodedVolumeTests
         }
     }
 
+    // Each of these commands changes a whole object of the largest size in one operation, with holes in every row.
+    [Theory]
+    [Trait("Length", "long")]
+    [InlineData("2+1")]
+    [InlineData("16+4")]
+    public void TheLargestObjectsWithTheMostHolesAreFlattenedCopiedAndRolledBack(string code)
+    {
+        const int Largest = 1 << VolumeInfo.LargestObjectOrder;
+        var world = new VolumeWorld(layout: StripeLayout.Parse(code));
+        byte[] content = new byte[Largest];
+        var random = new Random(3);
+        world.Run(async () =>
+        {
+            await world.Store.CreateAsync(Name("golden"), Largest, VolumeInfo.LargestObjectOrder);
+            await ScatterAsync("golden", 0, 2 * Block);
+            await world.Store.CreateSnapshotAsync(Name("golden@s"));
+            await world.Store.Clones.CloneAsync(Name("golden@s"), Name("clone"));
+            await ScatterAsync("clone", Block, 6 * Block);
+            await world.Store.Flattener.FlattenAsync(Name("clone"));
+            await world.Store.CreateSnapshotAsync(Name("clone@s"));
+            Volume clone = await world.Store.OpenAsync(Name("clone"));
+            await WriteAsync(clone, 1, content[..^2]);
+            Assert.Equal(ResultCode.Ok, await clone.DiscardAsync(3, Largest - 6));
+            await world.Store.RollBackAsync(Name("clone@s"));
+            await world.Store.CopyAsync(Name("clone"), Name("copy"));
+            byte[] read = new byte[Largest];
+            Assert.Equal(ResultCode.Ok, await (await world.Store.OpenAsync(Name("copy"))).ReadAsync(0, read));
+            Assert.True(content.AsSpan().SequenceEqual(read));
+        });
+
+        async Task ScatterAsync(string name, int first, int distance)
+        {
+            Volume volume = await world.Store.OpenAsync(Name(name));
+            for (int at = first; at < Largest; at += distance)
+            {
+                random.NextBytes(content.AsSpan(at, Block));
+                await WriteAsync(volume, at, content[at..(at + Block)]);
+            }
+        }
+    }
+
     // Takes the same steps for the same seed, compares bytes and changes with a model, and returns the extents and
     // the usage. With a layout, one OSD after the other is away for some steps.
     private static List<string> Work(VolumeWorld world, int seed, StripeLayout? layout)
