@@ -50,7 +50,10 @@ public sealed class ErasureCodeTests(ClusterFixture cluster)
         await cluster.WholeAsync();
 
         using JsonDocument groups = await cluster.JsonAsync("pg", "ls", "--pool", "cold-s3");
-        Assert.Equal(4, groups.RootElement.GetProperty("pgs").EnumerateArray().Sum(pg => pg.GetProperty("objects").GetInt32()));
+        Assert.Equal(
+            4,
+            groups.RootElement.GetProperty("pgs").EnumerateArray().Sum(pg => pg.GetProperty("objects").GetInt32())
+        );
         await Task.WhenAll(s3.DeleteObjectAsync("coded", "before"), s3.DeleteObjectAsync("coded", "after"));
         await s3.DeleteBucketAsync("coded");
         await RunAsync("pool rm cold --yes-i-really-mean-it");
