@@ -85,6 +85,12 @@ public sealed record PoolInfo
     /// <summary>As operators write it: the number of copies, or a code such as <c>4+2</c>.</summary>
     public string Redundancy => Layout?.ToString() ?? Size.ToString(System.Globalization.CultureInfo.InvariantCulture);
 
+    /// <summary>What texts for operators call the members' data: <c>copies</c> or <c>shards</c>.</summary>
+    public string PartsName => Layout is null ? "copies" : "shards";
+
+    /// <summary>How many members of a PG may be lost without losing data.</summary>
+    public int SurvivedLosses => Layout?.ParityShards ?? (Size - 1);
+
     /// <summary>Members that each PG should have: copies, or shards.</summary>
     public int Size { get; init; } = 3;
 

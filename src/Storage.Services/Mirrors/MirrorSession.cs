@@ -63,21 +63,7 @@ internal sealed class MirrorSession : IDisposable
             );
         }
 
-        PoolInfo like = map.Pools.Where(VolumeName.MayHoldVolumes).MaxBy(pool => (pool.Layout is null, pool.Size))
-            ?? throw new ServiceException(ErrorCode.Refused, "this cluster has no pool for volumes.");
-        var request = new PoolCreateRequest
-        {
-            Name = ".mirror",
-            Application = PoolInfo.MirrorApplication,
-            PgNum = 1,
-
-            // Beside an erasure code: as many copies as survive the same failures, placed as the monitors see fit.
-            Size = (uint)(like.Layout?.ParityShards + 1 ?? like.Size),
-            MinSize = like.Layout is null ? (uint)like.MinSize : 0,
-            Rule = like.Layout is null ? map.Crush.GetRuleName(like.RuleId) : "",
-            IfNotExists = true,
-            Confirmed = true,
-        };
+        PoolCreateRequest request = MirrorPool.RequestFor(map);
         uint epoch = (await _context.Admin().PoolCreateAsync(request, cancellationToken: cancellation)).Epoch;
         _site = SiteOf(
             MirrorSite.PoolIn(await _context.Client.WaitForMapAsync(new Epoch(epoch), cancellation))
