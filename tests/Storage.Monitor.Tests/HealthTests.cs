@@ -118,6 +118,15 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void DegradedPgsOfAnErasureCodeLackShards()
+    {
+        _core.Admin("PoolCreate", ErasurePoolTests.Request("2+1", groups: 4));
+        Report("active+undersized+degraded");
+        HealthFinding finding = Assert.Single(Findings(), found => found.Code == "PG_DEGRADED");
+        Assert.Contains("object copies or shards missing", finding.Summary);
+    }
+
+    [Fact]
     public void EachCheckIsTested() =>
         Assert.Equal(HealthReport.Codes, Checks.Select(row => (string)row[0]).Order(StringComparer.Ordinal));
 

@@ -99,7 +99,7 @@ internal static class PlacementRoom
             return null;
         }
 
-        string members = pool.Layout is null ? "copies" : "shards";
+        string members = pool.PartsName;
         string when = before is null && pool.Layout is not null ? "" : " once its data has moved";
         string cost =
             least == 0 ? $"all {members} of its data would have no place"

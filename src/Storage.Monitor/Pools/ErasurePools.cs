@@ -71,7 +71,8 @@ internal static class ErasurePools
                     : $"pool '{pool.Name}' keeps copies, and cannot change to an erasure code"
             )
                 + ". Create another pool with 'storage pool create NEW --redundancy …'. Then move volumes there with "
-                + "'storage volume move', and S3 objects with a storage class and a lifecycle rule"
+                + "'storage volume move' (those with snapshots: 'storage volume copy --with-snapshots'), and S3 "
+                + "objects with a storage class and a lifecycle rule (their pool needs --application object)"
         );
 
     /// <summary>What a lower min_size may cost; null if it stays above k.</summary>

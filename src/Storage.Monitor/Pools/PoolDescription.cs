@@ -27,7 +27,7 @@ internal sealed class PoolDescription
     public PoolDescription(ClusterMap map, CrushMap crush, PoolInfo pool)
     {
         _pool = pool;
-        _mayLose = pool.Layout?.ParityShards ?? (pool.Size - 1);
+        _mayLose = pool.SurvivedLosses;
         _mayLack = pool.Size - pool.MinSize;
         if (SharedDevice.AllOf(map) is { Count: > 0 } devices)
         {

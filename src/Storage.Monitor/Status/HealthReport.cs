@@ -442,8 +442,8 @@ public static class HealthReport
             findings,
             "PG_DEGRADED",
             HealthLevel.Warn,
-            $"Degraded data redundancy: {degraded.Sum(view => view.Report?.MissingCopies ?? 0)} object copies "
-                + $"missing, {Plural(degraded.Length, "pg")} degraded",
+            $"Degraded data redundancy: {degraded.Sum(view => view.Report?.MissingCopies ?? 0)} object "
+                + $"{PartsOf(degraded)} missing, {Plural(degraded.Length, "pg")} degraded",
             [.. degraded.Select(Describe)],
             "recovery mends this by itself where enough OSDs are up and in"
         );
@@ -488,11 +488,17 @@ public static class HealthReport
             findings,
             "OBJECT_UNFOUND",
             HealthLevel.Error,
-            $"{unfound.Sum(view => view.Report!.UnfoundObjects)} objects have no known copy",
+            $"{unfound.Sum(view => view.Report!.UnfoundObjects)} objects have "
+                + (PartsOf(unfound) == "copies" ? "no known copy" : "no known copy or too few shards"),
             [.. unfound.Select(view => $"pg {view.Group}: {view.Report!.UnfoundObjects} unfound")],
             "pg query tells which OSDs may have them: start those; only when they are gone for good, osd lost and "
                 + "then pg mark-unfound-lost"
         );
+
+        static string PartsOf(PgView[] some) =>
+            Array.TrueForAll(some, view => view.Shards.Count == 0) ? "copies"
+            : Array.TrueForAll(some, view => view.Shards.Count > 0) ? "shards"
+            : "copies or shards";
 
         static string Describe(PgView view) =>
             $"pg {view.Group} is {view.State}, acting "

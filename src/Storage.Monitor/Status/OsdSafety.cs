@@ -79,7 +79,7 @@ public static class OsdSafety
 
         string names = Names(osds);
         return against.Count == 0
-            ? new OsdVerdict(true, $"{names} may stop: {degraded.Count} pgs run on with fewer copies", [], degraded)
+            ? new OsdVerdict(true, $"{names} may stop: {degraded.Count} pgs run on with less redundancy", [], degraded)
             : Refuse($"{names} must not stop now: I/O would wait in {against.Count} pgs", against, degraded);
     }
 

@@ -58,13 +58,13 @@ public sealed class ProgressTracker
         {
             Follow(
                 "recovery/" + pool.Name,
-                $"recovery of pool {pool.Name}: object copies to make",
+                $"recovery of pool {pool.Name}: object {pool.PartsName} to make",
                 missing.GetValueOrDefault(pool.Id),
                 now
             );
             Follow(
                 "rebalancing/" + pool.Name,
-                $"rebalancing of pool {pool.Name}: object copies to move",
+                $"rebalancing of pool {pool.Name}: object {pool.PartsName} to move",
                 misplaced.GetValueOrDefault(pool.Id),
                 now
             );

@@ -432,7 +432,8 @@ internal sealed class OperationQueue : IOperationWaits
             return _state.Phase != GroupPhase.Active ? $"waits for the group, which is {stateWords}"
                 : _state.LackingSite is { } site ? $"waits for a copy at site {site}"
                 : _state.Acting.Length < _state.Pool.MinSize
-                    ? $"waits for copies: {_state.Acting.Length} of the {_state.Pool.MinSize} that min_size wants"
+                    ? $"waits for {_state.Pool.PartsName}: {_state.Acting.Length} of the {_state.Pool.MinSize} that "
+                        + "min_size wants"
                 : "waits: clients are paused (flag pause)";
         }
 
