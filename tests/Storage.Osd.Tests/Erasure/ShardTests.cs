@@ -141,6 +141,21 @@ public sealed class ShardTests
     }
 
     [Fact]
+    public void WritesGoOnWhenAShardReturnsOnAnOsdThatIsOut()
+    {
+        int[] acting = Acting;
+        Array.ForEach([Enumerable.Range(0, 7).Except(acting).Single(), acting[1], acting[2]], _cluster.Crash);
+        _cluster.Monitor.Edit(new OsdId(acting[2]), osd => osd with { Weight = 0 });
+        _cluster.RunUntil(() => _cluster.StateOf(_cluster.Group).Contains("readonly"), "only k shards serve");
+
+        _cluster.Start(acting[2]);
+        Assert.Equal(ResultCode.Ok, _cluster.Write(Name, Bytes(2, 10)));
+        Epoch settled = _cluster.Monitor.Map.Epoch;
+        _cluster.RunFor(5);
+        Assert.Equal(settled, _cluster.Monitor.Map.Epoch);
+    }
+
+    [Fact]
     public void ASlowShardIsDecodedAround()
     {
         _cluster.Network.SlowDown($"host{HolderOf(2)}", $"host{Acting[0]}", TimeSpan.FromSeconds(2));

@@ -396,6 +396,18 @@ internal sealed class Peering
             RewindStrays();
         }
 
+        // The return of a stray begins no interval, and writes would wait until another OSD is filled.
+        if (
+            _state.Phase == GroupPhase.Active
+            && _state.Acting.Length < _state.Pool.MinSize
+            && _host.Now - _peeringSentAt >= s_retry
+            && _shards?.FindStandIn() is { IsSome: true } standIn
+        )
+        {
+            Wanted = [.. _state.Acting, standIn];
+            AskForActing();
+        }
+
         Continue();
     }
 

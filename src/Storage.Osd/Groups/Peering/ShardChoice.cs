@@ -48,6 +48,21 @@ internal sealed class ShardChoice(IGroupEnvironment host, GroupState state, Acti
     /// lacks.</summary>
     public OsdId[] AfterBackfill() => [.. state.Up.Concat(state.Acting).DistinctBy(ShardOf)];
 
+    /// <summary>In an active PG: a stray that the log can bring up to date, with a shard that no member has.</summary>
+    public OsdId FindStandIn() =>
+        choice
+            .Infos()
+            .Where(copy =>
+                !state.IsTarget(copy.Osd)
+                && copy.Osd != state.Self
+                && copy.Info.IsComplete
+                && copy.Info.LastUpdate >= state.Info.LogTail
+                && !IsBlank(copy.Osd)
+                && (MaskOf(state.Acting) >> copy.Info.Shard & 1) == 0
+            )
+            .Select(copy => copy.Osd)
+            .FirstOrDefault(OsdId.None);
+
     private OsdId[] Choose(OsdId authority, ulong largestLag)
     {
         PgInfo best = choice.InfoOf(authority);
