@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Fuzz.Tests.Cores;
 using Storage.Fuzz.Tests.Kit;
 using Xunit.Abstractions;
@@ -8,6 +9,9 @@ namespace Storage.Fuzz.Tests;
 /// may do what would ruin a shared one, and its seed repeats it exactly.</summary>
 public sealed class CoreTests(ITestOutputHelper output)
 {
+    // Units of one block, so that short objects lie on all shards.
+    private static readonly StripeLayout s_code = new(2, 2, StripeLayout.BlockBytes);
+
     [Fact]
     [Trait("Port", "osd-core")]
     public Task WhatClientsStoreCanBeReplicatedAndRecovered() =>
@@ -17,6 +21,16 @@ public sealed class CoreTests(ITestOutputHelper output)
     [Trait("Port", "osd-peers")]
     public Task OsdsOutliveMalformedMessagesOfEachOther() =>
         new FuzzRun("osd-peers", output).RunAsync(new OsdPeerFuzzer());
+
+    [Fact]
+    [Trait("Port", "osd-shards")]
+    public Task WhatClientsStoreCanBeEncodedAndRecovered() =>
+        new FuzzRun("osd-shards", output).RunAsync(new OsdCoreFuzzer(s_code));
+
+    [Fact]
+    [Trait("Port", "osd-shard-peers")]
+    public Task OsdsOutliveMalformedMessagesAboutShards() =>
+        new FuzzRun("osd-shard-peers", output).RunAsync(new OsdPeerFuzzer(s_code));
 
     [Fact]
     [Trait("Port", "monitor-core")]

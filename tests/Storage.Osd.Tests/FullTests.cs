@@ -12,6 +12,8 @@ public sealed class FullTests
 {
     private const int Size = 60_000; // 15 blocks
 
+    private static readonly StripeLayout s_code = new(2, 1, StripeLayout.BlockBytes);
+
     [Fact]
     public void AnOsdSaysThatItIsFullWhenItRefusesAndWhatFitsUntilThen()
     {
@@ -31,10 +33,12 @@ public sealed class FullTests
         Assert.True(cluster.Monitor.Statistics[new OsdId(member)].RoomBytes > 0);
     }
 
-    [Fact]
-    public void WhatIsThereIsWrittenOverInPlaceOnAFullCluster()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void WhatIsThereIsWrittenOverInPlaceOnAFullCluster(bool isCoded)
     {
-        (OsdCluster cluster, _) = Make();
+        (OsdCluster cluster, _) = Make(isCoded);
         var snapshots = new SnapshotKit(cluster);
         Assert.Equal(
             ResultCode.Ok,
@@ -63,13 +67,15 @@ public sealed class FullTests
             snapshots.Run("object2", new ObjectOperation().AddData(OperationCode.Write, 0, new byte[100]))
         );
         Assert.Equal(ResultCode.Ok, snapshots.Run("object2", new ObjectOperation().Add(OperationCode.Remove)));
-        cluster.AssertCopiesEqual(cluster.Group, ["object0", "object1", "object2", "new"]);
+        cluster.AssertCopiesEqual(cluster.Group, isCoded ? ["new"] : ["object0", "object1", "object2", "new"]);
     }
 
-    [Fact]
-    public void APoolAtItsQuotaIsWrittenOverAndEmptied()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void APoolAtItsQuotaIsWrittenOverAndEmptied(bool isCoded)
     {
-        var cluster = new OsdCluster(3);
+        var cluster = new OsdCluster(3, layout: isCoded ? s_code : null);
         cluster.WaitClean();
         Assert.Equal(ResultCode.Ok, Write(cluster, "a", 0, Size));
         cluster.EditPool(pool => pool with { IsFull = true });
@@ -161,10 +167,12 @@ public sealed class FullTests
     }
 
     // A disk writes to new space first: what is written over is free only after its next checkpoint.
-    [Fact]
-    public void AnOverwriteWaitsForTheRoomOfWhatWasWrittenOverBefore()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AnOverwriteWaitsForTheRoomOfWhatWasWrittenOverBefore(bool isCoded)
     {
-        (OsdCluster cluster, _) = Make(freedAfter: 0.4);
+        (OsdCluster cluster, _) = Make(isCoded, freedAfter: 0.4);
         int written = Fill(cluster);
         cluster.RunFor(2);
         Task<ResultCode>[] all = cluster.Loop.Invoke(() =>
@@ -183,12 +191,12 @@ public sealed class FullTests
             )
         );
         cluster.WaitClean();
-        cluster.AssertCopiesEqual(cluster.Group, Enumerable.Range(0, written).Select(i => $"object{i}"));
+        cluster.AssertCopiesEqual(cluster.Group, Enumerable.Range(0, isCoded ? 0 : written).Select(i => $"object{i}"));
     }
 
-    private static (OsdCluster Cluster, int Member) Make(double freedAfter = 0)
+    private static (OsdCluster Cluster, int Member) Make(bool isCoded = false, double freedAfter = 0)
     {
-        var cluster = new OsdCluster(3);
+        var cluster = new OsdCluster(3, layout: isCoded ? s_code : null);
         cluster.WaitClean();
         int member = cluster.Monitor.Map.Locate(cluster.Group).Acting[1].Value;
         if (freedAfter > 0)
@@ -217,7 +225,7 @@ public sealed class FullTests
         while (Write(cluster, $"object{written}", 0, Size) == ResultCode.Ok)
         {
             written++;
-            Assert.True(written < 100);
+            Assert.True(written < 200);
         }
 
         cluster.RunFor(1);

@@ -9,7 +9,8 @@ namespace Storage.Fuzz.Tests.Cores;
 
 /// <summary>A client's operations, with snapshots between them and an OSD that is away meanwhile. Whatever the OSDs
 /// have accepted, they must then be able to recover, and to copy to an empty disk.</summary>
-internal sealed class OsdCoreFuzzer : IFuzzer
+/// <param name="layout">The pool's code; null for three copies.</param>
+internal sealed class OsdCoreFuzzer(StripeLayout? layout = null) : IFuzzer
 {
     // Bytes that all OSDs together may allocate for one operation, of which a message holds 20 MiB at most.
     private const long MostAllocated = 512 << 20;
@@ -17,7 +18,7 @@ internal sealed class OsdCoreFuzzer : IFuzzer
     public Task RunAsync(Session session)
     {
         Extremes random = session.Random;
-        var cluster = new OsdCluster(3, pgCount: 2, seed: session.Seed);
+        var cluster = new OsdCluster(layout?.Shards ?? 3, pgCount: 2, seed: session.Seed, layout: layout);
         var snapshots = new SnapshotKit(cluster);
         cluster.WaitClean();
         byte[] content = random.Bytes(5000);

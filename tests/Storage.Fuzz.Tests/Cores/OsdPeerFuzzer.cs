@@ -15,7 +15,8 @@ namespace Storage.Fuzz.Tests.Cores;
 /// member lies with extreme fields. A PG believes its members, so an OSD that finds the protocol's rules broken stops
 /// on purpose; any other exception is a finding.
 /// </summary>
-internal sealed class OsdPeerFuzzer : IFuzzer
+/// <param name="layout">The pool's code, of at most four shards; null for three copies.</param>
+internal sealed class OsdPeerFuzzer(StripeLayout? layout = null) : IFuzzer
 {
     public Task RunAsync(Session session)
     {
@@ -25,7 +26,8 @@ internal sealed class OsdPeerFuzzer : IFuzzer
             pgCount: 2,
             seed: session.Seed,
             configure: options => options with { LogEntries = 10 },
-            wrap: transport => new TamperedTransport(transport, tampering)
+            wrap: transport => new TamperedTransport(transport, tampering),
+            layout: layout
         );
         cluster.WaitClean();
         tampering.IsOn = true;
