@@ -33,6 +33,12 @@ public sealed class BlockMapTests
             packed = Write(packed, (long)first * Block, count * Block, tag);
             tags.AsSpan(first, count).Fill(tag);
             Assert.Equal(tags, TagsOf(packed, tags.Length));
+            var map = new BlockMap(packed);
+            int from = random.Next(map.Blocks);
+            Assert.Equal(
+                from + tags[from..map.Blocks].TakeWhile(other => other == tags[from]).Count(),
+                map.EndOfRun(from)
+            );
         }
 
         Assert.Equal(17, Write(packed, 0, tags.Length * Block, tag: 600).Length);

@@ -132,6 +132,8 @@ internal sealed class ClientReads
             read.Answered++;
         }
 
+        read.Queued?.Start();
+        read.Queued = null;
         operation.HoldForAnswer((int)read.Bytes);
         _host.Counters.Reads++;
         FinishRead(read);
@@ -175,25 +177,31 @@ internal sealed class ClientReads
             read.Pending++;
             read.Pieces.Add(default);
             read.Positions.Add(position);
-            if (_store.Erasure is { } erasure)
-            {
-                ContentRead content = ContentRead.For(_host.Pools.Shards.Reads, read, read.Pieces.Count - 1);
-                if (_state.IsPrimary)
-                {
-                    content.ReadContent(erasure.Reader, id, step.Offset, (int)length);
-                }
-                else
-                {
-                    content.ReadOwnUnit(_reads, _state.Layout!, id, step.Offset, (int)length);
-                }
-            }
-            else
-            {
-                _reads.Start(read, read.Pieces.Count - 1, id, step.Offset, (int)length);
-            }
+            StartPiece(read, read.Pieces.Count - 1, step.Offset, (int)length);
         }
 
         return ResultCode.Ok;
+    }
+
+    private void StartPiece(ClientRead read, int index, long offset, int length)
+    {
+        (ObjectId id, Spares<ContentRead> spares) = (read.Operation.Target, _host.Pools.Shards.Reads);
+        if (_store.Erasure is not { } erasure)
+        {
+            _reads.Start(read, index, id, offset, length);
+        }
+        else if (!_state.IsPrimary)
+        {
+            ContentRead.For(spares, read, index).ReadOwnUnit(_reads, _state.Layout!, id, offset, length);
+        }
+        else if (index < QueuedReads.MostAtOnce)
+        {
+            ContentRead.For(spares, read, index).ReadContent(erasure.Reader, id, offset, length);
+        }
+        else
+        {
+            (read.Queued ??= new QueuedReads(spares, _store, read, id)).Add(index, offset, length);
+        }
     }
 
     /// <summary>A read of data has ended.</summary>

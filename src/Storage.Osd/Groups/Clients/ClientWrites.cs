@@ -147,6 +147,7 @@ internal sealed class ClientWrites
         }
 
         _host.Reached(RarePath.WaitedForOldBlocks);
+        operation.HoldForAnswer(shards.LackingBytes); // a few bytes can make this OSD gather megabytes
         _waits.WaitForRows(operation);
         shards.Gather(id);
         return false;

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Numerics;
+using System.Runtime.InteropServices;
 using Storage.Cluster;
 using Storage.ObjectStore;
 using Storage.Wire;
@@ -85,6 +86,31 @@ internal readonly ref struct BlockMap
 
     public bool HasData(int block) => TagOf(block) != Hole;
 
+    /// <summary>The first block behind one that may have another tag. The holes behind the object's end go on to
+    /// <see cref="int.MaxValue"/>.</summary>
+    public int EndOfRun(int block)
+    {
+        if (block >= Blocks || _bits == 0)
+        {
+            return block < Blocks ? Blocks : int.MaxValue;
+        }
+
+        int index = IndexOf(block),
+            first = block++;
+        for (; block < Blocks && IndexOf(block) == index; block++)
+        {
+            // The last two bytes hold this index alone, so all that equal them are passed at once.
+            if ((block + 1) * _bits % 16 == 0 && (block + 1 - first) * _bits >= 16)
+            {
+                ReadOnlySpan<ushort> pairs = MemoryMarshal.Cast<byte, ushort>(_indexes[((block * _bits / 16) * 2)..]);
+                int same = pairs.IndexOfAnyExcept(pairs[0]) is >= 0 and int other ? other : pairs.Length;
+                block += (same - 1) * 16 / _bits;
+            }
+        }
+
+        return Math.Min(block, Blocks);
+    }
+
     /// <summary>How many blocks are no holes.</summary>
     public int CountData()
     {
@@ -100,9 +126,10 @@ internal readonly ref struct BlockMap
             return (TagAt(0) == Hole ? 0 : Blocks - count) + (TagAt(1) == Hole ? 0 : count);
         }
 
-        for (int block = 0; block < Blocks; block++)
+        for (int block = 0, next; block < Blocks; block = next)
         {
-            count += HasData(block) ? 1 : 0;
+            next = EndOfRun(block);
+            count += HasData(block) ? next - block : 0;
         }
 
         return count;

@@ -34,7 +34,7 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
         long end = length > map.Size - offset ? map.Size : offset + length;
         for (long at = offset, next; at < end; at = next)
         {
-            next = Math.Min(end, ((at / BlockBytes) + 1) * BlockBytes);
+            next = Math.Min(end, (long)map.EndOfRun((int)(at / BlockBytes)) * BlockBytes);
             if (map.HasData((int)(at / BlockBytes)))
             {
                 BlockMap.AddExtent(extents, at, next - at);
@@ -56,11 +56,11 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
             bytes = 0,
             own = 0;
         int end = length <= 0 ? 0 : StripeLayout.BlocksOf(length > limit - offset ? limit : offset + length);
-        for (int block = (int)(Math.Min(offset, limit) / BlockBytes); block < end; block++)
+        for (var runs = new CommonRuns(map, next, (int)(Math.Min(offset, limit) / BlockBytes), end); runs.MoveNext(); )
         {
-            ulong tag = map.TagOf(block);
-            bytes += tag == BlockMap.Hole ? 0 : BlockBytes;
-            own += tag == BlockMap.Hole || tag == next.TagOf(block) ? 0 : BlockBytes;
+            ulong tag = map.TagOf(runs.First);
+            bytes += tag == BlockMap.Hole ? 0 : runs.Bytes;
+            own += tag == BlockMap.Hole || tag == next.TagOf(runs.First) ? 0 : runs.Bytes;
         }
 
         return new StoredSize(bytes, own);
@@ -71,11 +71,11 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
         changes.Clear();
         BlockMap map = BlockMap.Of(host.Store, collection, id);
         BlockMap before = BlockMap.Of(host.Store, collection, older);
-        for (int block = 0; block < Math.Max(map.Blocks, before.Blocks); block++)
+        for (var runs = new CommonRuns(map, before, 0, Math.Max(map.Blocks, before.Blocks)); runs.MoveNext(); )
         {
-            if (map.TagOf(block) != before.TagOf(block))
+            if (map.TagOf(runs.First) != before.TagOf(runs.First))
             {
-                BlockMap.AddExtent(changes, (long)block * BlockBytes, BlockBytes);
+                BlockMap.AddExtent(changes, (long)runs.First * BlockBytes, runs.Bytes);
             }
         }
     }
@@ -153,4 +153,27 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
     ) => throw NoData();
 
     private static NotSupportedException NoData() => new("an object's data lies in shards on several OSDs");
+
+    // Goes through the ranges of blocks in which neither of two maps changes its tag.
+    private ref struct CommonRuns(BlockMap one, BlockMap other, int first, int end)
+    {
+        private readonly BlockMap _one = one;
+        private readonly BlockMap _other = other;
+        private int _next = first;
+        private int _oneEnd;
+        private int _otherEnd;
+
+        public int First { get; private set; }
+
+        public readonly long Bytes => (long)(_next - First) * BlockBytes;
+
+        public bool MoveNext()
+        {
+            First = _next;
+            _oneEnd = _oneEnd > First ? _oneEnd : _one.EndOfRun(First);
+            _otherEnd = _otherEnd > First ? _otherEnd : _other.EndOfRun(First);
+            _next = Math.Min(end, Math.Min(_oneEnd, _otherEnd));
+            return First < end;
+        }
+    }
 }

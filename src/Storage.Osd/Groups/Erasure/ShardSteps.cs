@@ -1,3 +1,4 @@
+using System.Numerics;
 using Storage.Cluster;
 using Storage.ObjectStore;
 using Storage.Reactor;
@@ -77,7 +78,22 @@ internal sealed class ShardSteps
     /// <summary>What <see cref="Add"/> gave last for a shard.</summary>
     public BufferSegment Last(int shard) => _shards[shard].Room.Slice(_shards[shard].Used - BlockBytes, BlockBytes);
 
+    /// <summary>Frees a shard's block. That is one step with the block freed before it, unless <see cref="EndHoles"/>
+    /// came between them: so an object of scattered blocks is emptied in few steps.</summary>
     public void Punch(int shard, int row) => Extend(ref _shards[shard], row, isHole: true);
+
+    /// <summary>Some shards, a bit for each, have a block in the row that comes next.</summary>
+    public void EndHoles(uint shards)
+    {
+        for (; shards != 0; shards &= shards - 1)
+        {
+            ref Shard shard = ref _shards[BitOperations.TrailingZeroCount(shards)];
+            if (shard.IsHole)
+            {
+                Flush(ref shard);
+            }
+        }
+    }
 
     /// <summary>All rows have come.</summary>
     public void EndRows()
@@ -130,7 +146,7 @@ internal sealed class ShardSteps
 
     private void Extend(ref Shard shard, int row, bool isHole)
     {
-        if (shard.Run.IsEmpty || shard.Run.End != row || shard.IsHole != isHole)
+        if (shard.Run.IsEmpty || (shard.Run.End != row && !isHole) || shard.IsHole != isHole)
         {
             Flush(ref shard);
             (shard.Run, shard.IsHole) = (new RowRange(row, row), isHole);

@@ -35,6 +35,9 @@ internal sealed class ShardWrites(IGroupEnvironment host, GroupState state, Shar
     private readonly List<(int Row, uint Shards)> _lacking = [];
     private ObjectId? _source;
 
+    /// <summary>The most memory that <see cref="Gather"/> takes for the last write.</summary>
+    public int LackingBytes => _lacking.Count * Layout.Shards * StripeLayout.BlockBytes;
+
     private StripeLayout Layout => state.Layout!;
 
     // The shards that writes go to.
@@ -223,7 +226,9 @@ internal sealed class ShardWrites(IGroupEnvironment host, GroupState state, Shar
         RowRange rows = encoder.Rows;
         for (int row = rows.First; row < rows.End; row++)
         {
-            if (encoder.Plan(row) is { Changed: not 0 } plan)
+            RowPlan plan = encoder.Plan(row);
+            shards.EndHoles(plan.Has == 0 ? 0 : plan.Has | encoder.Parities);
+            if (plan.Changed != 0)
             {
                 encoder.Encode(row, in plan, shards);
                 (plan.IsDelta ? ref host.Counters.DeltaRows : ref host.Counters.EncodedRows)++;

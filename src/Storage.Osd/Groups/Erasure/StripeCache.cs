@@ -96,7 +96,8 @@ internal sealed class StripeCache(IGroupEnvironment host, GroupStore store, Shar
     {
         foreach (CachedStripes stripes in _objects.Values)
         {
-            if (host.Now - stripes.UsedAt > s_idle && !reader.IsHeld(stripes.Writer))
+            // Expected writes follow their gather at once. Those that are still expected were refused or dropped.
+            if ((stripes.Expected > 0 || host.Now - stripes.UsedAt > s_idle) && !reader.IsHeld(stripes.Writer))
             {
                 Drop(stripes);
             }
