@@ -45,6 +45,11 @@ public sealed class FullTests
             Run(cluster, "object0", new ObjectOperation().AddAttribute(OperationCode.SetAttribute, "x", "12"u8))
         );
         Fill(cluster);
+        for (int i = 0; i < 50 && Write(cluster, $"rest{i}", 0, 8192) == ResultCode.Ok; i++)
+        {
+            cluster.RunFor(1);
+        }
+
         Assert.Equal(ResultCode.Ok, Write(cluster, "object1", 0, Size));
         Assert.Equal(ResultCode.Ok, Write(cluster, "object1", 4096, 100));
         Assert.Equal(ResultCode.NoSpace, Write(cluster, "object1", 15 * 4096, 100));
@@ -97,6 +102,21 @@ public sealed class FullTests
             )
         );
         Assert.Equal(ResultCode.Ok, Run(cluster, "a", new ObjectOperation().Add(OperationCode.Remove)));
+    }
+
+    [Fact]
+    public void WritesThatPassThePrimarysShardByDoNotUseUpAnotherMembersReserve()
+    {
+        (OsdCluster cluster, int member) = Make(isCoded: true);
+
+        // The primary has shard 0, and the second block of an object lies in shard 1.
+        int written = 0;
+        while (written < 2000 && Write(cluster, $"object{written}", 4096, 4096) == ResultCode.Ok)
+        {
+            written++;
+        }
+
+        Assert.InRange((double)cluster.Disk(member).UsedBytes / cluster.Disk(member).CapacityBytes, 0.9, 0.96);
     }
 
     [Fact]
@@ -175,6 +195,9 @@ public sealed class FullTests
         (OsdCluster cluster, _) = Make(isCoded, freedAfter: 0.4);
         int written = Fill(cluster);
         cluster.RunFor(2);
+
+        // Shards overwrite one reserve for each ping, and the reserve of these small disks holds three objects.
+        written = isCoded ? 40 : written;
         Task<ResultCode>[] all = cluster.Loop.Invoke(() =>
             Enumerable
                 .Range(0, written)

@@ -90,6 +90,11 @@ internal sealed class ClientWrites
         {
             _host.Reached(RarePath.NoSpace);
             result = ResultCode.NoSpace;
+            if (_room.MayFitSoon && _waits.TryWaitForSpace(operation))
+            {
+                _replication.Recycle(write);
+                return;
+            }
         }
 
         if (result != ResultCode.Ok || write.Transaction.Count == 0)

@@ -226,9 +226,11 @@ internal sealed class OperationQueue : IOperationWaits
     }
 
     // The store has no room although there should be some: what was written over comes back with its next checkpoint.
+    // What shards keep to undo a write comes back as well, and no store counts that as returning.
     public bool TryWaitForSpace(ClientOperation operation)
     {
-        if (_host.Store.Usage.ReturningBytes == 0 || _host.Now - operation.Arrived > s_longestSpaceWait)
+        bool comesBack = _host.Store.Usage.ReturningBytes > 0 || _state.Layout is not null;
+        if (!comesBack || _host.Now - operation.Arrived > s_longestSpaceWait)
         {
             return false;
         }

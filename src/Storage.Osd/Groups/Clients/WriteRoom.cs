@@ -12,9 +12,14 @@ namespace Storage.Osd;
 /// <param name="state">The group's.</param>
 internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
 {
+    /// <summary>The last write that did not fit needs no new space, and the reserve may soon be back: shards keep there
+    /// what they overwrite, until all of them have the write.</summary>
+    public bool MayFitSoon { get; private set; }
+
     /// <summary>A write that would not fit on some member goes to none.</summary>
     public bool IsEnough(ClientOperation operation, Transaction transaction, in WriteEvaluation evaluation, bool clones)
     {
+        MayFitSoon = false;
         DiskRoom room = LeastRoom();
         int bytes = transaction.DataLength;
         if (room.Growth > 0 && bytes < room.Reserve && !state.Pool.IsFull)
@@ -34,6 +39,7 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
         }
 
         SpaceUse growth = GrowthOf(transaction, clones && evaluation.Existed);
+        MayFitSoon = state.Layout is not null && growth.DiskBytes == 0;
         return (growth.DataBytes == 0 || !state.Pool.IsFull)
             && (growth.DiskBytes == 0 || (room.Growth > 0 && growth.DiskBytes <= room.Reserve))
             && (bytes == 0 || room.Reserve > 0);

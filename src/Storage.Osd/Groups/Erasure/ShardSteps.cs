@@ -54,6 +54,9 @@ internal sealed class ShardSteps
 
     public ReadOnlySpan<TransactionStep> StepsOf(int shard) => shard < _count ? _shards[shard].Steps!.Steps : default;
 
+    /// <summary>The bytes of a shard's new blocks.</summary>
+    public int BytesOf(int shard) => shard < _count ? _shards[shard].Steps!.DataLength : 0;
+
     /// <param name="collection">The PG's.</param>
     /// <param name="id">The object.</param>
     /// <param name="blocks">For each shard, how many blocks it gets.</param>
