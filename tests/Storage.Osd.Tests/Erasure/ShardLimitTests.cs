@@ -53,8 +53,10 @@ public sealed class ShardLimitTests
         Assert.Equal([1], cluster.Read(name)!.Where(one => one != 0));
     }
 
-    [Fact]
-    public void AReadOfManyStepsHasFewOfThemUnderWay()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AReadOfManyStepsHasFewOfThemUnderWay(bool losesMember)
     {
         OsdCluster cluster = Make(new StripeLayout(2, 1, Block));
         byte[] content = Bytes(8 * Block);
@@ -72,6 +74,12 @@ public sealed class ShardLimitTests
         Task write = cluster.Loop.Invoke(() => OsdCluster.WriteAsync(cluster.Client, Name, new byte[content.Length]));
         cluster.RunFor(0.05);
         Assert.InRange(Counters(cluster).ShardReads, 1, 200);
+
+        if (losesMember)
+        {
+            cluster.Crash(acting[1]);
+            cluster.RunUntil(() => Acting(cluster).Length == 2, "the member is down");
+        }
 
         cluster.Network.HealAll();
         cluster.RunUntil(() => reading.IsCompleted && write.IsCompleted, "both operations");
