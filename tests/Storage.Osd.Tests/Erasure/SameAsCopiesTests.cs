@@ -122,7 +122,10 @@ public sealed class SameAsCopiesTests
         public byte[] ReadPadded(ulong? snapshot)
         {
             byte[] bytes = new byte[3 * Longest];
-            using OperationResult result = Run(new ObjectOperation().Add(OperationCode.Read, 0, bytes.Length), snapshot);
+            using OperationResult result = Run(
+                new ObjectOperation().Add(OperationCode.Read, 0, bytes.Length),
+                snapshot
+            );
             (result.IsOk ? result.DataOf(0).Span : default).CopyTo(bytes);
             return bytes;
         }

@@ -84,6 +84,9 @@ public sealed class ShardLimitTests
         cluster.Network.HealAll();
         cluster.RunUntil(() => reading.IsCompleted && write.IsCompleted, "both operations");
         using OperationResult result = cluster.Loop.Run(() => reading, TimeSpan.FromSeconds(1));
+
+        // For a new interval the client sends both again, and the first sending of the write may go ahead.
+        content = losesMember && result.DataOf(0).Span[0] == 0 ? new byte[content.Length] : content;
         for (int i = 0; i < 1000; i++)
         {
             Assert.Equal(content.AsSpan(i * 31, 2), result.DataOf(i).Span);
@@ -96,7 +99,10 @@ public sealed class ShardLimitTests
         OsdCluster cluster = Make(new StripeLayout(2, 1));
         for (int i = 0; i < 64; i++)
         {
-            Assert.Equal(ResultCode.Ok, cluster.Write(i == 0 ? Name : $"o{i}", [1], StripeLayout.LargestObjectBytes - 1));
+            Assert.Equal(
+                ResultCode.Ok,
+                cluster.Write(i == 0 ? Name : $"o{i}", [1], StripeLayout.LargestObjectBytes - 1)
+            );
         }
 
         var cursor = new WireWriter();
@@ -107,7 +113,12 @@ public sealed class ShardLimitTests
             extents.Add(OperationCode.ListExtents, 0, long.MaxValue);
             if (i % 16 == 0)
             {
-                stored.Add(OperationCode.ListStored, OperationStep.MeasuresStored | uint.MaxValue, 256, cursor.ToArray());
+                stored.Add(
+                    OperationCode.ListStored,
+                    OperationStep.MeasuresStored | uint.MaxValue,
+                    256,
+                    cursor.ToArray()
+                );
             }
         }
 
