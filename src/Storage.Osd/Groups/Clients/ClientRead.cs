@@ -27,7 +27,7 @@ internal sealed class ClientRead : IReadOwner
     /// <summary>Where each piece's length stands in <see cref="Reply"/>.</summary>
     public readonly List<int> Positions = [];
 
-    /// <summary>In an erasure-coded PG: the pieces that have to wait for their turn, until all steps are known.</summary>
+    /// <summary>In an erasure-coded PG: the pieces that wait for their turn, until all steps are known.</summary>
     public QueuedReads? Queued;
 
     public void OnRead(int index, ReadStatus status, BufferSegment data) =>

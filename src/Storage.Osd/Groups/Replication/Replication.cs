@@ -308,7 +308,7 @@ internal sealed class Replication : IEntryWriter
         packed = withData && packed is not null ? packed : Pack(peer, write, withData);
         if (withData)
         {
-            // This disk's growth says nothing about another shard's. Old blocks stay for a while, so all new ones count.
+            // This disk's growth says nothing of another shard's. Old blocks stay a while, so all new ones count.
             _host.Spend(
                 peer.Osd,
                 _memberSteps is null ? write.GrowthBytes : write.Shards?.BytesOf(peer.Info.Shard) ?? 0
