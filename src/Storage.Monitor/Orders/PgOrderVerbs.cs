@@ -150,15 +150,6 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
             ),
         };
         PgId group = ParseGroup(request.Pgid);
-        if (command == PgCommand.RevertUnfound && context.Map!.FindPool(group.Pool)?.Layout is not null)
-        {
-            throw new RefusedException(
-                RefusalReason.NotSupported,
-                $"pg {group} is erasure-coded, and has no older version of an object to go back to: start the OSDs "
-                    + $"that 'pg query {group}' names, or give the objects up with 'delete'"
-            );
-        }
-
         if (!request.Confirmed)
         {
             long unfound = context

@@ -299,12 +299,6 @@ internal sealed partial class PlacementGroup
             return false;
         }
 
-        if (revert && _state.Layout is not null)
-        {
-            text = $"pg {_state.Id} is erasure-coded, and keeps no older versions to go back to: choose delete";
-            return false;
-        }
-
         if (_state.Unfound.Count == 0)
         {
             text = $"pg {_state.Id} has no unfound objects";

@@ -101,7 +101,7 @@ internal sealed class LostData(SimulatedCluster cluster, History history, RunClo
                     && cluster.Osds[primary.Value] is { IsRunning: true } osd
                 )
                 {
-                    osd.GiveUpUnfound(group, revert: draws.Next(2) == 0 && cluster.Scenario.Layout is null);
+                    osd.GiveUpUnfound(group, revert: draws.Next(2) == 0);
                 }
             }
         }

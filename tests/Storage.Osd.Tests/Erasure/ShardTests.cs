@@ -197,9 +197,7 @@ public sealed class ShardTests
         Assert.Equal(ResultCode.IoError, new SnapshotKit(_cluster).Run(Name, read));
 
         OsdDaemon primary = _cluster.Daemon(Acting[0]);
-        Assert.False(primary.TryGiveUpUnfound(_cluster.Group, revert: true, out string text));
-        Assert.Contains("choose delete", text, StringComparison.Ordinal);
-        Assert.True(primary.TryGiveUpUnfound(_cluster.Group, revert: false, out text), text);
+        Assert.True(primary.TryGiveUpUnfound(_cluster.Group, revert: true, out string text), text);
         Assert.Null(_cluster.Read(Name));
         _cluster.WaitClean();
         Assert.Equal(0, UsedBytes());

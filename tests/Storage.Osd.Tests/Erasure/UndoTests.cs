@@ -138,6 +138,36 @@ public sealed class UndoTests
         Assert.Equal(_content, _cluster.Read("last"));
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void AnUnacknowledgedWriteThatKMembersKeptIsRevertedWhenOneOfThemIsLost(int lost)
+    {
+        Tear(_members[2..], [Name], () => new ObjectOperation().AddData(OperationCode.Write, 0, Bytes(2, 2 * Block)));
+        Array.ForEach(_members[2..], _cluster.Crash);
+        _cluster.Network.HealAll();
+        Assert.Equal(Bytes(2, 2 * Block), _cluster.Read(Name)![..(2 * Block)]);
+
+        _cluster.Crash(_members[lost]);
+        Array.ForEach(_members[2..], _cluster.Start);
+        _cluster.RunFor(5);
+        _cluster.Monitor.Edit(new OsdId(_members[lost]), osd => osd with { LostAt = _cluster.Monitor.Map.Epoch.Next });
+        _cluster.RunUntil(
+            () => _cluster.StateOf(_cluster.Group).Contains("unfound", StringComparison.Ordinal),
+            "unfound"
+        );
+        _cluster.RunUntil(
+            () =>
+                _cluster.Daemon(Acting[0]).TryGiveUpUnfound(_cluster.Group, revert: true, out string text)
+                && text.Contains("1 objects are back", StringComparison.Ordinal),
+            "the object is back"
+        );
+
+        _cluster.RunFor(1);
+        _cluster.Crash(_members[2]); // so the shard that was rebuilt is needed
+        Assert.Equal(_content, _cluster.Read(Name));
+    }
+
     private static byte[] Bytes(int seed, int length)
     {
         byte[] bytes = new byte[length];

@@ -31,6 +31,7 @@ internal sealed class ShardReader(
 ) : IReadOwner
 {
     private static readonly TimeSpan s_askAgain = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan s_strayPatience = TimeSpan.FromSeconds(60);
 
     private readonly ShardPools _pools = host.Pools.Shards;
     private readonly LinkedItems<ShardGather> _gathers = new();
@@ -329,7 +330,9 @@ internal sealed class ShardReader(
     {
         ShardGather gather = piece.Gather;
         OsdId osd = gather.Sources[piece.Source].Osd;
-        if (osd != state.Self && !state.Map.IsUp(osd))
+        // A stray that has removed its copy says nothing.
+        bool isGone = !state.Map.IsUp(osd) || (!state.IsTarget(osd) && host.Now - piece.AskedAt > s_strayPatience);
+        if (osd != state.Self && isGone)
         {
             Take(piece, ShardAnswer.Absent, 0, default);
         }

@@ -261,7 +261,8 @@ internal sealed class LogMerger(
             return false;
         }
 
-        if (state.Damaged.Contains(id))
+        // An object that was given up goes back to what this copy had of it, which need not be the prior version.
+        if (state.Damaged.Contains(id) || divergent.Exists(entry => entry.IsLost && entry.Object == id))
         {
             faults.SetMissing(id, prior);
         }

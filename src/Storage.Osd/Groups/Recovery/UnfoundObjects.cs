@@ -102,6 +102,12 @@ internal sealed class UnfoundObjects
     {
         foreach (ObjectId id in _state.Unfound.Order().ToArray())
         {
+            if (_state.Layout is not null)
+            {
+                FetchOlderShard(id);
+                continue;
+            }
+
             (OsdId source, PgVersion best) = (OsdId.None, _faults.BaseVersionOf(id));
             foreach (PeerState peer in _state.Peers.Values)
             {
@@ -118,6 +124,43 @@ internal sealed class UnfoundObjects
             }
         }
     }
+
+    private void FetchOlderShard(ObjectId id)
+    {
+        PgVersion older = DecodableVersionOf(id);
+        if (older != PgVersion.Zero && older != _faults.BaseVersionOf(id) && !_operations.Operations.ContainsKey(id))
+        {
+            _host.Reached(RarePath.LeftOverFetched);
+            _operations.FetchLeftOver(id, older, HoldersOf(id, older).First().Osd);
+        }
+    }
+
+    // The newest older version of a live object of which members have k shards; Zero if there is none. It is left
+    // where a PG went on with k members, kept a write that only these had, and then lost one of them.
+    private PgVersion DecodableVersionOf(ObjectId id)
+    {
+        PgVersion best = PgVersion.Zero;
+        foreach (PeerState peer in _state.Peers.Values)
+        {
+            PgVersion held = peer.Held.GetValueOrDefault(id, PgVersion.Zero);
+            IEnumerable<int> shards = HoldersOf(id, held)
+                .Select(holder => holder.Info.Shard)
+                .Concat(_faults.BaseVersionOf(id) == held ? [_state.Info.Shard] : []);
+            bool isOlder = id.Snapshot == ObjectId.NoSnapshot && held < _state.Missing[id];
+            best = isOlder && held > best && shards.Distinct().Count() >= _state.Layout!.DataShards ? held : best;
+        }
+
+        return best;
+    }
+
+    private IEnumerable<PeerState> HoldersOf(ObjectId id, PgVersion version) =>
+        _state.Peers.Values.Where(peer =>
+            peer.IsActivated && peer.Held.TryGetValue(id, out PgVersion held) && held == version
+        );
+
+    // Whether what this OSD has of an unfound object can become its next version.
+    private bool CanRevert(ObjectId id) =>
+        !_state.Damaged.Contains(id) && (_state.Layout is null || DecodableVersionOf(id) == _store.VersionOf(id));
 
     private struct GivenUp
     {
@@ -140,8 +183,7 @@ internal sealed class UnfoundObjects
         InFlightWrite write = _writer.Rent();
         var version = new PgVersion(_state.Interval, _state.Info.LastUpdate.Number + 1);
         bool isLost = _state.Unfound.Contains(head);
-        bool stays =
-            _store.VersionOf(head) != PgVersion.Zero && (!isLost || (revert && !_state.Damaged.Contains(head)));
+        bool stays = _store.VersionOf(head) != PgVersion.Zero && (!isLost || (revert && CanRevert(head)));
         var effects = new List<CloneEffect>();
         SnapSet set = WithClonesThatAreLeft(head, stays, revert, write.Transaction, version, effects);
         bool stands = !set.IsTombstone || set.Clones.Length > 0;
@@ -166,7 +208,8 @@ internal sealed class UnfoundObjects
         }
 
         // Whole copies get the entry alone: what they hold of the objects may be anything, and counts as missing or
-        // goes. Shards get the steps, which then only remove objects and change metadata.
+        // goes. Shards get the steps, which only remove objects and change metadata, unless they lack the version
+        // that the object goes back to.
         PgVersion prior = isLost ? _state.Missing[head] : _store.VersionOf(head);
         write.Entry = new PgLogEntry(
             version,
@@ -180,13 +223,12 @@ internal sealed class UnfoundObjects
         {
             IsLost = true,
         };
-        if (_state.Layout is null)
-        {
-            foreach (PeerState peer in _state.Peers.Values)
-            {
-                write.EntryOnly.Add(peer.Osd);
-            }
-        }
+        IEnumerable<PeerState> lacking =
+            _state.Layout is null ? _state.Peers.Values
+            : isLost && stays ? _state.Peers.Values.Except(HoldersOf(head, _store.VersionOf(head)))
+            : [];
+        OsdId[] entryOnly = [.. lacking.Select(peer => peer.Osd)];
+        write.EntryOnly.AddRange(entryOnly);
 
         ObjectId[] lost = [.. _state.Unfound.Where(id => StoredIds.IsOf(head, id)).Order()];
         bool[] damaged = [.. lost.Select(_state.Damaged.Contains)];
@@ -217,12 +259,13 @@ internal sealed class UnfoundObjects
         }
 
         _host.Reached(RarePath.UnfoundGivenUp);
-        NoteGivenUp(head, write.Entry.VersionAfter);
+        NoteGivenUp(head, write.Entry.VersionAfter, entryOnly);
         foreach (CloneEffect effect in effects)
         {
             NoteGivenUp(
                 head.WithSnapshot(effect.Snapshot),
-                effect.Kind == LogEntryKind.Delete ? PgVersion.Zero : version
+                effect.Kind == LogEntryKind.Delete ? PgVersion.Zero : version,
+                entryOnly
             );
         }
 
@@ -276,8 +319,7 @@ internal sealed class UnfoundObjects
         foreach (ObjectId id in ClonesOf(head))
         {
             bool isLost = _state.Unfound.Contains(id);
-            bool isThere =
-                _store.VersionOf(id) != PgVersion.Zero && (!isLost || (revert && !_state.Damaged.Contains(id)));
+            bool isThere = _store.VersionOf(id) != PgVersion.Zero && (!isLost || (revert && CanRevert(id)));
             ulong[] shown = isThere ? SnapshotsShownBy(known, id.Snapshot, before) : [];
             PgVersion prior = isLost ? _state.Missing[id] : _store.VersionOf(id);
             if (shown.Length == 0)
@@ -363,7 +405,7 @@ internal sealed class UnfoundObjects
     }
 
     // What the members hold of an object that was given up is missing, or goes.
-    private void NoteGivenUp(ObjectId id, PgVersion version)
+    private void NoteGivenUp(ObjectId id, PgVersion version, OsdId[] entryOnly)
     {
         foreach (PeerState peer in _state.Peers.Values)
         {
@@ -376,13 +418,15 @@ internal sealed class UnfoundObjects
             {
                 peer.Backfill?.NoteStale(id);
             }
-            else if (version != PgVersion.Zero && _state.Layout is null)
+            else if (version != PgVersion.Zero && entryOnly.Contains(peer.Osd))
             {
                 peer.Missing[id] = version;
             }
             else
             {
                 peer.Missing.Remove(id);
+                peer.Held.Remove(id);
+                peer.Damaged.Remove(id);
             }
         }
     }
