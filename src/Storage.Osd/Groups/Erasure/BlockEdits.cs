@@ -132,6 +132,19 @@ internal sealed class BlockEdits
         }
     }
 
+    /// <summary>Holds the data of the steps that do not begin at a block against its checksums, which belong to other
+    /// blocks than those of the shards.</summary>
+    public void VerifyUnaligned()
+    {
+        foreach (Edit edit in _edits)
+        {
+            if (edit.From % BlockBytes != 0)
+            {
+                ShardBlocks.Verify(edit.Data);
+            }
+        }
+    }
+
     public void Clear()
     {
         _fates.AsSpan(First..End).Clear();

@@ -236,6 +236,7 @@ internal sealed class ShardWrites(IGroupEnvironment host, GroupState state, Shar
         }
 
         shards.EndRows();
+        _edits.VerifyUnaligned();
     }
 
     private void EncodeMap(in BlockMap old, ulong tag, ShardSteps shards)
