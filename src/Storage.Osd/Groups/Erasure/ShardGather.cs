@@ -94,8 +94,11 @@ internal sealed class ShardGather : ILinked<ShardGather>
 
     public int Asked { get; set; }
 
-    /// <summary>The most rows of a piece that could not be read; 0 without damage.</summary>
-    public int DamagedRows { get; set; }
+    /// <summary>A source could not read the rows that it was asked for.</summary>
+    public bool MetDamage { get; set; }
+
+    /// <summary>The shortest range that has the wanted rows of all shards.</summary>
+    public RowRange AllWanted => Wanted.Aggregate(default(RowRange), static (all, rows) => all.Hull(rows));
 
     public long DecodedBytes { get; private set; }
 
@@ -140,7 +143,7 @@ internal sealed class ShardGather : ILinked<ShardGather>
         }
 
         Sources.Clear();
-        (PieceCount, Asked, DamagedRows, DecodedBytes, IsBusy, Owner) = (0, 0, 0, 0, false, null!);
+        (PieceCount, Asked, MetDamage, DecodedBytes, IsBusy, Owner) = (0, 0, false, 0, false, null!);
     }
 
     public bool Lacks(int shard) => !Wanted[shard].IsEmpty && Rows[shard].IsEmpty;

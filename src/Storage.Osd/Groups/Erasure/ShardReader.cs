@@ -149,14 +149,14 @@ internal sealed class ShardReader(
         {
             Finish(gather, ReadStatus.Ok);
         }
-        else if (gather.DamagedRows > 1)
+        else if (gather.MetDamage && gather.AllWanted.Count > 1)
         {
             host.Reached(RarePath.GatherHalved);
             new HalvedGather(this, gather).GatherNext();
         }
         else
         {
-            Finish(gather, gather.DamagedRows > 0 ? ReadStatus.ChecksumMismatch : ReadStatus.NotFound);
+            Finish(gather, gather.MetDamage ? ReadStatus.ChecksumMismatch : ReadStatus.NotFound);
         }
     }
 
@@ -277,7 +277,7 @@ internal sealed class ShardReader(
         }
         else if (answer == ShardAnswer.Damaged)
         {
-            gather.DamagedRows = Math.Max(gather.DamagedRows, piece.Rows.Count);
+            gather.MetDamage = true;
             if (state.IsPrimary)
             {
                 events.OnDamaged(source.Osd, gather.Object);
