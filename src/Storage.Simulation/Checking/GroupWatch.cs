@@ -506,11 +506,28 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
             }
 
             // Destroyed disks took theirs along.
-            if (copies < Math.Min(least, pool.MinSize) - cluster.Destroyed.Count)
+            int needed = Math.Min(least, pool.MinSize) - cluster.Destroyed.Count;
+            if (copies < needed && copies + CountRemovedShards(id, head, entry.Version, shards) < needed)
             {
                 throw Broken(id, $"{head} was committed at {entry.Version}, and {copies} disks have it");
             }
         }
+    }
+
+    // A crash may leave a removal on a disk that was never reported as durable. The shard is then in an undo object.
+    private int CountRemovedShards(PgId id, ObjectId head, PgVersion version, uint counted)
+    {
+        const int MostLaterEntries = 256;
+        var collection = new CollectionId(id);
+        return (
+            from osd in cluster.Osds
+            from later in Enumerable.Range(1, MostLaterEntries)
+            let undo = StoredGroups.UndoOf(head, version with { Number = version.Number + (ulong)later })
+            where osd.VersionOf(collection, undo) == version
+            select osd.ShardOf(collection, undo)?.Shard
+        )
+            .Distinct()
+            .Count(shard => shard is { } kept && (counted >> kept & 1) == 0);
     }
 
     // A disk that nobody runs may hold the object where it was before the PG was split off.

@@ -57,6 +57,10 @@ public static class StoredGroups
     /// itself.</summary>
     public static bool IsContent(ObjectId id) => StoredIds.IsContent(id);
 
+    /// <summary>Where a member of an erasure-coded PG keeps an object that an entry has removed, until all members have
+    /// that entry.</summary>
+    public static ObjectId UndoOf(ObjectId id, PgVersion entry) => StoredIds.UndoOf(id, entry);
+
     /// <summary>Which shard an object of an erasure-coded PG says that it is.</summary>
     /// <returns>Null for a whole copy, and for an object without bytes.</returns>
     public static StoredShard? ShardOf(IObjectStore store, CollectionId collection, ObjectId id) =>
