@@ -306,6 +306,7 @@ public sealed partial class ObjectClient
         OperationFlags flags =
             (steps.IsWrite ? OperationFlags.Write : OperationFlags.None)
             | DirectFlagsOf(operation)
+            | UseFlagsOf(context.Use)
             | (context.EvenIfFull ? OperationFlags.FullTry : OperationFlags.None)
             | (context.Snapshots is not null ? OperationFlags.Snapshots : OperationFlags.None)
             | (context.LockOwner != 0 ? OperationFlags.LockOwner : OperationFlags.None)
@@ -338,6 +339,12 @@ public sealed partial class ObjectClient
         _unsent--;
         session.Send(_body.WrittenSpan, steps.Data);
     }
+
+    // Older OSDs would refuse the flags.
+    private OperationFlags UseFlagsOf(DataUsage use) =>
+        use == DataUsage.Normal || _map!.Level < FormatLevel.Tiers ? OperationFlags.None
+        : use == DataUsage.Stream ? OperationFlags.Stream
+        : OperationFlags.Background;
 
     internal void OnTrace(OsdSession session, OperationTrace trace)
     {

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
 using Storage.Invariants;
+using Storage.Messaging;
 
 namespace Storage.Client;
 
@@ -24,7 +25,32 @@ public readonly record struct OperationContext(
     ulong? ReadSnapshot = null,
     bool EvenIfFull = false,
     ulong LockOwner = 0
-);
+)
+{
+    /// <summary>What the operation says about how its object is used; tiers and caches go by it.</summary>
+    [Experimental(NoPromise.Id)]
+    public DataUsage Use { get; init; }
+
+    /// <summary>For the mover of an OSD: the tier to send to, and the stay there that it means. The client then follows
+    /// no redirection. OSDs refuse it to everybody else.</summary>
+    [Experimental(NoPromise.Id)]
+    public ObjectPlace? MoverPlace { get; init; }
+}
+
+/// <summary>What an operation says about how its object is used.</summary>
+[Experimental(NoPromise.Id)]
+public enum DataUsage : byte
+{
+    /// <summary>Somebody waits for it, and may come back: it counts for the object's heat.</summary>
+    Normal,
+
+    /// <summary>Work such as a backup, a mirror or a scan. It leaves no heat and fills no cache.</summary>
+    Background,
+
+    /// <summary>Part of a long sequential write. It leaves no heat, and an object that it creates starts in the slow
+    /// tier.</summary>
+    Stream,
+}
 
 /// <summary>The snapshots of what is written to. Immutable, made once and used by many writes.</summary>
 public sealed class SnapshotContext

@@ -108,7 +108,8 @@ public sealed class ClusterMap
     /// <summary>The OSDs that exist, in order of number.</summary>
     public IEnumerable<OsdInfo> Osds => _osds.Where(osd => osd is not null)!;
 
-    /// <summary>The pools, in order of id.</summary>
+    /// <summary>The pools, in order of id; also the hidden ones that store tiers
+    /// (<see cref="PoolInfo.TierOf"/>).</summary>
     public IEnumerable<PoolInfo> Pools => _pools.Values.OrderBy(pool => pool.Id);
 
     /// <summary>Makes the first map of a cluster, with epoch 1.</summary>
@@ -160,14 +161,14 @@ public sealed class ClusterMap
     /// <returns>The pool, or null.</returns>
     public PoolInfo? FindPool(long id) => _pools.GetValueOrDefault(id);
 
-    /// <summary>Finds a pool by name.</summary>
+    /// <summary>Finds a pool by name; never a hidden one that stores a tier.</summary>
     /// <param name="name">The name.</param>
     /// <returns>The pool, or null.</returns>
     public PoolInfo? FindPool(string name)
     {
         foreach (PoolInfo pool in _pools.Values)
         {
-            if (string.Equals(pool.Name, name, StringComparison.Ordinal))
+            if (pool.TierOf == 0 && string.Equals(pool.Name, name, StringComparison.Ordinal))
             {
                 return pool;
             }
@@ -175,6 +176,20 @@ public sealed class ClusterMap
 
         return null;
     }
+
+    /// <summary>The pools whose PGs store a pool's objects, fastest first: the pool itself, unless it has
+    /// tiers.</summary>
+    /// <param name="pool">A pool of this map: an owner, or one of its tiers.</param>
+    public IReadOnlyList<PoolInfo> TiersOf(PoolInfo pool) =>
+        pool.Tiering is { } tiering ? [.. tiering.Tiers.Select(tier => _pools[tier.Pool])] : [pool];
+
+    /// <summary>The pool whose PGs have the names of all of a pool's objects.</summary>
+    /// <param name="pool">A pool of this map: an owner, or one of its tiers.</param>
+    public PoolInfo DirectoryOf(PoolInfo pool) => pool.DirectoryId == pool.Id ? pool : _pools[pool.DirectoryId];
+
+    /// <summary>The pool that users know: the one given, or the one of which it is a tier.</summary>
+    /// <param name="pool">A pool of this map.</param>
+    public PoolInfo OwnerOf(PoolInfo pool) => pool.TierOf == 0 ? pool : _pools[pool.TierOf];
 
     /// <summary>The PG that holds objects with a hash.</summary>
     /// <param name="pool">The pool.</param>
@@ -352,6 +367,7 @@ public sealed class ClusterMap
             }
 
             increment.RemovedPools.ForEach(pool => pools.Remove(pool));
+            PoolTiering.Share(pools);
         }
 
         ImmutableDictionary<PgId, OsdId[]> temp = PgTemp
@@ -360,10 +376,11 @@ public sealed class ClusterMap
         ImmutableDictionary<PgId, (OsdId From, OsdId To)[]> upmap = UpmapItems
             .SetItems(increment.UpmapItems.Where(entry => entry.Value.Length > 0))
             .RemoveRange(increment.UpmapItems.Where(entry => entry.Value.Length == 0).Select(entry => entry.Key));
-        if (increment.RemovedPools.Count > 0)
+        if (increment.RemovedPools.Count > 0 || increment.Pools.Exists(pool => pool.PgCount == 0))
         {
-            temp = temp.RemoveRange(temp.Keys.Where(group => !pools.ContainsKey(group.Pool)));
-            upmap = upmap.RemoveRange(upmap.Keys.Where(group => !pools.ContainsKey(group.Pool)));
+            bool IsGone(PgId group) => pools.GetValueOrDefault(group.Pool) is not { PgCount: > 0 };
+            temp = temp.RemoveRange(temp.Keys.Where(IsGone));
+            upmap = upmap.RemoveRange(upmap.Keys.Where(IsGone));
         }
 
         ClusterMap next = new(this, osds, pools, increment.Crush is null ? Crush : CrushMap.Decode(increment.Crush))

@@ -69,6 +69,9 @@ public static class FormatLevel
     /// <summary>Pools may be erasure-coded; older OSDs would take shards for copies.</summary>
     public const byte ErasureCodes = Gateways;
 
+    /// <summary>Pools may have tiers; older OSDs would take an object that has moved for a missing one.</summary>
+    public const byte Tiers = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

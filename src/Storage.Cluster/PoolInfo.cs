@@ -43,8 +43,9 @@ public enum PoolCompression : byte
 public sealed record PoolInfo
 {
     // 3 lacks autoscaling, 4 compression, 5 its ratio and level, 6 purged snapshots, 7 the volumes' barriers,
-    // 8 the layout.
-    private const byte FormatVersion = 9;
+    // 8 the layout, 9 tiers.
+    private const byte FormatVersion = 10;
+    private const byte WithoutTiers = 9;
     private const byte WithoutLayout = 8;
     private const byte WithoutVolumeBarriers = 7;
     private const byte Needs = 7; // its readers do right when they skip what came since
@@ -74,9 +75,22 @@ public sealed record PoolInfo
     /// <summary>Kind of redundancy.</summary>
     public PoolKind Kind => Layout is null ? PoolKind.Replicated : PoolKind.Erasure;
 
-    /// <summary>How objects are cut into shards; null where members keep whole copies. It never changes, and
-    /// <see cref="Size"/> is its number of shards.</summary>
+    /// <summary>How objects are cut into shards; null where members keep whole copies. It never changes while
+    /// the pool has PGs, and <see cref="Size"/> is its number of shards.</summary>
     public StripeLayout? Layout { get; init; }
+
+    /// <summary>The pool's tiers, or those of its owner; null if it never had any.</summary>
+    public PoolTiering? Tiering { get; init; }
+
+    /// <summary>For a hidden pool that stores a tier: the id of its owner. Else 0.</summary>
+    public long TierOf { get; init; }
+
+    /// <summary>The id by which users know the pool: its own, or its owner's.</summary>
+    public long OwnerId => TierOf == 0 ? Id : TierOf;
+
+    /// <summary>The id of the pool that has the names of all objects: this one, unless its tiers say
+    /// otherwise.</summary>
+    public long DirectoryId => Tiering?.Directory ?? Id;
 
     /// <summary>Members below which the PGs do not even serve reads: k of an erasure code, else
     /// <see cref="MinSize"/>.</summary>
@@ -97,7 +111,8 @@ public sealed record PoolInfo
     /// <summary>Members below which writes wait.</summary>
     public int MinSize { get; init; } = 2;
 
-    /// <summary>Number of placement groups, 1 and up (pg_num). Only ever grows; PGs split then.</summary>
+    /// <summary>Number of placement groups, 1 and up (pg_num). Only ever grows; PGs split then. It is 0 in a pool whose
+    /// own PGs were drained into a tier: see <see cref="ClusterMap.TiersOf"/>.</summary>
     public int PgCount { get; init; } = 32;
 
     /// <summary>How many of the PGs CRUSH places by their own seed (pgp_num), at most <see cref="PgCount"/>. The others
@@ -200,6 +215,14 @@ public sealed record PoolInfo
                 volumes.Count == 0 ? VolumeBarriers : VolumeBarriers.Add(SnapshotBarrier + 1, volumes, mostVolumes),
         };
 
+    /// <summary>The version that clients see for one of this pool's logs. Tiers count apart from each other, so the
+    /// number's upper 16 bits name the tier: else a guard could take another write in another tier for the one that it
+    /// has seen.</summary>
+    public PgVersion VisibleVersion(PgVersion version) =>
+        TierOf == 0 || version == PgVersion.Zero
+            ? version
+            : new PgVersion(version.Epoch, version.Number | ((ulong)((Id % short.MaxValue) + 1) << 48));
+
     /// <summary>Whether a number can be a <see cref="CompressionRequiredRatio"/>.</summary>
     /// <param name="ratio">The number.</param>
     public static bool IsCompressionRatio(double ratio) => ratio is > 0 and <= 1;
@@ -220,7 +243,7 @@ public sealed record PoolInfo
         writer.WriteByte((byte)PoolKind.Replicated);
         writer.WriteInt32(Size);
         writer.WriteInt32(MinSize);
-        writer.WriteInt32(PgCount);
+        writer.WriteInt32(Math.Max(1, PgCount)); // as above; OSDs refuse what those clients then send
         writer.WriteInt32(PlacedPgCount);
         writer.WriteInt32(RuleId);
         writer.WriteInt64(QuotaBytes);
@@ -249,6 +272,10 @@ public sealed record PoolInfo
             VolumeBarriers.Encode(writer);
             writer.WriteByte((byte)(Layout?.DataShards ?? 0));
             writer.WriteInt32(Layout?.UnitBytes ?? 0);
+            writer.WriteInt64(TierOf);
+            writer.WriteBoolean(PgCount == 0);
+            writer.WriteBoolean(Tiering is not null);
+            Tiering?.Encode(writer);
         }
 
         MapCodec.EndRecord(writer, start);
@@ -266,6 +293,19 @@ public sealed record PoolInfo
             : throw new MalformedDataException(
                 $"pool {pool.Id} has the code {layout}, units of {unit} bytes, min_size {pool.MinSize}"
             );
+    }
+
+    private static PoolInfo ReadTiers(ref WireReader reader, PoolInfo pool)
+    {
+        (long owner, bool isDrained) = (reader.ReadInt64(), reader.ReadBoolean());
+        PoolTiering? tiering = reader.ReadBoolean() ? PoolTiering.Decode(ref reader) : null;
+        if (isDrained && (owner != 0 || tiering is null || tiering.IndexOf(pool.Id) >= 0))
+        {
+            throw new MalformedDataException($"pool {pool.Id} has no PGs, and no other tier in their place");
+        }
+
+        pool = pool with { TierOf = owner, Tiering = tiering };
+        return isDrained ? pool with { PgCount = 0, PlacedPgCount = 0 } : pool;
     }
 
     private static PoolInfo ReadFields(ref WireReader reader, byte version)
@@ -369,6 +409,11 @@ public sealed record PoolInfo
                 $"pool {pool.Id} has pg_num {pool.PgCount}, pgp_num {pool.PlacedPgCount}, size {pool.Size}, min_size "
                     + $"{pool.MinSize}"
             );
+        }
+
+        if (version > WithoutTiers)
+        {
+            pool = ReadTiers(ref reader, pool);
         }
 
         return allocations.Length == 0 ? pool : pool with { SnapshotAllocations = allocations };

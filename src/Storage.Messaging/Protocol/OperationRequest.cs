@@ -15,8 +15,8 @@ public readonly record struct OperationId(ulong Client, ulong Sequence)
 /// <summary>
 /// Client → primary OSD. Body: version u8, client u64, sequence u64, attempt u16, map epoch u32, pool i64, hash u32,
 /// flags u16, read snapshot u64, snapshot barrier u64, snapshot count u16 and that many u64 (newest first), lock owner
-/// u64 and committed version (epoch u32, number u64) if the flags say so, name (length u16, UTF-8), step count u16,
-/// steps. Data segment: the steps' data.
+/// u64, committed version (epoch u32, number u64) and generation u64 if the flags say so, name (length u16, UTF-8),
+/// step count u16, steps. Data segment: the steps' data.
 /// </summary>
 public readonly ref struct OperationRequest
 {
@@ -30,7 +30,12 @@ public readonly ref struct OperationRequest
         | OperationFlags.Trace
         | OperationFlags.Direct
         | OperationFlags.WantsShardHolders
-        | OperationFlags.Committed;
+        | OperationFlags.Committed
+        | OperationFlags.Background
+        | OperationFlags.Stream
+        | OperationFlags.Tiered
+        | OperationFlags.Mover
+        | OperationFlags.Astray;
 
     /// <summary>The most steps in one operation.</summary>
     public const int MostSteps = 16_384;
@@ -80,6 +85,9 @@ public readonly ref struct OperationRequest
     /// writes up to this one. It counts for this read only, so a client that lies deceives nobody else.</summary>
     public PgVersion Committed { get; init; }
 
+    /// <summary>For operations with <see cref="OperationFlags.Tiered"/>: see <see cref="ObjectPlace"/>.</summary>
+    public ulong Generation { get; init; }
+
     /// <summary>The object's name in UTF-8.</summary>
     public ReadOnlySpan<byte> Name { get; init; }
 
@@ -114,6 +122,11 @@ public readonly ref struct OperationRequest
         {
             writer.WriteUInt32(Committed.Epoch.Value);
             writer.WriteUInt64(Committed.Number);
+        }
+
+        if ((Flags & OperationFlags.Tiered) != 0)
+        {
+            writer.WriteUInt64(Generation);
         }
 
         writer.WriteUInt16((ushort)Name.Length);
@@ -162,6 +175,7 @@ public readonly ref struct OperationRequest
             (flags & OperationFlags.Committed) != 0
                 ? new PgVersion(new Epoch(reader.ReadUInt32()), reader.ReadUInt64())
                 : PgVersion.Zero;
+        ulong generation = (flags & OperationFlags.Tiered) != 0 ? reader.ReadUInt64() : 0;
         int nameLength = reader.ReadUInt16();
         if (nameLength > ObjectId.LongestName)
         {
@@ -205,6 +219,7 @@ public readonly ref struct OperationRequest
             Snapshots = snapshotIds,
             LockOwner = lockOwner,
             Committed = committed,
+            Generation = generation,
             Name = name,
             StepCount = steps,
             Steps = packed,
@@ -246,16 +261,36 @@ public enum OperationFlags : ushort
     /// <summary>A direct read in an erasure-coded pool that names a write which the client knows to be
     /// committed.</summary>
     Committed = 128,
+
+    /// <summary>It leaves no heat and fills no cache.</summary>
+    Background = 256,
+
+    /// <summary>Part of a long sequential write: it leaves no heat, and an object that it creates starts in the slow
+    /// tier.</summary>
+    Stream = 512,
+
+    /// <summary>The sender follows <see cref="ResultCode.Moved"/>. The request names a generation, and the reply an
+    /// <see cref="ObjectPlace"/>.</summary>
+    Tiered = 1024,
+
+    /// <summary>Of an OSD's mover, with <see cref="Tiered"/>. It reads clones by their ids, writes only to copies that
+    /// are arriving, and does not wait behind clients.</summary>
+    Mover = 2048,
+
+    /// <summary>The sender has been redirected in circles: the directory is to look into the object first.</summary>
+    Astray = 4096,
 }
 
 /// <summary>
 /// Primary OSD → client. Body: version u8, sequence u64, attempt u16, result i32, object version (epoch u32, number
-/// u64), map epoch u32, step count u16, then per step: result i32, data length i32 (its part of the data segment, in
-/// order), inline bytes (length i32). Steps after a failed one are left out.
+/// u64), map epoch u32, in version 2 the object's place (pool i64, generation u64), step count u16, then per step:
+/// result i32, data length i32 (its part of the data segment, in order), inline bytes (length i32). Steps after a
+/// failed one are left out.
 /// </summary>
 public readonly ref struct OperationReply
 {
     private const byte FormatVersion = 1;
+    private const byte WithPlace = 2;
 
     /// <summary>Sequence of the operation answered.</summary>
     public ulong Sequence { get; init; }
@@ -272,6 +307,10 @@ public readonly ref struct OperationReply
     /// <summary>The OSD's map epoch.</summary>
     public Epoch MapEpoch { get; init; }
 
+    /// <summary>Only for requests with <see cref="OperationFlags.Tiered"/>: where the next operation on the object is
+    /// to go.</summary>
+    public ObjectPlace Place { get; init; }
+
     /// <summary>Number of steps answered.</summary>
     public int StepCount { get; init; }
 
@@ -282,13 +321,19 @@ public readonly ref struct OperationReply
     /// <param name="writer">Where to.</param>
     public void Encode(WireWriter writer)
     {
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(Place == default ? FormatVersion : WithPlace);
         writer.WriteUInt64(Sequence);
         writer.WriteUInt16(Attempt);
         writer.WriteInt32((int)Result);
         writer.WriteUInt32(Version.Epoch.Value);
         writer.WriteUInt64(Version.Number);
         writer.WriteUInt32(MapEpoch.Value);
+        if (Place != default)
+        {
+            writer.WriteInt64(Place.Pool);
+            writer.WriteUInt64(Place.Generation);
+        }
+
         writer.WriteUInt16((ushort)StepCount);
         writer.WriteRaw(Steps);
     }
@@ -312,7 +357,8 @@ public readonly ref struct OperationReply
     public static OperationReply Decode(ReadOnlySpan<byte> body)
     {
         var reader = new WireReader(body);
-        reader.ReadVersion(FormatVersion, "operation reply");
+        bool hasPlace = body is [WithPlace, ..];
+        reader.ReadVersion(hasPlace ? WithPlace : FormatVersion, "operation reply");
         return new OperationReply
         {
             Sequence = reader.ReadUInt64(),
@@ -320,6 +366,7 @@ public readonly ref struct OperationReply
             Result = (ResultCode)reader.ReadInt32(),
             Version = new PgVersion(new Epoch(reader.ReadUInt32()), reader.ReadUInt64()),
             MapEpoch = new Epoch(reader.ReadUInt32()),
+            Place = hasPlace ? new ObjectPlace(reader.ReadInt64(), reader.ReadUInt64()) : default,
             StepCount = reader.ReadUInt16(),
             Steps = reader.ReadRaw(reader.Remaining),
         };

@@ -42,6 +42,10 @@ public enum ResultCode
     /// Never leaves the client library.</summary>
     WrongPrimary = -116,
 
+    /// <summary>The object lies in another tier, which the reply names; nothing was done (EREMOTE). The client library
+    /// follows it.</summary>
+    Moved = -66,
+
     /// <summary>No such pool (ENODEV).</summary>
     NoSuchPool = -19,
 
