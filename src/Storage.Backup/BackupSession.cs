@@ -30,6 +30,9 @@ public sealed class BackupSession : IAsyncDisposable
     /// <summary>Drawn at random.</summary>
     public uint Id { get; }
 
+    /// <summary>The chunks that were on garbage lists when the session began. It must not use them.</summary>
+    internal IReadOnlySet<ChunkName> Garbage { get; private set; } = new HashSet<ChunkName>();
+
     /// <summary>Begins to back a volume up.</summary>
     /// <param name="repository">Where to.</param>
     /// <param name="volume">Its name.</param>
@@ -86,6 +89,12 @@ public sealed class BackupSession : IAsyncDisposable
                 }
             }
 
+            // The lists are read after the sign was written, so a later list waits for this session. They are read
+            // before the previous backup is: that backup, its listed chunks and their list could all go in between,
+            // and the new backup would inherit chunks that no longer exist.
+            session.Garbage = (await GarbageList.ReadAllAsync(repository, cancellation))
+                .Values.SelectMany(list => list.Names())
+                .ToHashSet();
             return session;
         }
         catch
@@ -182,11 +191,17 @@ public sealed class BackupSession : IAsyncDisposable
             }
         }
 
-        await EndAsync(repository, session, cancellation);
-        if ((await repository.ListAllAsync(cancellation)).Any(backup => backup.Session == session))
+        // A session that has left its backup is not marked as ended: the mark would hide that backup.
+        async Task<bool> HasBackupAsync() =>
+            (await repository.ListAllAsync(cancellation)).Exists(backup => backup.Session == session);
+        if (!await HasBackupAsync())
         {
-            // It had finished its backup before, and counts.
-            await repository.Bucket.RemoveAsync(SessionList.EndedKey(session), cancellation);
+            await EndAsync(repository, session, cancellation);
+            if (await HasBackupAsync())
+            {
+                // It may have finished just before the mark was written, and then counts.
+                await repository.Bucket.RemoveAsync(SessionList.EndedKey(session), cancellation);
+            }
         }
 
         await repository.Bucket.RemoveAsync(key, cancellation);

@@ -12,7 +12,8 @@ public sealed class BackupWriter(Repository repository, BackupSession session, I
     private long _readBytes;
 
     /// <summary>Stores the image.</summary>
-    /// <param name="previous">An earlier backup of the same volume; null if there is none.</param>
+    /// <param name="previous">An earlier backup of the same volume, read after the session began; null if there is
+    /// none.</param>
     /// <param name="isIncremental">The image lists what has changed since <paramref name="previous"/>.</param>
     /// <param name="progress">Told the share done, 0 to 1.</param>
     /// <param name="cancellation">Gives up; what was stored helps the next try.</param>
@@ -24,17 +25,10 @@ public sealed class BackupWriter(Repository repository, BackupSession session, I
         CancellationToken cancellation
     )
     {
-        // After the session's sign stands in the bucket: so either its garbage collection waits for us, or we see it.
-        var garbage = new HashSet<ChunkName>();
-        foreach (GarbageList list in (await GarbageList.ReadAllAsync(repository, cancellation)).Values)
-        {
-            garbage.UnionWith(list.Names());
-        }
-
         var chunks = new ChunkWriter(
             repository,
             session.Id,
-            garbage,
+            session.Garbage,
             await DamagedChunks.ListAsync(repository, cancellation)
         );
         ChunkName?[] before = previous?.PageNames() ?? [];

@@ -9,9 +9,13 @@ namespace Storage.Backup;
 public sealed record GarbageReport(int Removed, int Waiting);
 
 /// <summary>
-/// Removes chunks that no backup names. It never takes what a running backup uses, and needs no lock for that: it first
-/// writes a list of what is to go, then looks who is writing. Whoever began before may use what is on the list, so it
-/// waits for his end, and leaves what his backup names. Whoever begins later has read the list, and does not use it.
+/// Removes chunks that no backup names. Any number of collections and backups may run at once, without a lock.
+/// <para>A collection first writes a list of the chunks that are to go, and then checks which sessions are open. Such a
+/// session may use listed chunks, so the collection waits for its end and keeps what its backup names. A session that
+/// begins later reads the list and uses nothing on it.</para>
+/// <para>A chunk stays on its list until it is removed, even if a backup names it. Otherwise this could happen:
+/// collection A sees that a backup names the chunk. The backup is removed. Collection B sees that no backup names the
+/// chunk. A removes the list. A new session finds the chunk on no list and uses it. B removes the chunk.</para>
 /// </summary>
 /// <param name="repository">The repository.</param>
 /// <param name="notice">Told whom it waits for; may be null.</param>
@@ -25,7 +29,7 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
 
     public async Task<GarbageReport> RunAsync(CancellationToken cancellation)
     {
-        GarbageReport earlier = await SweepAsync(cancellation);
+        GarbageReport earlier = await SweepAsync(list => !list.IsKept, cancellation);
         HashSet<ChunkName> stored = await ListChunksAsync(cancellation);
         IReadOnlySet<uint> unfinished = await SettleEndedAsync(stored, cancellation);
         HashSet<ChunkName> damaged = await DamagedChunks.ListAsync(repository, cancellation);
@@ -37,13 +41,12 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
             (chunk, stop) => DamagedChunks.RemoveAsync(repository, chunk, stop),
             cancellation
         );
-        foreach (GarbageList list in (await GarbageList.ReadAllAsync(repository, cancellation)).Values)
-        {
-            used.UnionWith(list.Names()); // on a list already
-        }
+        Dictionary<string, GarbageList> lists = await GarbageList.ReadAllAsync(repository, cancellation);
+        bool hasKeptGarbage = lists.Values.Any(list => list.IsKept && !used.IsSupersetOf(list.Names()));
+        used.UnionWith(lists.Values.SelectMany(list => list.Names())); // on a list already
 
         ChunkName[] garbage = [.. stored.Where(chunk => !used.Contains(chunk) && !unfinished.Contains(chunk.Session))];
-        if (garbage.Length == 0)
+        if (garbage.Length == 0 && !hasKeptGarbage)
         {
             return earlier;
         }
@@ -54,16 +57,18 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
             await list.WriteAsync(repository, GarbageList.NewKey(), cancellation);
         }
 
-        GarbageReport now = await SweepAsync(cancellation);
+        GarbageReport now = await SweepAsync(_ => true, cancellation);
         return now with { Removed = earlier.Removed + now.Removed };
     }
 
     // Removes what is on the lists, if nobody can use it any more.
-    private async Task<GarbageReport> SweepAsync(CancellationToken cancellation)
+    private async Task<GarbageReport> SweepAsync(Func<GarbageList, bool> isWanted, CancellationToken cancellation)
     {
         int waiting = 0;
         var due = new Dictionary<string, GarbageList>(StringComparer.Ordinal);
-        Dictionary<string, GarbageList> lists = await GarbageList.ReadAllAsync(repository, cancellation);
+        Dictionary<string, GarbageList> lists = (await GarbageList.ReadAllAsync(repository, cancellation))
+            .Where(entry => isWanted(entry.Value))
+            .ToDictionary(StringComparer.Ordinal);
         if (lists.Count == 0)
         {
             return new GarbageReport(0, 0);
@@ -100,13 +105,40 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
         int removed = 0;
         foreach ((string key, GarbageList list) in due)
         {
-            ChunkName[] garbage = [.. list.Names().Where(chunk => !used.Contains(chunk))];
-            await ForEachAsync(garbage, (chunk, stop) => repository.Bucket.RemoveAsync(chunk.Key, stop), cancellation);
-            await repository.Bucket.RemoveAsync(key, cancellation);
-            removed += garbage.Length;
+            removed += await RemoveUnusedAsync(key, list, used, cancellation);
         }
 
         return new GarbageReport(removed, waiting);
+    }
+
+    // Collections may write one list over each other: every version of it has all chunks that still exist.
+    private async Task<int> RemoveUnusedAsync(
+        string key,
+        GarbageList list,
+        HashSet<ChunkName> used,
+        CancellationToken cancellation
+    )
+    {
+        ChunkName[] garbage = [.. list.Names().Where(chunk => !used.Contains(chunk))];
+        await ForEachAsync(garbage, (chunk, stop) => repository.Bucket.RemoveAsync(chunk.Key, stop), cancellation);
+
+        // A note about damage would make a writer store the chunk again, while a slower collection still removes it.
+        await ForEachAsync(
+            (await DamagedChunks.ListAsync(repository, cancellation)).Intersect(garbage),
+            (chunk, stop) => DamagedChunks.RemoveAsync(repository, chunk, stop),
+            cancellation
+        );
+        string[] kept = [.. list.Names().Where(used.Contains).Select(chunk => chunk.ToString())];
+        if (kept.Length == 0)
+        {
+            await repository.Bucket.RemoveAsync(key, cancellation);
+        }
+        else if (garbage.Length > 0 || !list.IsKept)
+        {
+            await new GarbageList { Chunks = kept, WaitsFor = [] }.WriteAsync(repository, key, cancellation);
+        }
+
+        return garbage.Length;
     }
 
     private async Task<HashSet<ChunkName>> ListChunksAsync(CancellationToken cancellation)
@@ -130,17 +162,19 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
         return [.. shards.SelectMany(shard => shard)];
     }
 
-    // The chunks that backups name, and the pages that name them.
+    // The chunks that backups name, and the pages that name them. The backup of a session that was taken for dead is
+    // included, because it may count again; but its pages may be missing.
     private async Task<HashSet<ChunkName>> FindUsedAsync(CancellationToken cancellation)
     {
         var pages = new ConcurrentDictionary<ChunkName, BackupName>();
+        IReadOnlySet<uint> ended = (await SessionList.ReadAsync(repository.Bucket, cancellation)).Ended;
         await ForEachAsync(
-            await repository.ListAsync(null, cancellation),
+            await repository.ListAllAsync(cancellation),
             async (backup, stop) =>
             {
                 foreach (ChunkName page in await ReadPagesAsync(backup, stop))
                 {
-                    pages.TryAdd(page, backup);
+                    pages.AddOrUpdate(page, backup, (_, other) => ended.Contains(other.Session) ? backup : other);
                 }
             },
             cancellation
@@ -150,7 +184,7 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
             pages.Keys,
             async (page, stop) =>
             {
-                IndexPage index = await ReadIndexAsync(page, pages[page], stop);
+                IndexPage index = await ReadIndexAsync(page, pages[page], ended.Contains(pages[page].Session), stop);
                 lock (used)
                 {
                     used.UnionWith(Enumerable.Range(0, IndexPage.Chunks).Select(i => index[i]).OfType<ChunkName>());
@@ -162,11 +196,20 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
     }
 
     // Nothing may go while a page is unreadable: the store may bring it back, and then its chunks are needed.
-    private async Task<IndexPage> ReadIndexAsync(ChunkName page, BackupName backup, CancellationToken cancellation)
+    private async Task<IndexPage> ReadIndexAsync(
+        ChunkName page,
+        BackupName backup,
+        bool isInDoubt,
+        CancellationToken cancellation
+    )
     {
         try
         {
             return await repository.ReadPageAsync(page, cancellation);
+        }
+        catch (MissingChunkException) when (isInDoubt)
+        {
+            return new IndexPage();
         }
         catch (Exception e) when (DamagedChunks.IsDamage(e))
         {
@@ -231,7 +274,7 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
     {
         foreach (ChunkName page in await ReadPagesAsync(backup, cancellation))
         {
-            if (!stored.Contains(page))
+            if (!await ExistsAsync(page))
             {
                 return false;
             }
@@ -239,7 +282,7 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
             IndexPage index = await repository.ReadPageAsync(page, cancellation);
             for (int i = 0; i < IndexPage.Chunks; i++)
             {
-                if (index[i] is { } chunk && !stored.Contains(chunk))
+                if (index[i] is { } chunk && !await ExistsAsync(chunk))
                 {
                     return false;
                 }
@@ -247,6 +290,10 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
         }
 
         return true;
+
+        // The session may have written the chunk after the chunks were listed.
+        async Task<bool> ExistsAsync(ChunkName chunk) =>
+            stored.Contains(chunk) || await repository.Bucket.ListAsync(chunk.Key, cancellation).AnyAsync(cancellation);
     }
 
     private static Task ForEachAsync<T>(

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 
 namespace Storage.Backup;
 
@@ -19,6 +20,10 @@ internal sealed record GarbageList
     /// <summary>Sessions that may have begun before the list was there: it waits for their end. Null until they are
     /// known.</summary>
     public IReadOnlyList<uint>? WaitsFor { get; init; }
+
+    /// <summary>The list waits for no session, and holds only chunks that backups named at its last sweep.</summary>
+    [JsonIgnore]
+    public bool IsKept => WaitsFor is [];
 
     public static string NewKey() => Folder + Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
 

@@ -18,13 +18,23 @@ internal sealed class MemoryBucket : IBucket
     /// <summary>Names that were written, in order.</summary>
     public ConcurrentQueue<string> Written { get; } = new();
 
+    /// <summary>Runs once, after the next read has found its answer and before the reader gets it.</summary>
+    public Func<Task>? AfterNextRead { get; set; }
+
     /// <summary>Lets so many more chunks be written; those after them fail.</summary>
     public void FailAfter(int chunks) => _writesLeft = chunks;
 
     public async Task<byte[]?> TryReadAsync(string name, CancellationToken cancellation)
     {
         await PauseAsync(cancellation);
-        return Objects.GetValueOrDefault(name);
+        byte[]? content = Objects.GetValueOrDefault(name);
+        if (AfterNextRead is { } action)
+        {
+            AfterNextRead = null;
+            await action();
+        }
+
+        return content;
     }
 
     public async Task WriteAsync(string name, byte[] content, CancellationToken cancellation)
