@@ -21,6 +21,7 @@ public sealed class ClusterMap
     private uint[]? _weights;
     private StrongBox<Stretch?>? _stretch;
     private VolumeTenants? _tenants;
+    private TierWishes? _wishes;
 
     private ClusterMap(ClusterMap? from, OsdInfo?[] osds, Dictionary<long, PoolInfo> pools, CrushMap crush)
     {
@@ -98,6 +99,9 @@ public sealed class ClusterMap
 
     /// <summary>Which namespaces the volumes belong to.</summary>
     public VolumeTenants Tenants => _tenants ??= new VolumeTenants(Configuration);
+
+    /// <summary>In which tiers volumes, namespaces and buckets want their data to lie.</summary>
+    public TierWishes TierWishes => _wishes ??= new TierWishes(Configuration, Tenants);
 
     /// <summary>The highest pool id ever given out.</summary>
     public long LastPoolId { get; private init; }
@@ -224,6 +228,7 @@ public sealed class ClusterMap
     private ClusterMap Inherit(ClusterMap before, ClusterMapIncrement increment)
     {
         _tenants = increment.Configuration.Keys.Any(VolumeTenants.IsRead) ? null : before._tenants;
+        _wishes = _tenants is null || increment.Configuration.Keys.Any(TierWishes.IsKey) ? null : before._wishes;
         if (increment.Crush is not null)
         {
             return this;

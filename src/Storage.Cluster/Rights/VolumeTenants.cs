@@ -75,6 +75,9 @@ public sealed class VolumeTenants
     /// <summary>All namespaces that have a tag.</summary>
     public IReadOnlyCollection<TaggedNamespace> All => _byTag.Values;
 
+    /// <summary>The volumes that have left their namespaces, each with its pool.</summary>
+    internal IReadOnlyDictionary<ulong, long> ReleasedVolumes => _released;
+
     /// <summary>The tag in a volume's id, a lock owner's number or the number of a request for a snapshot.</summary>
     public static uint TagOf(ulong number) => (uint)(number >> 32);
 

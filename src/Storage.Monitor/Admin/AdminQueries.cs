@@ -401,6 +401,7 @@ internal sealed partial class AdminQueries(
                 (string name, string value) in Map.Configuration.Where(entry =>
                     !GatewayRecord.IsKey(entry.Key)
                     && !Disks.SharedDevice.IsKey(entry.Key)
+                    && !TierWishes.IsKey(entry.Key)
                     && !entry.Key.StartsWith(VolumeTenants.Section, StringComparison.Ordinal)
                 )
             )
