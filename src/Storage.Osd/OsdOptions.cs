@@ -102,6 +102,11 @@ public sealed record OsdOptions
     /// that other events meet that work half done.</summary>
     public TimeSpan StepPause { get; init; }
 
+    /// <summary>For tests of moves between tiers: each PG that this OSD leads moves a random object to a random tier
+    /// about once in this time, whatever its heat. Zero for never. Nothing moves while a pool's tiering is
+    /// paused.</summary>
+    public TimeSpan RandomTierMoves { get; init; }
+
     /// <summary>Every PG is scrubbed once in this time: what its copies say of themselves is compared. Zero for never.
     /// Cheap, and it finds lost and stray objects early.</summary>
     public TimeSpan ScrubInterval { get; init; } = TimeSpan.FromDays(1);

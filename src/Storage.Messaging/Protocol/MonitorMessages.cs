@@ -419,6 +419,11 @@ public sealed record OsdStatistics(
     public IReadOnlyDictionary<PgId, ShardStatistics> Shards { get; init; } =
         ReadOnlyDictionary<PgId, ShardStatistics>.Empty;
 
+    /// <summary>Heat, moves and sweeps of the PGs that it leads, by the id of the pool or tier. Sent from format level 5
+    /// on, and only together with <see cref="Database"/>.</summary>
+    public IReadOnlyDictionary<long, TierStatistics> Tiers { get; init; } =
+        ReadOnlyDictionary<long, TierStatistics>.Empty;
+
     /// <summary>Per pool with compressed data on this OSD: the data as it was written, and what it takes, in
     /// bytes.</summary>
     public IReadOnlyList<(long Pool, long OriginalBytes, long StoredBytes)> Compression { get; init; } = [];
@@ -485,9 +490,14 @@ public sealed record OsdStatistics(
         {
             Database.Encode(writer);
             DiskHealth.EncodeAll(writer, Disks);
-            if (Shards.Count > 0)
+            if (Shards.Count > 0 || Tiers.Count > 0)
             {
                 ShardStatistics.EncodeAll(writer, Shards);
+            }
+
+            if (Tiers.Count > 0)
+            {
+                TierStatistics.EncodeAll(writer, Tiers);
             }
         }
     }
@@ -589,6 +599,7 @@ public sealed record OsdStatistics(
             Database = reader.Remaining > 0 ? DatabaseSpace.Decode(ref reader) : null,
             Disks = reader.Remaining > 0 ? DiskHealth.DecodeAll(ref reader) : [],
             Shards = reader.Remaining > 0 ? ShardStatistics.DecodeAll(ref reader) : Shards,
+            Tiers = reader.Remaining > 0 ? TierStatistics.DecodeAll(ref reader) : Tiers,
         };
     }
 }

@@ -141,6 +141,14 @@ public static class KnownSettings
             0,
             1
         ),
+        Setting.Number(
+            Cluster.TierTime.Setting,
+            "multiplies all times of tiering; smaller for tests",
+            1,
+            "",
+            Cluster.TierTime.LeastScale,
+            Cluster.TierTime.MostScale
+        ),
         Setting.Variable(
             "STORAGE_IDLE_LATENCY_US",
             "how long cores may take to wake up while a daemon is busy",

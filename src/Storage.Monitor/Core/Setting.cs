@@ -35,7 +35,7 @@ public sealed record Setting(
 
     internal static Setting Number(string name, string meaning, double usual, string unit, double low, double high)
     {
-        string range = string.Create(CultureInfo.InvariantCulture, $"{low} to {high}");
+        string range = string.Create(CultureInfo.InvariantCulture, $"{low:0.#####} to {high}");
         return new Setting(name, meaning, usual.ToString(CultureInfo.InvariantCulture), unit, range, (_, value) =>
             double.TryParse(value, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
             && number >= low
