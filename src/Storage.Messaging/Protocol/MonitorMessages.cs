@@ -419,8 +419,8 @@ public sealed record OsdStatistics(
     public IReadOnlyDictionary<PgId, ShardStatistics> Shards { get; init; } =
         ReadOnlyDictionary<PgId, ShardStatistics>.Empty;
 
-    /// <summary>Heat, moves and sweeps of the PGs that it leads, by the id of the pool or tier. Sent from format level 5
-    /// on, and only together with <see cref="Database"/>.</summary>
+    /// <summary>Heat, moves and sweeps of the PGs that it leads, by the id of the pool or tier. Sent from format
+    /// level 5 on, and only together with <see cref="Database"/>.</summary>
     public IReadOnlyDictionary<long, TierStatistics> Tiers { get; init; } =
         ReadOnlyDictionary<long, TierStatistics>.Empty;
 

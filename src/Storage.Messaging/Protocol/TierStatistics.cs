@@ -20,7 +20,7 @@ public readonly record struct HeatBucket(int Level, long Bytes, long RequestsPer
 /// <param name="Bytes">Their data, as it was written.</param>
 public readonly record struct TierMoves(long Objects, long Bytes);
 
-/// <summary>What a primary has found when it last went through all objects of its PG, in the present interval.</summary>
+/// <summary>What a primary found when it last went through all objects of its PG.</summary>
 /// <param name="Began">The epoch of the primary's map when the sweep began.</param>
 /// <param name="Objects">Objects whose content lies in this PG: a live object, or clones.</param>
 /// <param name="Unsettled">Records of moves that have not ended, or that nobody has cleared away yet.</param>
@@ -42,8 +42,8 @@ public sealed record TierStatistics
     // The monitors add this up over all levels and OSDs.
     private const long MostRequestsPerDay = 1L << 42;
 
-    /// <summary>The objects that have heat, hottest first; empty levels are left out. All other data of the pool has had
-    /// no request for long. The bytes are estimates, so their sum may be a little more than the pool holds.</summary>
+    /// <summary>The data by its heat, hottest first; empty levels are left out. Level 0 has the data without heat, which
+    /// gets requests too. The bytes are estimates, so their sum may differ a little from what the pool holds.</summary>
     public IReadOnlyList<HeatBucket> Heat { get; init; } = [];
 
     /// <summary>Requests that were served since the OSD's start.</summary>
