@@ -42,8 +42,8 @@ public sealed record TierStatistics
     // The monitors add this up over all levels and OSDs.
     private const long MostRequestsPerDay = 1L << 42;
 
-    /// <summary>The data by its heat, hottest first; empty levels are left out. Level 0 has the data without heat, which
-    /// gets requests too. The bytes are estimates, so their sum may differ a little from what the pool holds.</summary>
+    /// <summary>The data by its heat, hottest first; empty levels are left out. Level 0 has the data without heat,
+    /// which gets requests too. The bytes are estimates, so their sum may differ from what the pool holds.</summary>
     public IReadOnlyList<HeatBucket> Heat { get; init; } = [];
 
     /// <summary>Requests that were served since the OSD's start.</summary>
