@@ -61,9 +61,11 @@ public interface IObjectClient
         CancellationToken cancellation = default
     );
 
-    /// <summary>Lists live objects of one PG.</summary>
+    /// <summary>Lists live objects of one PG. To go through a whole pool use
+    /// <see cref="ObjectClientExtensions.EnumerateObjectsAsync"/>, which also follows splits and conversions.</summary>
     /// <param name="pool">The pool's id.</param>
-    /// <param name="groupSeed">The PG's number in the pool, below its pg_num.</param>
+    /// <param name="groupSeed">The PG's number in the pool, below its pg_num. In a pool with tiers it numbers the PGs
+    /// of <see cref="ClusterMap.DirectoryOf"/>, and the objects of all tiers are listed.</param>
     /// <param name="after">The last object of the page before, or null to start.</param>
     /// <param name="limit">The most objects wanted, 1 and up.</param>
     /// <param name="cancellation">Gives up.</param>
@@ -79,12 +81,13 @@ public interface IObjectClient
         CancellationToken cancellation = default
     );
 
-    /// <summary>Lists what a pool stores in one stretch of its order;
-    /// <see cref="StoredObjectExtensions.EnumerateStoredAsync"/> goes through all of it.</summary>
-    /// <param name="pool">The pool's id.</param>
+    /// <summary>Lists what a pool's own PGs store in one stretch of their order;
+    /// <see cref="StoredObjectExtensions.EnumerateStoredAsync"/> goes through all of it, in all tiers.</summary>
+    /// <param name="pool">The id of a pool that has PGs, such as a tier.</param>
     /// <param name="query">What is of interest.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <returns>The objects up to where it stopped looking, at the latest at the end of a PG.</returns>
+    /// <returns>The objects up to where it stopped looking, at the latest at the end of a PG. <see cref="Map"/> is
+    /// then at least as new as that of the OSD which answered.</returns>
     /// <exception cref="ObjectOperationException">There is no such pool, or the answer was a refusal: NotSupported if
     /// the OSD is too old.</exception>
     /// <exception cref="NotSupportedException">This client cannot do it.</exception>
@@ -114,8 +117,8 @@ public static class ObjectClientExtensions
         CancellationToken cancellation = default
     ) => client.ExecuteAsync(pool, objectName, operation, default, cancellation);
 
-    /// <summary>Goes through all live objects of a pool in <see cref="ObjectId"/> order, also while its PGs
-    /// split.</summary>
+    /// <summary>Goes through all live objects of a pool in <see cref="ObjectId"/> order, also while its PGs split,
+    /// its objects move between tiers, or it is converted.</summary>
     /// <param name="client">The client.</param>
     /// <param name="pool">The pool's id.</param>
     /// <param name="cancellation">Gives up.</param>
@@ -136,6 +139,25 @@ public static class ObjectClientExtensions
         // misses nothing.
         for (ulong place = 0; place <= uint.MaxValue; )
         {
+            if (TieredListing.HasTiers(map, pool))
+            {
+                await foreach (
+                    ObjectId id in TieredListing.EnumerateLiveAsync(
+                        client,
+                        pool,
+                        (uint)place,
+                        uint.MaxValue,
+                        last,
+                        cancellation
+                    )
+                )
+                {
+                    yield return id;
+                }
+
+                yield break;
+            }
+
             (uint seed, uint start, _) = PgSplit.RunAt((uint)place, PgCountOf(map, pool));
             ObjectListing listing = await client.ListObjectsAsync(
                 pool,
@@ -144,7 +166,9 @@ public static class ObjectClientExtensions
                 Page,
                 cancellation
             );
-            foreach (ObjectId id in listing.Objects)
+
+            // If the pool has got tiers meanwhile, the seed may have meant another stretch.
+            foreach (ObjectId id in TieredListing.HasTiers(client.Map!, pool) ? [] : listing.Objects)
             {
                 yield return id;
                 last = id;
@@ -153,7 +177,10 @@ public static class ObjectClientExtensions
             // The map is now at least as new as that of the OSD which answered: where a split has cut the PG short,
             // its run ends earlier.
             map = client.Map!;
-            ulong end = listing.More ? 0 : PgSplit.RunAt((uint)place, PgCountOf(map, pool)).End;
+            ulong end =
+                listing.More || TieredListing.HasTiers(map, pool)
+                    ? 0
+                    : PgSplit.RunAt((uint)place, PgCountOf(map, pool)).End;
             place = Math.Max(end, Math.Max(place, last?.SortHash ?? 0));
         }
     }

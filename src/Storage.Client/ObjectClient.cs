@@ -146,6 +146,11 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(limit);
         ClusterMap map = await WaitForMapAsync(Epoch.None, cancellation);
+        if (TieredListing.HasTiers(map, pool))
+        {
+            return await TieredListing.ListGroupAsync(this, pool, groupSeed, after, limit, cancellation);
+        }
+
         if (map.FindPool(pool) is { } info && groupSeed >= (uint)info.PgCount)
         {
             throw new ObjectOperationException(
@@ -169,9 +174,13 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         pending.NameLength = 0;
         pending.Hash = groupSeed;
         using OperationResult result = await Issue(pending);
+        if (TieredListing.HasTiers(await WaitForMapAsync(_answeredBy, cancellation), pool))
+        {
+            return await TieredListing.ListGroupAsync(this, pool, groupSeed, after, limit, cancellation);
+        }
+
         result.ThrowIfFailed($"list PG {new PgId(pool, groupSeed)}");
         ObjectListing listing = result.ObjectsOf(0);
-        await WaitForMapAsync(_answeredBy, cancellation);
         if (after is null)
         {
             return listing;
@@ -189,7 +198,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     )
     {
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(query.LookAt, nameof(query));
-        await WaitForMapAsync(Epoch.None, cancellation);
+        ExpectGroups(await WaitForMapAsync(Epoch.None, cancellation));
         var writer = new WireWriter();
         query.From.Encode(writer);
         var operation = new ObjectOperation();
@@ -197,6 +206,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
             OperationCode.ListStored,
             query.Last
                 | (query.Measure ? OperationStep.MeasuresStored : 0)
+                | (query.Measure || query.OmitsRemoved ? OperationStep.KnowsStubs : 0)
                 | (query.Sums is null ? 0 : VolumeSums.Flag),
             query.LookAt,
             writer.WrittenSpan,
@@ -206,6 +216,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         pending.NameLength = 0;
         pending.Hash = query.From.Hash;
         using OperationResult result = await Issue(pending);
+        ExpectGroups(await WaitForMapAsync(_answeredBy, cancellation));
         if (result.Result == ResultCode.Invalid)
         {
             throw new ObjectOperationException(
@@ -216,6 +227,14 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
 
         result.ThrowIfFailed($"list what pool {pool} stores");
         return result.StoredOf(0);
+
+        void ExpectGroups(ClusterMap map)
+        {
+            if (map.FindPool(pool) is { PgCount: 0 })
+            {
+                throw new ObjectOperationException(ResultCode.NoSuchPool, $"pool {pool} has no PGs of its own");
+            }
+        }
     }
 
     /// <summary>Closes all connections; operations under way fail with <see cref="ObjectDisposedException"/>, their

@@ -20,16 +20,25 @@ public readonly record struct StoredQuery(ObjectId From, uint Last, string Prefi
 {
     /// <summary>Asks for the counters that the first PG keeps of these volumes, in place of its objects.</summary>
     public VolumeRange? Sums { get; init; }
+
+    /// <summary>Leaves removed objects out as <see cref="Measure"/> does, without the cost of measuring. Only for pools
+    /// with tiers.</summary>
+    internal bool OmitsRemoved { get; init; }
 }
 
 /// <summary>An object that a pool stores: a live one, or a clone that is kept for snapshots.</summary>
 /// <param name="Id">Its id; a clone has its number there.</param>
-/// <param name="Bytes">Bytes stored, holes left out; 0 if it was not measured, or is yet to be recovered by the OSD
-/// that answers.</param>
+/// <param name="Bytes">Bytes stored, holes left out; 0 if it was not measured, is yet to be recovered by the OSD
+/// that answers, or was moving between tiers. See also <see cref="IsElsewhere"/>.</param>
 /// <param name="OwnBytes">For a clone: those of them that changed since, which only older clones share. For a live
 /// object all.</param>
 [Experimental(NoPromise.Id)]
-public readonly record struct StoredObject(ObjectId Id, long Bytes, long OwnBytes);
+public readonly record struct StoredObject(ObjectId Id, long Bytes, long OwnBytes)
+{
+    /// <summary>The PG of a tier knows only the name: the object lies in another tier, or was removed there.
+    /// <see cref="StoredObjectExtensions.EnumerateStoredAsync"/> returns no such entries.</summary>
+    public bool IsElsewhere => Bytes == OperationStep.StoredElsewhere;
+}
 
 /// <summary>A stretch of what a pool stores.</summary>
 /// <param name="Objects">The objects of interest, ascending. Of those that come or go meanwhile some; no name is
@@ -56,7 +65,8 @@ public static class StoredObjectExtensions
     private const int MostStrands = 16;
 
     /// <summary>Goes through the objects whose names begin with a prefix, clones included, several placement groups at
-    /// a time. Misses nothing that was there before and after, also while groups are split.</summary>
+    /// a time. Misses nothing that was there before and after, also while groups are split and objects move between
+    /// tiers. Clones outside of a tiered pool's directory may be left out unless they are measured.</summary>
     /// <param name="client">The client.</param>
     /// <param name="pool">The pool's id.</param>
     /// <param name="prefix">How the names begin.</param>
@@ -75,12 +85,12 @@ public static class StoredObjectExtensions
     )
     {
         ClusterMap map = await client.WaitForMapAsync(Epoch.None, cancellation);
+        map = map.FindPool(pool) is null ? await client.ConfirmMapAsync(cancellation) : map;
         PoolInfo info = map.FindPool(pool)
-            ?? (await client.ConfirmMapAsync(cancellation)).FindPool(pool)
             ?? throw new ObjectOperationException(ResultCode.NoSuchPool, $"no pool with id {pool}");
 
         // Strands of equal length: the hashes' order is also that of the groups.
-        int count = Math.Min(MostStrands, (int)BitOperations.RoundUpToPowerOf2((uint)info.PgCount));
+        int count = Math.Min(MostStrands, (int)BitOperations.RoundUpToPowerOf2((uint)map.DirectoryOf(info).PgCount));
         var strands = new Queue<(StoredQuery Query, Task<StoredPage> Page)>();
         for (ulong i = 0; i < (ulong)count; i++)
         {
@@ -124,7 +134,29 @@ public static class StoredObjectExtensions
         }
 
         void Ask(StoredQuery query) =>
-            strands.Enqueue((query, client.ListStoredAsync(pool, query, cancellation).AsTask()));
+            strands.Enqueue((query, TieredListing.ListAsync(client, pool, query, cancellation).AsTask()));
+    }
+
+    /// <summary>Does <see cref="IObjectClient.ListStoredAsync"/> in a tier that may be drained and removed at any
+    /// time.</summary>
+    /// <returns>Null if the client's map says that the tier has no PGs any more.</returns>
+    /// <exception cref="ObjectOperationException">The cluster refuses.</exception>
+    public static async ValueTask<StoredPage?> TryListTierAsync(
+        this IObjectClient client,
+        long tier,
+        StoredQuery query,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            return await client.ListStoredAsync(tier, query, cancellation);
+        }
+        catch (ObjectOperationException refusal)
+            when (refusal.Result == ResultCode.NoSuchPool && client.Map!.FindPool(tier) is not { PgCount: > 0 })
+        {
+            return null;
+        }
     }
 }
 

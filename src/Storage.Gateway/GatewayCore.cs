@@ -181,7 +181,9 @@ public sealed class GatewayCore : IVolumeProvider
     public Task WhenIdleAsync() => _table.WhenIdleAsync();
 
     private IEnumerable<PoolInfo> ReadablePools(ClusterMap map) =>
-        map.Pools.Where(pool => Options.ClientIdentity is not { } own || own.RightsIn(map)?.Reaches(pool) != false);
+        map.Pools.Where(pool =>
+            pool.TierOf == 0 && (Options.ClientIdentity is not { } own || own.RightsIn(map)?.Reaches(pool) != false)
+        );
 
     // The rights are checked twice, because the old name of a moved volume leads into another pool.
     private async ValueTask<Volume> FindAsync(

@@ -51,7 +51,7 @@ public sealed record MirrorSite(
 
     /// <summary>Null if the cluster never had a peer.</summary>
     public static long? PoolIn(ClusterMap? map) =>
-        map?.Pools.FirstOrDefault(pool => pool.Application == PoolInfo.MirrorApplication)?.Id;
+        map?.Pools.FirstOrDefault(pool => pool is { Application: PoolInfo.MirrorApplication, TierOf: 0 })?.Id;
 
     /// <summary>The records of the mirrors in a pool, for those who have no site.</summary>
     public static MirrorTable<MirrorRecord> MirrorsOf(IObjectClient client, long pool) => new(client, pool, "mirror/");

@@ -14,9 +14,11 @@ public sealed record VolumeName(string Pool, string Name, string? Snapshot = nul
     /// <summary>The pool of volumes that are named without one.</summary>
     public const string DefaultPool = "volumes";
 
-    /// <summary>Whether volumes belong into a pool: the default one, and those for block devices.</summary>
+    /// <summary>Whether volumes belong into a pool: the default one, and those for block devices. The hidden
+    /// pools that store their tiers are not among them.</summary>
     [Experimental(NoPromise.Id)]
-    public static bool MayHoldVolumes(PoolInfo pool) => pool.Name == DefaultPool || pool.Application == "block";
+    public static bool MayHoldVolumes(PoolInfo pool) =>
+        pool.TierOf == 0 && (pool.Name == DefaultPool || pool.Application == "block");
 
     /// <summary>The longest name of a pool, volume or snapshot, in characters.</summary>
     public const int LongestPart = 128;

@@ -152,6 +152,7 @@ internal static class ObjectCommands
                     $"{found.Name}: {Amount.Bytes(found.Size)} ({found.Size} bytes), version {found.Version}, pg "
                         + $"{found.Pgid} on {PgCommands.Members(found.Acting, found.Shards)}, "
                         + $"primary {new OsdId(found.Primary)}"
+                        + (found.HasTier ? $", tier {found.Tier}" : "")
                 );
             }
         );

@@ -62,7 +62,7 @@ internal static class VolumeQueryCommands
         return new Verb("info", "What is known of a volume.", "storage volume info demo") { name }.Does(
             async (run, cancellation) =>
             {
-                var request = new GetVolumeRequest { Volume = run.Get(name) };
+                var request = new GetVolumeRequest { Volume = run.Get(name), MeasureTiers = true };
                 Volume volume = await run.CallAsync(
                     (services, caller) => services.Volumes.GetAsync(request, caller, cancellation),
                     cancellation
@@ -98,6 +98,13 @@ internal static class VolumeQueryCommands
         yield return $"  object size:  {Amount.Bytes(volume.ObjectSize)}, at most {Amount.Count(volume.ObjectCount)} "
             + "objects";
         yield return $"  pool:         {volume.Pool} (id {volume.PoolId})";
+        if (volume.Tiers.Count > 0)
+        {
+            yield return "  stored:       "
+                + string.Join(", ", volume.Tiers.Select(tier => $"{Amount.Bytes(tier.Bytes)} in {tier.Name}"))
+                + (volume.TiersIncomplete ? " (incomplete: see 'storage health')" : "");
+        }
+
         yield return $"  id:           {volume.Id} (data objects volume_data.{volume.Id}.*)";
         yield return $"  uuid:         {volume.Uuid}";
         yield return $"  created:      {volume.Created}";

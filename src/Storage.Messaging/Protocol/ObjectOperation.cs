@@ -119,6 +119,13 @@ public sealed class ObjectOperation
 /// <summary>One step of an operation as it arrived; views into the message.</summary>
 public readonly ref struct OperationStep
 {
+    /// <summary>In the offset of <see cref="OperationCode.ListStored"/>: leave removed objects out, and list the
+    /// names of objects in other tiers with <see cref="StoredElsewhere"/> as their size.</summary>
+    public const long KnowsStubs = 1L << 34;
+
+    /// <summary>The size of a listed object about which the PG of a tier knows nothing but its name.</summary>
+    public const long StoredElsewhere = -1;
+
     /// <summary>In the offset of <see cref="OperationCode.ListStored"/>: say how large the objects are.</summary>
     public const long MeasuresStored = 1L << 32;
 

@@ -44,6 +44,7 @@ internal sealed class ObjectSource(S3Bucket bucket, ObjectRange image, string sh
     public async Task CompareAsync(Volume volume, CancellationToken cancellation)
     {
         var loop = new LoopCalls();
+        volume.IsBulk = true;
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         await ForEachPieceAsync(0, ReadBackAsync, TakeAsync, cancellation);
         string found = Convert.ToHexStringLower(hash.GetHashAndReset());

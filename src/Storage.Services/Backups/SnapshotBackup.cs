@@ -164,6 +164,7 @@ internal sealed class SnapshotBackup(
     {
         VolumeName whole = name with { Snapshot = null };
         Volume volume = await loop.RunAsync(() => store.OpenAsync(name, null, cancellation));
+        volume.IsBulk = true;
         ExpectId(volume.Info, volumeId);
         VolumeSnapshot snapshot = volume.Info.Snapshot!;
         VolumeSnapshot? since = FindReady(volume.Info, previous?.SnapshotId);

@@ -128,8 +128,8 @@ public sealed class ObjectService(ServiceContext context)
         using OperationResult result = await context.Client.ExecuteAsync(id, name, operation, cancellation);
         ThrowIfFailed(result, "look up", name, pool);
         ObjectStat stat = result.StatOf(0);
-        ClusterMap map = context.Client.Map!;
-        PgId group = ClusterMap.GroupOf(map.FindPool(id)!, Placement.HashName(name));
+        (ClusterMap map, PoolInfo tier) = await FindTierAsync(id, name, cancellation);
+        PgId group = ClusterMap.GroupOf(tier, Placement.HashName(name));
         PgMapping mapping = map.Locate(group);
         var description = new ObjectDescription
         {
@@ -140,13 +140,41 @@ public sealed class ObjectService(ServiceContext context)
             Primary = mapping.Primary.Value,
         };
         description.Acting.Add(mapping.Acting.Select(osd => osd.Value));
-        if (map.FindPool(id)!.Layout is not null)
+        if (tier.Tiering is { HasSeveral: true } tiering)
+        {
+            description.Tier = tiering.Tiers[tiering.IndexOf(tier.Id)].Name;
+        }
+
+        if (tier.Layout is not null)
         {
             Dictionary<int, int> shards = await FindShardsAsync(pool, description, cancellation);
             description.Shards.Add(description.Acting.Select(osd => shards.GetValueOrDefault(osd, -1)));
         }
 
         return description;
+    }
+
+    // Asks the tiers in turn. The directory stands for an object that has moved past the question.
+    private async Task<(ClusterMap Map, PoolInfo Tier)> FindTierAsync(
+        long id,
+        string name,
+        CancellationToken cancellation
+    )
+    {
+        ClusterMap map = context.Client.Map!;
+        PoolInfo pool = map.FindPool(id)!;
+        ObjectId wanted = Placement.ObjectOf(name);
+        var query = new StoredQuery(wanted, wanted.SortHash, name, 1, Measure: true);
+        foreach (PoolInfo tier in pool.Tiering is { HasSeveral: true } ? map.TiersOf(pool) : [])
+        {
+            StoredPage? page = await context.Client.TryListTierAsync(tier.Id, query, cancellation);
+            if (page?.Objects is [{ IsElsewhere: false } found] && found.Id == wanted)
+            {
+                return (map, tier);
+            }
+        }
+
+        return (map, map.DirectoryOf(pool));
     }
 
     // The map does not say which OSD has which shard. The OSDs report that to the monitors.
@@ -232,7 +260,7 @@ public sealed class ObjectService(ServiceContext context)
             );
         }
 
-        string hint = NearestName.Hint(name, map.Pools.Select(known => known.Name));
+        string hint = NearestName.Hint(name, map.Pools.Where(known => known.TierOf == 0).Select(known => known.Name));
         return map.FindPool(name)?.Id
             ?? throw new ServiceException(
                 ErrorCode.NotFound,

@@ -129,7 +129,12 @@ public sealed class ProofService(ServiceContext context)
         var all = new HashSet<string>();
         while (volume is not null)
         {
-            all.UnionWith(PgsOf(volume, store.Client.Map!.FindPool(volume.PoolId)!));
+            ClusterMap map = store.Client.Map!;
+            foreach (PoolInfo tier in map.TiersOf(map.FindPool(volume.PoolId)!))
+            {
+                all.UnionWith(PgsOf(volume, tier));
+            }
+
             volume = volume.Parent is { } parent
                 ? await store.ReadHeaderAsync(parent.PoolId, volume.Name, parent.VolumeId, cancellation)
                 : null;
@@ -142,11 +147,15 @@ public sealed class ProofService(ServiceContext context)
     {
         var buckets = new OperatorBuckets(context.SharedClient, TimeProvider.System, NullLogger.Instance);
         await buckets.FindAsync(name, cancellation);
+        ClusterMap map = context.SharedClient.Map!;
+        HashSet<long> used = [.. buckets.Pools.Select(pool => pool.OwnerId)];
         return
         [
-            .. buckets.Pools.SelectMany(pool =>
-                Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString())
-            ),
+            .. map
+                .Pools.Where(pool => used.Contains(pool.OwnerId))
+                .SelectMany(pool =>
+                    Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString())
+                ),
         ];
     }
 

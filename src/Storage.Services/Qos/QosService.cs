@@ -155,7 +155,10 @@ public sealed class QosService(ServiceContext context)
         ClusterMap map = context.Client.Map!;
         PoolInfo pool = map.FindPool(volume.PoolId)
             ?? throw new ServiceException(ErrorCode.NotFound, $"pool {volume.Name.Pool} was removed meanwhile");
-        long capacity = (long)(whole * UpmapBalancer.ShareWithoutLargestDomain(map, pool));
+
+        // The probe's objects are new, so they lie in the fastest tier that takes any.
+        PoolInfo measured = map.TiersOf(pool).First(tier => pool.Tiering?.IsOpen(tier.Id) != false);
+        long capacity = (long)(whole * UpmapBalancer.ShareWithoutLargestDomain(map, measured));
         caller.Warn($"{whole:0} writes a second; {capacity} without its largest failure domain");
         return capacity;
     }

@@ -87,6 +87,11 @@ public sealed class VolumeService(ServiceContext context)
             }
         }
 
+        if (request.MeasureTiers)
+        {
+            await VolumeTiers.AddToAsync(volume, Store, info, cancellation);
+        }
+
         if (await readable.FindMovedAsync(Store, info, cancellation) is { } moved)
         {
             volume.MovedTo = moved.ToString();

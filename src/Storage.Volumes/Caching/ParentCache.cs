@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Client;
 using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Reactor;
@@ -36,6 +37,7 @@ internal sealed class ParentCache(long budget)
     /// <param name="offset">First byte.</param>
     /// <param name="length">Bytes.</param>
     /// <param name="into">Takes the pieces if the outcome is Ok.</param>
+    /// <param name="use">How the clone's request uses the data.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The outcome.</returns>
     public ValueTask<ResultCode> ReadAsync(
@@ -43,13 +45,14 @@ internal sealed class ParentCache(long budget)
         long offset,
         int length,
         VolumeRead into,
+        DataUsage use,
         CancellationToken cancellation
     )
     {
         long piece = offset / PieceBytes;
         if (length >= PieceBytes || (offset + length - 1) / PieceBytes != piece)
         {
-            return parent.ReadAsync(offset, length, into, cancellation); // long runs are not read again soon
+            return parent.ReadAsync(offset, length, into, use, cancellation); // long runs are not read again soon
         }
 
         if (_entries.TryGetValue((parent, piece), out Entry? entry))
@@ -60,7 +63,7 @@ internal sealed class ParentCache(long budget)
             return new ValueTask<ResultCode>(ResultCode.Ok);
         }
 
-        return FetchAsync(parent, piece, offset, length, into, cancellation);
+        return FetchAsync(parent, piece, offset, length, into, use, cancellation);
     }
 
     private async ValueTask<ResultCode> FetchAsync(
@@ -69,13 +72,14 @@ internal sealed class ParentCache(long budget)
         long offset,
         int length,
         VolumeRead into,
+        DataUsage use,
         CancellationToken cancellation
     )
     {
         long start = piece * PieceBytes;
         int count = (int)Math.Min(PieceBytes, parent.Size - start);
         var read = new VolumeRead();
-        ResultCode result = await parent.ReadAsync(start, count, read, cancellation);
+        ResultCode result = await parent.ReadAsync(start, count, read, use, cancellation);
         if (result != ResultCode.Ok)
         {
             return result;

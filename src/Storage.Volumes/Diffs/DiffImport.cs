@@ -241,6 +241,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
         }
 
         Volume open = await store.OpenAsync(name with { Snapshot = from }, null, cancellation);
+        open.IsBulk = true;
         if (_reader.Note is not { From: { } identity, FromSample: { } sample })
         {
             _doubts.Add(

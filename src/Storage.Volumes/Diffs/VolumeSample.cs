@@ -20,8 +20,10 @@ internal static class VolumeSample
     /// <summary>Whether the sample covers every byte of a volume of this size.</summary>
     public static bool CoversAll(long size) => size <= HeadBytes;
 
+    /// <summary>Reads the sample of a command's volume, which is <see cref="Volume.IsBulk"/> from then on.</summary>
     public static async ValueTask<uint> ComputeAsync(Volume volume, CancellationToken cancellation)
     {
+        volume.IsBulk = true;
         var size = new byte[sizeof(long)];
         BinaryPrimitives.WriteInt64LittleEndian(size, volume.Size);
         uint checksum = Crc32C.Compute(size, 0);

@@ -156,7 +156,7 @@ internal sealed partial class ObjectPart
     {
         (long from, long length) = FindShown();
         var shown = new VolumeRead();
-        ResultCode result = await parent.ReadAsync(from, (int)length, shown, Cancellation);
+        ResultCode result = await parent.ReadAsync(from, (int)length, shown, _request!.Use, Cancellation);
         if (result == ResultCode.Ok)
         {
             Composed = new VolumeRead();

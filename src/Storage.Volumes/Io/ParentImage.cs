@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Client;
 using Storage.Messaging;
 
 namespace Storage.Volumes;
@@ -26,16 +27,18 @@ internal sealed class ParentImage(VolumeStore store, VolumeParent parent)
     /// <param name="offset">First byte.</param>
     /// <param name="length">Bytes.</param>
     /// <param name="into">Takes the pieces if the outcome is Ok.</param>
+    /// <param name="use">How the clone's request uses the data.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The outcome.</returns>
     public async ValueTask<ResultCode> ReadAsync(
         long offset,
         int length,
         VolumeRead into,
+        DataUsage use,
         CancellationToken cancellation
     ) =>
         await OpenAsync(cancellation) is { } volume
-            ? await store.Clones.ParentCache.ReadAsync(volume, offset, length, into, cancellation)
+            ? await store.Clones.ParentCache.ReadAsync(volume, offset, length, into, use, cancellation)
             : ResultCode.IoError;
 
     /// <summary>Says which parts of a range below <see cref="Size"/> hold data.</summary>

@@ -166,7 +166,7 @@ public sealed partial class Volume
         while (Info.Map == ObjectMapState.Whole)
         {
             var found = new ObjectIndexes();
-            OperationContext context = ContextOfMap;
+            OperationContext context = ContextOfMap with { Use = DataUsage.Background };
             ResultCode result = await ObjectMap.ReadAsync(
                 _client,
                 Info,

@@ -23,6 +23,7 @@ public sealed partial class Volume : IVolume
     private readonly Spares<ObjectPart> _parts = new(PooledRequests);
     private readonly (long Index, string? Name)[] _names = new (long, string?)[CachedNames];
     private readonly Queue<VolumeRequest> _flushes = new();
+    private readonly RequestUses _uses = new();
 
     // Writes under way, in the order they were issued.
     private readonly LinkedItems<VolumeRequest> _writes = new(); // under way, in the order of tickets
@@ -104,6 +105,16 @@ public sealed partial class Volume : IVolume
     [Experimental(NoPromise.Id)]
     public VolumeFailures Failures { get; }
 
+    /// <summary>It is open for work such as a backup, an import or a copy, and not for a guest. Its requests then leave
+    /// no heat, and objects that they create start in the slow tier. Without this, only long sequential runs are
+    /// treated so.</summary>
+    [Experimental(NoPromise.Id)]
+    public bool IsBulk
+    {
+        get => _uses.IsBulk;
+        set => _uses.IsBulk = value;
+    }
+
     /// <summary>The gateway's entry among those who have it open; 0 without one.</summary>
     internal ulong Session { get; set; }
 
@@ -144,6 +155,16 @@ public sealed partial class Volume : IVolume
         return Start(RequestKind.Read, offset, length, default, into, null, cancellation);
     }
 
+    /// <summary>Reads a range for somebody who knows its use better than this volume: a parent is shared by the guests
+    /// and the backups of all its clones.</summary>
+    internal ValueTask<ResultCode> ReadAsync(
+        long offset,
+        int length,
+        VolumeRead into,
+        DataUsage use,
+        CancellationToken cancellation
+    ) => Start(RequestKind.Read, offset, length, default, into, null, cancellation, use: use);
+
     /// <summary>Reads a range into memory.</summary>
     /// <param name="offset">First byte, any alignment.</param>
     /// <param name="destination">Filled if the outcome is Ok; in use until then.</param>
@@ -170,7 +191,7 @@ public sealed partial class Volume : IVolume
     internal bool AreInOneObject(long offset, long end) =>
         offset >> Info.ObjectOrder == (end - 1) >> Info.ObjectOrder && ParentAt(offset) is null;
 
-    /// <summary>Reads several ranges; if there is more than one, they are in one data object
+    /// <summary>Reads several ranges without leaving heat; if there is more than one, they are in one data object
     /// (<see cref="AreInOneObject"/>) and cost one operation.</summary>
     /// <param name="ranges">In ascending order.</param>
     /// <param name="into">Takes the pieces of all ranges, one after the other, if the outcome is Ok; empty
@@ -185,7 +206,7 @@ public sealed partial class Volume : IVolume
     {
         if (ranges.Length == 1)
         {
-            return await ReadAsync(ranges[0].Offset, (int)ranges[0].Length, into, cancellation);
+            return await ReadAsync(ranges[0].Offset, (int)ranges[0].Length, into, DataUsage.Background, cancellation);
         }
 
         var operation = new ObjectOperation();
@@ -201,7 +222,7 @@ public sealed partial class Volume : IVolume
                 Info.PoolId,
                 Info.DataObject(ranges[0].Offset >> Info.ObjectOrder),
                 operation,
-                new OperationContext(used, Info.Snapshot?.Id),
+                new OperationContext(used, Info.Snapshot?.Id) { Use = DataUsage.Background },
                 cancellation
             );
             if (result.Result == ResultCode.StaleSnapshots)
@@ -373,7 +394,11 @@ public sealed partial class Volume : IVolume
         while (_marks is { } marks && !marks.Covers(index))
         {
             ResultCode result = await marks.MarkAsync(index, cancellation);
-            if (result != ResultCode.Ok)
+            if (result == ResultCode.TooLarge && _store?.Maps.FitsInPool(Info) == false)
+            {
+                await _store.Maps.DropMapAsync(this, cancellation);
+            }
+            else if (result != ResultCode.Ok)
             {
                 return result;
             }
@@ -597,7 +622,10 @@ public sealed partial class Volume : IVolume
             _client,
             Info.PoolId,
             cached.Name!,
-            new OperationContext(null, Info.Snapshot?.Id, evenIfFull, request.IsWrite ? Owner : 0),
+            new OperationContext(null, Info.Snapshot?.Id, evenIfFull, request.IsWrite ? Owner : 0)
+            {
+                Use = request.Use,
+            },
             cancellation
         );
         Send(part);
@@ -634,7 +662,8 @@ public sealed partial class Volume : IVolume
         List<VolumeExtent>? extents,
         CancellationToken cancellation,
         int mostExtents = 0,
-        ulong since = 0
+        ulong since = 0,
+        DataUsage? use = null
     )
     {
         if (offset < 0 || length < 0 || offset > Info.Size || length > Info.Size - offset)
@@ -660,6 +689,7 @@ public sealed partial class Volume : IVolume
 
         VolumeRequest request = RentRequest();
         request.Prepare(kind, offset, length, data, read, extents, cancellation);
+        request.Use = use ?? _uses.Of(kind, offset, length);
         if (kind == RequestKind.Extents)
         {
             return StartExtents(request, length, mostExtents, since);

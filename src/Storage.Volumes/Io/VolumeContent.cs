@@ -108,7 +108,9 @@ internal static class VolumeContent
         long pool,
         long operations,
         CancellationToken cancellation
-    ) =>
-        (await client.WaitForMapAsync(Epoch.None, cancellation)).FindPool(pool) is { } info
-        && info.PgCount < operations;
+    )
+    {
+        ClusterMap map = await client.WaitForMapAsync(Epoch.None, cancellation);
+        return map.FindPool(pool) is { } info && map.DirectoryOf(info).PgCount < operations;
+    }
 }

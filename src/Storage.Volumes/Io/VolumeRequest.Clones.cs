@@ -130,7 +130,7 @@ internal sealed partial class VolumeRequest
     {
         int length = (int)Math.Min(Block, parent.Size - block);
         var read = new VolumeRead();
-        ResultCode result = await parent.ReadAsync(block, length, read, _cancellation);
+        ResultCode result = await parent.ReadAsync(block, length, read, Use, _cancellation);
         if (result == ResultCode.Ok)
         {
             var content = new byte[length];

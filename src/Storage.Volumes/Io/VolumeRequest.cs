@@ -1,5 +1,6 @@
 using System.Threading.Tasks.Sources;
 using Storage.Block;
+using Storage.Client;
 using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Reactor;
@@ -49,6 +50,9 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
     public RequestKind Kind { get; private set; }
 
     public Volume Volume => volume;
+
+    /// <summary>What its operations tell the OSDs, also those that read a clone's parent.</summary>
+    public DataUsage Use { get; set; }
 
     public BufferSegment Data { get; private set; }
 
@@ -404,7 +408,7 @@ internal sealed partial class VolumeRequest(Volume volume) : IValueTaskSource<Re
         long start = part.Offset & ~(volume.Info.ObjectSize - 1);
         long at = part.Offset;
         long end = part.Offset + part.Length;
-        foreach (Client.ObjectExtent extent in part.Extents)
+        foreach (ObjectExtent extent in part.Extents)
         {
             // An object ends with its last byte, but clients like whole blocks.
             long from = Math.Clamp(start + (extent.Offset & ~(Block - 1)), at, end);

@@ -8,15 +8,24 @@ namespace Storage.Volumes;
 
 /// <summary>Writes to a volume, a bounded number at a time; what goes wrong is told at the next one, or in the
 /// end.</summary>
-/// <param name="volume">The volume.</param>
-/// <param name="most">Writes under way.</param>
-public sealed class VolumeWrites(Volume volume, int most)
+public sealed class VolumeWrites
 {
     private static readonly byte[] s_zeroes = new byte[OwnBlocks.BlockSize];
 
+    private readonly Volume _volume;
+    private readonly int _most;
     private readonly Queue<Task<ResultCode>> _underWay = new();
     private ResultCode _result;
     private ExceptionDispatchInfo? _failure;
+
+    /// <summary>Begins to write.</summary>
+    /// <param name="volume">The volume; it is <see cref="Volume.IsBulk"/> from now on.</param>
+    /// <param name="most">Writes under way.</param>
+    public VolumeWrites(Volume volume, int most)
+    {
+        (_volume, _most) = (volume, most);
+        volume.IsBulk = true;
+    }
 
     /// <summary>Writes a buffer's beginning; takes over the caller's reference on it. Blocks of zeroes are made
     /// holes.</summary>
@@ -35,8 +44,8 @@ public sealed class VolumeWrites(Volume volume, int most)
 
                 await AddAsync(
                     isZero
-                        ? volume.ZeroAsync(offset + at, next - at)
-                        : volume.WriteAsync(offset + at, buffer.Slice(at, next - at))
+                        ? _volume.ZeroAsync(offset + at, next - at)
+                        : _volume.WriteAsync(offset + at, buffer.Slice(at, next - at))
                 );
             }
         }
@@ -47,7 +56,7 @@ public sealed class VolumeWrites(Volume volume, int most)
     }
 
     /// <summary>Makes a range zeroes.</summary>
-    public ValueTask ZeroAsync(long offset, long length) => AddAsync(volume.ZeroAsync(offset, length));
+    public ValueTask ZeroAsync(long offset, long length) => AddAsync(_volume.ZeroAsync(offset, length));
 
     /// <summary>Waits for all writes.</summary>
     public async ValueTask EndAsync()
@@ -64,7 +73,7 @@ public sealed class VolumeWrites(Volume volume, int most)
         _failure?.Throw();
         if (_result != ResultCode.Ok)
         {
-            throw new ObjectOperationException(_result, $"cannot write to volume {volume.Info.Name}: {_result}");
+            throw new ObjectOperationException(_result, $"cannot write to volume {_volume.Info.Name}: {_result}");
         }
     }
 
@@ -77,7 +86,7 @@ public sealed class VolumeWrites(Volume volume, int most)
     private async ValueTask AddAsync(ValueTask<ResultCode> write)
     {
         _underWay.Enqueue(write.AsTask());
-        if (_underWay.Count > most)
+        if (_underWay.Count > _most)
         {
             await TakeAsync();
             ThrowIfFailed();

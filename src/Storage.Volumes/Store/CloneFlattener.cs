@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using Storage.Block;
+using Storage.Client;
 using Storage.Messaging;
 
 namespace Storage.Volumes;
@@ -283,7 +284,13 @@ public sealed class CloneFlattener(VolumeStore store)
         {
             foreach (VolumeExtent extent in extents)
             {
-                ResultCode brought = await from.ReadAsync(extent.Offset, (int)extent.Length, read, cancellation);
+                ResultCode brought = await from.ReadAsync(
+                    extent.Offset,
+                    (int)extent.Length,
+                    read,
+                    DataUsage.Background,
+                    cancellation
+                );
                 VolumeStore.ThrowUnless(brought == ResultCode.Ok, brought, $"read the parent of volume {to.Info.Name}");
                 read.CutOnlyAt(OwnBlocks.BlockSize); // a block is filled once, so as a whole
                 long at = extent.Offset & (to.Info.ObjectSize - 1);

@@ -176,7 +176,10 @@ internal sealed class DataObjects(VolumeStore store)
                 volume.Info.PoolId,
                 volume.Info.DataObject(index),
                 operation,
-                new OperationContext(used, EvenIfFull: evenIfFull, LockOwner: volume.Maintenance?.Owner ?? 0),
+                new OperationContext(used, EvenIfFull: evenIfFull, LockOwner: volume.Maintenance?.Owner ?? 0)
+                {
+                    Use = operation.DataLength > 0 ? DataUsage.Stream : DataUsage.Background,
+                },
                 cancellation
             );
             if (result.Result != ResultCode.StaleSnapshots)

@@ -8,7 +8,8 @@ namespace Storage.Volumes;
 /// <summary>Object maps: new volumes have one from the beginning, others get one while they are in use.</summary>
 public sealed class ObjectMaps(VolumeStore store)
 {
-    /// <summary>Gives the volumes of all pools their object maps that have none yet. Guests go on meanwhile.</summary>
+    /// <summary>Gives the volumes of all pools their object maps that have none yet, and takes away those that
+    /// have become too large for their pool. Guests go on meanwhile.</summary>
     /// <param name="failed">Told what has failed, and why; that does not stop the other volumes and pools. If null, it
     /// is thrown in the end.</param>
     /// <param name="cancellation">Gives up; the next call goes on.</param>
@@ -35,6 +36,15 @@ public sealed class ObjectMaps(VolumeStore store)
             foreach ((VolumeName name, _, _) in volumes.Where(volume => volume.Info?.Map != ObjectMapState.Whole))
             {
                 await round.TryAsync($"volume {name} has no object map yet", () => CompleteOneAsync(name));
+            }
+
+            foreach (
+                VolumeInfo info in volumes.Select(one => one.Info).OfType<VolumeInfo>().Where(one => !FitsInPool(one))
+            )
+            {
+                await round.TryAsync($"the object map of volume {info.Name} is too large for its pool", () =>
+                    RemoveOversizeMapAsync(info, cancellation)
+                );
             }
         }
 
@@ -126,12 +136,66 @@ public sealed class ObjectMaps(VolumeStore store)
                     : ObjectMapState.None,
         };
 
-    /// <summary>Whether a volume's pool can hold its map, which is one object. Objects of an erasure-coded pool are
-    /// shorter than others. Snapshots count, because a rollback brings their size back.</summary>
+    /// <summary>Whether a volume's pool can hold its map, which is one object. Objects are shorter in a pool
+    /// that has an erasure code in any tier. Snapshots count, because a rollback brings their size back.</summary>
     internal bool FitsInPool(VolumeInfo volume) =>
-        store.Client.Map?.FindPool(volume.PoolId)?.Layout is null
+        store.Client.Map is not { } map
+        || map.FindPool(volume.PoolId) is not { } pool
+        || map.TiersOf(pool).All(tier => tier.Layout is null)
         || volume.Snapshots.All.Select(snapshot => snapshot.Size).Append(volume.Size).Max()
             <= StripeLayout.LargestObjectBytes / sizeof(ulong) * volume.ObjectSize;
+
+    /// <summary>Lets a volume go on without its map, because its pool has got a tier with an erasure code for which the
+    /// map is too large.</summary>
+    internal async ValueTask DropMapAsync(Volume volume, CancellationToken cancellation)
+    {
+        VolumeInfo now;
+        do
+        {
+            now = await store.RereadAsync(volume.Info, cancellation);
+        } while (
+            now.Map != ObjectMapState.None
+            && !await store.TryReplaceHeaderAsync(now, now with { Map = ObjectMapState.None }, cancellation)
+        );
+
+        // Nobody may go on believing the map once objects change without a mark.
+        await store.MakeAllLookAsync(volume, cancellation);
+        await store.RefreshAsync(volume, cancellation);
+    }
+
+    // Such an object could never move into the coded tier, and would keep its own tier from draining.
+    private async ValueTask RemoveOversizeMapAsync(VolumeInfo info, CancellationToken cancellation)
+    {
+        string name = ObjectMap.NameOf(info.Id);
+        var look = new ObjectOperation().Add(OperationCode.AssertExists);
+        if (
+            info.Map == ObjectMapState.None
+            && await store.TryRunAsync(info.PoolId, name, look, cancellation) == ResultCode.NotFound
+        )
+        {
+            return;
+        }
+
+        var volume = new Volume(store.Client, info, null, store);
+        await DropMapAsync(volume, cancellation);
+        if (volume.Info.Map == ObjectMapState.None)
+        {
+            // Whoever begins a new map moves the barrier first, and this removal is refused then.
+            var remove = new ObjectOperation().Add(OperationCode.Remove);
+            using OperationResult result = await store.Client.ExecuteAsync(
+                info.PoolId,
+                name,
+                remove,
+                volume.ContextOfMap,
+                cancellation
+            );
+            VolumeStore.ThrowUnless(
+                result.Result is ResultCode.Ok or ResultCode.NotFound or ResultCode.StaleSnapshots,
+                result.Result,
+                $"remove the object map of volume {info.Name}"
+            );
+        }
+    }
 
     // Of a volume that has no data any more.
     internal async ValueTask RemoveMapAsync(VolumeInfo info, CancellationToken cancellation)

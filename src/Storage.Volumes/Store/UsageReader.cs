@@ -5,9 +5,10 @@ using Storage.Messaging;
 namespace Storage.Volumes;
 
 /// <summary>Collects the counters that a pool's PGs keep of what volumes take. Where a PG has not counted its objects
-/// yet, they are listed. Nothing is missed or counted twice, also while PGs are split.</summary>
+/// yet, they are listed. Nothing is missed or counted twice, also while PGs are split. Each tier
+/// needs a reader of its own.</summary>
 /// <param name="client">The client.</param>
-/// <param name="pool">The pool; the cluster has <see cref="FormatLevel.VolumeUsage"/>.</param>
+/// <param name="pool">The pool or tier; the cluster has <see cref="FormatLevel.VolumeUsage"/>.</param>
 /// <param name="take">Gets the sums, several for each volume, in no particular order.</param>
 internal sealed class UsageReader(IObjectClient client, PoolInfo pool, Action<VolumeSum> take)
 {
@@ -18,7 +19,8 @@ internal sealed class UsageReader(IObjectClient client, PoolInfo pool, Action<Vo
     private readonly Stack<(StoredQuery Query, VolumeRange Volumes)> _open = new();
 
     /// <summary>Reads the counters of some volumes in all PGs.</summary>
-    /// <returns>False if the sums are incomplete, because a primary still recovers objects of these volumes.</returns>
+    /// <returns>False if the sums are incomplete, because a primary still recovers objects of these volumes, or because
+    /// the tier was removed meanwhile.</returns>
     /// <exception cref="ObjectOperationException">The cluster refuses.</exception>
     public async ValueTask<bool> ReadAsync(VolumeRange volumes, CancellationToken cancellation)
     {
@@ -39,13 +41,17 @@ internal sealed class UsageReader(IObjectClient client, PoolInfo pool, Action<Vo
                 asked.Add(_open.Pop());
             }
 
-            StoredPage[] pages = await Task.WhenAll(
-                asked.Select(one => client.ListStoredAsync(pool.Id, one.Query, cancellation).AsTask())
+            StoredPage?[] pages = await Task.WhenAll(
+                asked.Select(one => client.TryListTierAsync(pool.Id, one.Query, cancellation).AsTask())
             );
             for (int i = 0; i < pages.Length; i++)
             {
-                Take(asked[i].Query, asked[i].Volumes, pages[i]);
-                isComplete &= !pages[i].IsRecovering;
+                if (pages[i] is { } page)
+                {
+                    Take(asked[i].Query, asked[i].Volumes, page);
+                }
+
+                isComplete &= pages[i] is { IsRecovering: false };
             }
         }
 
@@ -84,7 +90,7 @@ internal sealed class UsageReader(IObjectClient client, PoolInfo pool, Action<Vo
     {
         foreach (StoredObject found in objects)
         {
-            if (VolumeObjects.TryParseData(found.Id.Name, out ulong volume))
+            if (!found.IsElsewhere && VolumeObjects.TryParseData(found.Id.Name, out ulong volume))
             {
                 bool isLive = found.Id.Snapshot == ObjectId.NoSnapshot;
                 yield return new VolumeSum(volume, found.Id.Snapshot, 1, isLive ? found.Bytes : found.OwnBytes);

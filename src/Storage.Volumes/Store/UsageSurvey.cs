@@ -74,6 +74,9 @@ public sealed class UsageSurvey(VolumeStore store)
             count.ToUsage(volume?.Id ?? VolumeObjects.IdOf(number), volume) with
             {
                 IsIncomplete = incomplete.Exists(range => range.Contains(number)),
+                Tiers = info.Tiering is { HasSeveral: true } tiering
+                    ? [.. tiering.Tiers.Select(tier => new TierUsage(tier.Name, count.BytesIn(tier.Pool)))]
+                    : [],
             };
     }
 
@@ -86,16 +89,22 @@ public sealed class UsageSurvey(VolumeStore store)
     )
     {
         var counts = new Dictionary<ulong, Count>();
-        var reader = new UsageReader(store.Client, pool, sum => Add(counts, sum));
+        ClusterMap map = store.Client.Map!;
+        IReadOnlyList<PoolInfo> tiers = map.FindPool(pool.Id) is { } newest ? map.TiersOf(newest) : [];
         IEnumerable<VolumeRange> ranges =
             volumes is null || (volumes.Count > VolumesAskedAlone && !store.Tenant.IsConfined(pool.Id, Access.Read))
                 ? [VolumeRange.All]
                 : volumes.Select(NumberOf).Distinct().Select(volume => new VolumeRange(volume, volume));
         foreach (VolumeRange range in ranges)
         {
-            if (!await reader.ReadAsync(range, cancellation))
+            // Objects that move meanwhile may be counted in both tiers, or in neither.
+            foreach (PoolInfo tier in tiers)
             {
-                incomplete.Add(range);
+                var reader = new UsageReader(store.Client, tier, sum => CountOf(counts, sum).Add(in sum, tier.Id));
+                if (!await reader.ReadAsync(range, cancellation))
+                {
+                    incomplete.Add(range);
+                }
             }
         }
 
@@ -212,25 +221,34 @@ public sealed class UsageSurvey(VolumeStore store)
     {
         foreach (VolumeSum sum in UsageReader.SumsOf(listed))
         {
-            Add(counts, sum);
+            CountOf(counts, sum).Add(in sum);
         }
     }
 
-    private static void Add(Dictionary<ulong, Count> counts, VolumeSum sum)
+    private static Count CountOf(Dictionary<ulong, Count> counts, VolumeSum sum)
     {
         if (!counts.TryGetValue(sum.Volume, out Count? count))
         {
             counts.Add(sum.Volume, count = new Count());
         }
 
-        count.Add(in sum);
+        return count;
     }
 
     private sealed class Count
     {
         private readonly SortedDictionary<ulong, long> _clones = [];
+        private readonly Dictionary<long, long> _tiers = []; // bytes by the id of the tier's pool
         private long _bytes;
         private long _objects;
+
+        public long BytesIn(long tier) => _tiers.GetValueOrDefault(tier);
+
+        public void Add(in VolumeSum sum, long tier)
+        {
+            _tiers[tier] = BytesIn(tier) + sum.Bytes;
+            Add(in sum);
+        }
 
         public void Add(in VolumeSum sum)
         {
@@ -302,9 +320,18 @@ public sealed record VolumeUsage(
     /// the figures may lack recent changes.</summary>
     public bool IsIncomplete { get; init; }
 
+    /// <summary>How <see cref="TotalBytes"/> is spread over the pool's tiers, fastest first; empty unless the pool has
+    /// several.</summary>
+    public IReadOnlyList<TierUsage> Tiers { get; init; } = [];
+
     /// <summary>All of it, in bytes.</summary>
     public long TotalBytes => Bytes + Snapshots.Sum(snapshot => snapshot.Bytes) + RemovedBytes;
 }
+
+/// <summary>What a volume and its snapshots take in one tier of their pool.</summary>
+/// <param name="Name">The tier.</param>
+/// <param name="Bytes">Bytes in one copy.</param>
+public sealed record TierUsage(string Name, long Bytes);
 
 /// <summary>What a snapshot takes.</summary>
 /// <param name="Snapshot">The snapshot.</param>

@@ -173,7 +173,11 @@ public sealed class VolumeGroups(VolumeStore store)
         VolumeGroupMember old = new(from.PoolId, from.Id),
             moved = new(to.PoolId, to.Id);
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
-        foreach (PoolInfo pool in map.Pools.Where(one => VolumeName.MayHoldVolumes(one) || one.Application.Length == 0))
+        foreach (
+            PoolInfo pool in map.Pools.Where(one =>
+                VolumeName.MayHoldVolumes(one) || one is { Application: "", TierOf: 0 }
+            )
+        )
         {
             IReadOnlyList<VolumeGroup> groups;
             try

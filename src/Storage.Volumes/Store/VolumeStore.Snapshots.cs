@@ -13,8 +13,6 @@ namespace Storage.Block;
 // know the barrier the snapshot counts.
 public sealed partial class VolumeStore
 {
-    private const int GroupsUnderWay = 64;
-
     /// <summary>The monitors; throws <see cref="InvalidOperationException"/> if the store was made without
     /// them.</summary>
     [Experimental(NoPromise.Id)]
@@ -362,7 +360,7 @@ public sealed partial class VolumeStore
     {
         info = await RereadAsync(info, cancellation);
         RefuseUnlessWhole(info);
-        await ReachGroupsAsync(info, await MoveBarrierAsync([info], cancellation), cancellation);
+        await this.ReachGroupsAsync(info, await MoveBarrierAsync([info], cancellation), cancellation);
         info = await RereadAsync(info, cancellation);
         while (info.Snapshots.All.FirstOrDefault(one => one.Id == id) is { State: SnapshotState.Creating } mine)
         {
@@ -408,47 +406,6 @@ public sealed partial class VolumeStore
         }
 
         return ids;
-    }
-
-    // An operation makes its PG's primary take the client's map first: afterwards every PG that holds objects of the
-    // volume has the barrier.
-    internal async ValueTask ReachGroupsAsync(VolumeInfo info, ClusterMap map, CancellationToken cancellation)
-    {
-        PoolInfo pool = map.FindPool(info.PoolId)
-            ?? throw new VolumeException(VolumeProblem.NotFound, $"the pool of volume {info.Name} is gone");
-        var seeds = new Dictionary<uint, long>(); // each PG with one of its objects
-        for (long index = 0; index < info.ObjectCount && seeds.Count < pool.PgCount; index++)
-        {
-            seeds.TryAdd(ClusterMap.GroupOf(pool, Placement.HashName(info.DataObject(index))).Seed, index);
-        }
-
-        var underWay = new Queue<Task>();
-        bool mayList = !Tenant.IsConfined(pool.Id, Access.Read);
-        foreach ((uint seed, long index) in seeds)
-        {
-            if (underWay.Count >= GroupsUnderWay)
-            {
-                await underWay.Dequeue();
-            }
-
-            underWay.Enqueue(
-                mayList
-                    ? _client.ListObjectsAsync(pool.Id, seed, null, 1, cancellation).AsTask()
-                    : ReachObjectAsync(info, index, cancellation)
-            );
-        }
-
-        while (underWay.TryDequeue(out Task? last))
-        {
-            await last;
-        }
-    }
-
-    private async Task ReachObjectAsync(VolumeInfo info, long index, CancellationToken cancellation)
-    {
-        ObjectOperation look = new ObjectOperation().Add(OperationCode.AssertExists);
-        ResultCode result = await TryRunAsync(info.PoolId, info.DataObject(index), look, cancellation);
-        ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"reach the OSDs of volume {info.Name}");
     }
 
     /// <summary>Finds a volume, and refuses as <see cref="RefuseUnlessWhole"/> does.</summary>

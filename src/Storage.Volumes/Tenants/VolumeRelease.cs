@@ -48,7 +48,7 @@ internal sealed class VolumeRelease(VolumeStore store)
         }
 
         Epoch epoch = await authority.ReleaseAsync(info.PoolId, id, [], cancellation);
-        await ReachAllGroupsAsync(info.PoolId, await store.Client.WaitForMapAsync(epoch, cancellation), cancellation);
+        await store.ReachAllGroupsAsync(info, await store.Client.WaitForMapAsync(epoch, cancellation), cancellation);
         VolumeHead head = await new VolumeLockSteps(store.Client, info).ReadAsync(cancellation);
         if (head.Lock?.Owner != locked.Maintenance?.Owner || head.Openers.All.Any(opener => opener.Snapshot == 0))
         {
@@ -92,12 +92,6 @@ internal sealed class VolumeRelease(VolumeStore store)
             await AfterRemovalAsync(first, cancellation);
         }
     }
-
-    // An operation makes its PG's primary take the client's map first.
-    private async ValueTask ReachAllGroupsAsync(long pool, ClusterMap map, CancellationToken cancellation) =>
-        await VolumeListing.EachAsync(Enumerable.Range(0, map.FindPool(pool)?.PgCount ?? 0), seed =>
-            store.Client.ListObjectsAsync(pool, (uint)seed, null, 1, cancellation).AsTask()
-        );
 
     // Gateways go by names. A second name in the old namespace would let its identities reach the volume through them.
     private async ValueTask RemoveOtherNamesAsync(VolumeInfo info, string origin, CancellationToken cancellation)

@@ -208,7 +208,7 @@ public sealed class CopyJob(ServiceContext context) : JobKind<CopyVolumeRequest,
         CancellationToken cancellation
     )
     {
-        var plain = new Storage.Block.Volume(run.Store.Client, source, null, run.Store);
+        var plain = new Storage.Block.Volume(run.Store.Client, source, null, run.Store) { IsBulk = true };
         await run.Store.RefreshAsync(plain, cancellation);
         using EncryptedVolume? unlocked = source.DataOffset > 0 ? await UnlockAsync() : null;
         NewContainer made = await context.Passphrases.MakeContainerAsync(
