@@ -1,3 +1,4 @@
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Coding.Tests;
@@ -92,19 +93,12 @@ public sealed class GaloisFieldTests
         nint[] addresses = [.. shards.Select(shard => shard.Address)];
         int[] numbers = [1, 3, 4, 5, 0, 2];
         var matrix = new byte[8];
-        long allocated = 0;
-
-        // The first round builds the tables.
-        for (int round = 0; round < 2; round++)
+        Allocations.AssertNone(() =>
         {
-            long before = GC.GetAllocatedBytesForCurrentThread();
             new ReedSolomon(4).Solve(numbers.AsSpan(0, 4), numbers.AsSpan(4), matrix);
             GaloisField.Combine(matrix, addresses.AsSpan(0, 4), addresses.AsSpan(4), 4096);
-            allocated = GC.GetAllocatedBytesForCurrentThread() - before;
-        }
-
+        });
         GC.KeepAlive(shards);
-        Assert.Equal(0, allocated);
     }
 
     private static void AssertSums(GaloisKernel kernel, int inputCount, int outputCount, int length, Random random)

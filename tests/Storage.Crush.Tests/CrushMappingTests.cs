@@ -1,6 +1,7 @@
 using System.Text.Json;
 using Storage.Crush;
 using Storage.Tests.Kit.Crush;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Crush.Tests;
@@ -44,19 +45,14 @@ public class CrushMappingTests
     {
         CrushMap map = CrushVectors.Map("s08_rack10x10x5_500");
         uint[] weights = Full(map);
-        Span<int> result = stackalloc int[3];
-        for (uint x = 0; x < 200; x++)
+        var result = new int[3];
+        Allocations.AssertNone(() =>
         {
-            map.Map(0, x, result, weights);
-        }
-
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        for (uint x = 0; x < 1000; x++)
-        {
-            map.Map(0, x, result, weights);
-        }
-
-        Assert.Equal(0, GC.GetAllocatedBytesForCurrentThread() - before);
+            for (uint x = 0; x < 1000; x++)
+            {
+                map.Map(0, x, result, weights);
+            }
+        });
     }
 
     [Fact]

@@ -3,6 +3,7 @@ using Storage.Cluster;
 using Storage.ObjectStore.Disk;
 using Storage.ObjectStore.Metadata;
 using Storage.Reactor;
+using Storage.Tests.Kit.Tools;
 using Storage.Wire;
 using Xunit;
 
@@ -126,9 +127,7 @@ public sealed class FetchTests
         ObjectId id = Id(5);
         Fetch(kit, Ask);
         var rounds = new FetchRounds(() => Assert.Fail("nothing was to be fetched"));
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        Ask(rounds);
-        Assert.Equal(before, GC.GetAllocatedBytesForCurrentThread());
+        Allocations.AssertNone(() => Ask(rounds));
         Assert.False(rounds.IsPending);
         kit.Close(store);
 

@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.ObjectStore;
 using Storage.Reactor;
+using Storage.Tests.Kit.Tools;
 using Storage.Wire;
 using Xunit;
 
@@ -53,10 +54,7 @@ public sealed class TransactionMemoryTests
         var received = new Transaction();
         var applied = new Transaction();
         var writer = new WireWriter();
-        Cycle();
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        Cycle();
-        Assert.Equal(0, GC.GetAllocatedBytesForCurrentThread() - before);
+        Allocations.AssertNone(Cycle);
         data.Release();
         Assert.Equal(0, pool.Outstanding);
 

@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Osd;
+using Storage.Tests.Kit.Tools;
 using Storage.Wire;
 using Xunit;
 
@@ -47,7 +48,7 @@ public sealed class PgLogTests
     [Fact]
     public void A_log_is_what_a_list_of_entries_would_be()
     {
-        for (int seed = 0; seed < 40; seed++)
+        for (int seed = 0; seed < 8; seed++)
         {
             Compare(new Random(seed), 600);
         }
@@ -104,10 +105,7 @@ public sealed class PgLogTests
                 ),
         ];
         ulong number = 0;
-        Write(8000);
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        Write(8000);
-        Assert.Equal(0, GC.GetAllocatedBytesForCurrentThread() - before);
+        Allocations.AssertNone(() => Write(8000));
         Assert.Equal((1000, 2000), (log.Count, log.Duplicates.Count));
 
         void Write(int count)

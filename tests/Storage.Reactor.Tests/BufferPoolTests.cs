@@ -1,4 +1,5 @@
 using Storage.Reactor;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Reactor.Tests;
@@ -64,10 +65,7 @@ public sealed class BufferPoolTests
     {
         var pool = new BufferPool();
         var held = new PageBuffer[32];
-        Cycle();
-        long before = GC.GetAllocatedBytesForCurrentThread();
-        Cycle();
-        Assert.Equal(0, GC.GetAllocatedBytesForCurrentThread() - before);
+        Allocations.AssertNone(Cycle);
 
         void Cycle()
         {

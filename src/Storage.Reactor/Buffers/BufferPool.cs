@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Numerics;
 using Storage.Reactor.Native;
 
@@ -16,7 +17,7 @@ public sealed class BufferPool
     private const int Classes = 13;
     private const int SmallerClassesGivingWay = 6; // so 64 buffers at most go for one
     private readonly BufferStack[] _free = new BufferStack[Classes];
-    private readonly ConcurrentDictionary<PageBuffer, string>? _traces;
+    private readonly ConcurrentDictionary<PageBuffer, StackTrace>? _traces;
     private readonly long _idleBudget;
     private long _idleBytes;
     private long _outstanding;
@@ -30,7 +31,7 @@ public sealed class BufferPool
     public BufferPool(long idleBudget = 64 << 20, bool trace = false)
     {
         _idleBudget = idleBudget;
-        _traces = trace ? new ConcurrentDictionary<PageBuffer, string>() : null;
+        _traces = trace ? new ConcurrentDictionary<PageBuffer, StackTrace>() : null;
         for (int i = 0; i < Classes; i++)
         {
             _free[i] = new BufferStack();
@@ -44,7 +45,7 @@ public sealed class BufferPool
     public long Outstanding => Interlocked.Read(ref _outstanding);
 
     /// <summary>Where the buffers that are out were rented; empty unless the pool traces.</summary>
-    public IEnumerable<string> OutstandingTraces => _traces?.Values ?? [];
+    public IEnumerable<string> OutstandingTraces => _traces?.Values.Select(trace => trace.ToString()) ?? [];
 
     /// <summary>Rents a buffer; its bytes are whatever they were.</summary>
     /// <param name="size">Bytes needed, from 0 to <see cref="LargestBuffer"/>.</param>
@@ -67,7 +68,8 @@ public sealed class BufferPool
         buffer ??= Create(index);
         buffer.BeginUse();
         Interlocked.Increment(ref _outstanding);
-        _traces?.TryAdd(buffer, Environment.StackTrace);
+        // Without line numbers, and not as text yet: both cost more than all else that most tests do.
+        _traces?.TryAdd(buffer, new StackTrace(fNeedFileInfo: false));
         return buffer;
     }
 
