@@ -259,7 +259,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
     private ClusterFile Plan()
     {
         int shards = request.Redundancy?.Shards ?? 0;
-        int osds = request.Osds ?? Math.Max(3, shards);
+        int osds = request.Osds ?? request.OsdClasses?.Count ?? Math.Max(3, shards);
         if (osds > 0 && osds < shards)
         {
             throw new OperatorException(
@@ -277,6 +277,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
         {
             FaultInjection = request.FaultInjection,
             Redundancy = request.Redundancy?.ToString(),
+            OsdClasses = request.OsdClasses,
         };
     }
 
@@ -290,6 +291,8 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             : request.Osds is { } wanted && wanted != osds ? $"--osds {wanted}, but it has {osds}"
             : request.Redundancy?.ToString() is { } code && code != cluster.Redundancy
                 ? $"--redundancy {code}, but its pools keep {cluster.Redundancy ?? "copies"}"
+            : request.OsdClasses?.SequenceEqual(cluster.OsdClasses ?? []) == false
+                ? "--classes, but its OSDs began with others ('storage osd crush set-device-class' changes them)"
             : request.PortBase is { } port && port != LocalLayout.BaseOf(cluster)
                 ? $"--port-base {port}, but its is {LocalLayout.BaseOf(cluster)}"
             : null;
@@ -438,7 +441,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             Uuid = uuid.ToString(),
             Osd = id,
             CrushWeight = OsdFolder.WeightOf(cluster.OsdBytes),
-            DeviceClass = "ssd",
+            DeviceClass = cluster.OsdClasses?.ElementAtOrDefault(id) ?? "ssd",
         };
         create.Location.Add("root", "default");
         create.Location.Add("host", "localhost");

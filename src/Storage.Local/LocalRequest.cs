@@ -10,5 +10,6 @@ public sealed record LocalRequest(
     long? OsdBytes,
     bool FaultInjection = true,
     bool SingleProcess = false,
-    Cluster.StripeLayout? Redundancy = null
+    Cluster.StripeLayout? Redundancy = null,
+    IReadOnlyList<string>? OsdClasses = null
 );

@@ -91,12 +91,11 @@ public sealed class ErasurePoolTests
         );
 
     [Fact]
-    public void OnlyMinSizeChangesAndOnlyWithinTheCode()
+    public void OnlyMinSizeChangesInPlaceAndOnlyWithinTheCode()
     {
         var core = new CoreHarness(6, 6);
         Create(core, "4+2");
-        Assert.Contains("storage volume move", Set(core, "size", "7", confirmed: true).Message);
-        Assert.Contains("storage volume move", Set(core, "redundancy", "3", confirmed: true).Message);
+        Assert.Contains("pool set cold redundancy 7", Set(core, "size", "7", confirmed: true).Message);
         Assert.Contains("from 4 to 6", Set(core, "min_size", "3", confirmed: true).Message);
         Assert.Contains("no shard to spare", Set(core, "min_size", "4").Message);
         Assert.Equal(RefusalReason.None, Set(core, "min_size", "4", confirmed: true).Reason);

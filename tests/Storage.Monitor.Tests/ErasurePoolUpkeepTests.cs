@@ -133,8 +133,7 @@ public sealed class ErasurePoolUpkeepTests
     {
         var core = new CoreHarness(6, 6);
         PoolInfo pool = Create(core, "4+2");
-        IEnumerable<PgView> views = core.Leader.Statistics.Views(core.Map, core.Now, TimeSpan.FromMinutes(1));
-        Assert.Equal(4000, PoolSpace.Available(pool, views, default, _ => 1000));
+        Assert.Equal(4000, PoolSpace.Available(PoolSpace.SharesOf(pool, pg => core.Map.Locate(pg).Acting), _ => 1000));
         Assert.Equal(0.5, PgAutoscaler.Advise([new PoolDemand(1, 6, 32, 2000, 0, 6, 6000, DataShards: 4)])[0].Share);
     }
 

@@ -68,6 +68,8 @@ public sealed class HealthTests
             { "POOL_NEARFULL", "pool 'p' holds 4000 bytes of 4200 in 40 objects" },
             { "POOL_NO_REDUNDANCY", "pool 'p' has size 1" },
             { "POOL_TOO_FEW_PGS", "pool 'p' has 4 pgs and should have" },
+            { "TIER_DRAIN_NO_ROOM", "pool 'p' converts from 3 to 2+1: osd.0 needs" },
+            { "TIER_MOVES_PAUSED", "pool 'p' moves no objects" },
             { "POOL_UNPROTECTED", "pool 'p' has a storage class" },
         };
 
@@ -306,6 +308,22 @@ public sealed class HealthTests
                 PoolCreateRequest onAnyOsds = ErasurePoolTests.Request("2+1");
                 onAnyOsds.FailureDomain = "osd";
                 _core.Admin("PoolCreate", onAnyOsds);
+                break;
+            case "TIER_DRAIN_NO_ROOM" or "TIER_MOVES_PAUSED":
+                foreach (string value in code == "TIER_MOVES_PAUSED" ? ["2+1", "pause"] : (string[])["2+1"])
+                {
+                    _core.Admin(
+                        "PoolSet",
+                        new PoolSetRequest
+                        {
+                            Name = "p",
+                            Key = "redundancy",
+                            Value = value,
+                            Confirmed = true,
+                        }
+                    );
+                }
+
                 break;
             case "GATEWAY_DOWN":
                 _core.Leader.Gateways.Handle(new("s3.a:80", "a", "10.0.0.1:80", ""), 1, Principal.Anybody, _core.Now);

@@ -12,7 +12,7 @@ public sealed partial class MonitorClusterTests
     private const string Looks =
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
-        + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList";
+        + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat";
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease";
@@ -20,7 +20,8 @@ public sealed partial class MonitorClusterTests
     private const string Changes =
         "OsdDown OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
         + "CrushSet ConfigSet BlocklistRemove OsdClearErrors CrushEdit HealthMute HealthUnmute Balance "
-        + "FinishUpgrade OsdIdentify StretchEnable StretchDisable GatewayRemove";
+        + "FinishUpgrade OsdIdentify StretchEnable StretchDisable GatewayRemove PoolTierAdd PoolTierDrain "
+        + "PoolTierPause";
     private const string Trusts =
         "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
         + "TokenCreate TokenRemove AuthPassword LogNote";

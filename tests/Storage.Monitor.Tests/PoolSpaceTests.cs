@@ -32,17 +32,17 @@ public sealed class PoolSpaceTests
     /// <summary>Of two PGs on osd.0, osd.1 and either osd.2, whose room nobody knows, or osd.3; they hold 20
     /// bytes.</summary>
     private static long Available(PoolInfo pool, long roomOf0, long roomOf3) =>
-        PoolSpace.Available(pool, [View(0, 0, 1, 2), View(1, 0, 1, 3)], new PoolUsage(1, 20), osd => osd.Value switch
-            {
-                0 => roomOf0,
-                3 => roomOf3,
-                2 => null,
-                _ => 1000,
-            });
+        PoolSpace.WithinQuota(
+            pool,
+            new PoolUsage(1, 20),
+            PoolSpace.Available(PoolSpace.SharesOf(pool, MembersOf), osd => osd.Value switch
+                {
+                    0 => roomOf0,
+                    3 => roomOf3,
+                    2 => null,
+                    _ => 1000,
+                })
+        );
 
-    private static PgView View(uint seed, params int[] osds)
-    {
-        OsdId[] acting = [.. osds.Select(osd => new OsdId(osd))];
-        return new PgView(new PgId(1, seed), "active+clean", new PgMapping(acting, acting), null, Epoch.None);
-    }
+    private static OsdId[] MembersOf(PgId group) => [new(0), new(1), new(2 + (int)group.Seed)];
 }

@@ -20,6 +20,8 @@ internal static class PoolCommands
             Get(),
             Remove(),
             Set(),
+            TierCommands.Build(),
+            HeatCommand.Build(),
             AutoscaleStatus(),
             ScrubCommands.OfPool(Storage.Rpc.Admin.ScrubKind.Shallow),
             ScrubCommands.OfPool(Storage.Rpc.Admin.ScrubKind.Deep)
@@ -31,6 +33,11 @@ internal static class PoolCommands
         var redundancy = new Option<string?>("--redundancy")
         {
             Description = "A number of copies, or an erasure code as data+parity shards, such as 4+2; default 3.",
+        };
+        var tiers = new Option<string[]>("--tier")
+        {
+            Description = "A tier, as a device class with copies or a code, such as hdd:4+2. Repeat it, fastest first.",
+            HelpName = "CLASS:REDUNDANCY",
         };
         var size = new Option<uint>("--size") { Description = "Copies of each object: the same as --redundancy N." };
         var minSize = new Option<uint>("--min-size")
@@ -64,11 +71,13 @@ internal static class PoolCommands
             "Creates a pool.",
             "storage pool create vms --size 3 --pg-num 64 --application block",
             "storage pool create cold --redundancy 4+2",
+            "storage pool create vms --tier nvme:3 --tier hdd:4+2",
             "storage pool create scratch --size 2 --min-size 1 --failure-domain osd"
         )
         {
             name,
             redundancy,
+            tiers,
             size,
             minSize,
             pgs,
@@ -99,6 +108,8 @@ internal static class PoolCommands
                 (uint copies, StripeLayout? code) = run.Get(redundancy) is { } text
                     ? ParseRedundancy(text)
                     : (run.Get(size), null);
+                PoolTierSpec[] specs = [.. (run.Get(tiers) ?? []).Select(TierCommands.ParseTier)];
+                bool isForVolumes = code is not null || specs.Length > 0;
                 PoolCreateReply reply = await run
                     .Admin.PoolCreateAsync(
                         new PoolCreateRequest
@@ -112,7 +123,8 @@ internal static class PoolCommands
                             Rule = run.Get(rule) ?? "",
                             FailureDomain = run.Get(domain) ?? "",
                             DeviceClass = run.Get(deviceClass) ?? "",
-                            Application = run.Get(application) ?? (code is null ? "" : "block"),
+                            Application = run.Get(application) ?? (isForVolumes ? "block" : ""),
+                            Tiers = { specs },
                             IfNotExists = run.Get(lenient),
                             Type = code is null ? PoolType.Replicated : PoolType.Erasure,
                             Confirmed = run.Get(sure),
@@ -128,14 +140,14 @@ internal static class PoolCommands
                 );
 
                 // Scripts that are older than --redundancy expect one line.
-                if (run.Has(redundancy) && !run.Json)
+                if ((run.Has(redundancy) || specs.Length > 0) && !run.Json)
                 {
                     foreach (string sentence in Sentences(reply.Summary, reply.Warnings))
                     {
                         Console.Out.WriteLine(sentence);
                     }
 
-                    if (reply.Created && code is not null && !run.Has(application))
+                    if (reply.Created && isForVolumes && !run.Has(application))
                     {
                         Console.Out.WriteLine(
                             $"The pool is for volumes. For buckets, run 'storage pool set {run.Get(name)} application "
@@ -183,10 +195,10 @@ internal static class PoolCommands
                         table.Row(
                             pool.Id,
                             pool.Name,
-                            SizeOf(pool.Redundancy, pool.Size),
-                            pool.MinSize,
+                            SizeOf(pool),
+                            OfTiers(pool, tier => tier.MinSize, pool.MinSize),
                             pool.PgNum,
-                            pool.Rule,
+                            OfTiers(pool, tier => tier.Rule, pool.Rule),
                             pool.Application,
                             CompressionOf(pool),
                             Amount.Count(pool.Objects),
@@ -197,6 +209,11 @@ internal static class PoolCommands
                     }
 
                     console.Write(table);
+                    foreach (PoolInfo pool in reply.Pools.Where(pool => pool.TierActivity.Length > 0))
+                    {
+                        console.WriteLine(TierCommands.ActivityOf(pool));
+                    }
+
                     if (reply.Pools.Any(pool => pool.UnreportedPgs > 0))
                     {
                         console.WriteLine(
@@ -233,17 +250,24 @@ internal static class PoolCommands
                 (string Key, object Value)[] settings =
                 [
                     ("name", pool.Name),
-                    ("redundancy", SizeOf(pool.Redundancy, pool.Size)),
-                    ("min_size", pool.MinSize),
-                    ("pg_num", pool.PgNum),
-                    ("rule", pool.Rule),
+                    .. pool.Tiers.Count > 0
+                        ? [("tiers", OfTiers(pool, tier => tier.Name, ""))]
+                        : Array.Empty<(string, object)>(),
+                    ("redundancy", SizeOf(pool)),
+                    ("min_size", OfTiers(pool, tier => tier.MinSize, pool.MinSize)),
+                    ("pg_num", OfTiers(pool, tier => tier.PgNum, pool.PgNum)),
+                    ("rule", OfTiers(pool, tier => tier.Rule, pool.Rule)),
                     ("application", pool.Application),
                     ("compression", CompressionOf(pool)),
                     ("quota_bytes", pool.QuotaBytes == 0 ? "-" : Amount.Bytes(pool.QuotaBytes)),
                     ("quota_objects", pool.QuotaObjects == 0 ? "-" : pool.QuotaObjects),
                 ];
                 IEnumerable<string> lines = settings.Select(one => $"{one.Key, -14} {one.Value}");
-                run.Print(pool, string.Join('\n', [.. lines, "", .. Sentences(pool.Summary, pool.Warnings)]));
+                string[] activity = pool.TierActivity.Length > 0 ? ["", TierCommands.ActivityOf(pool)] : [];
+                run.Print(
+                    pool,
+                    string.Join('\n', [.. lines, .. activity, "", .. Sentences(pool.Summary, pool.Warnings)])
+                );
             }
         );
     }
@@ -252,8 +276,16 @@ internal static class PoolCommands
     public static string SizeOf(string redundancy, uint size) =>
         redundancy.Length > 0 ? redundancy : size.ToString(CultureInfo.InvariantCulture);
 
-    private static IEnumerable<string> Sentences(IEnumerable<string> summary, IEnumerable<string> warnings) =>
+    /// <summary>What the column SIZE shows of a pool: one redundancy for each tier.</summary>
+    public static object SizeOf(PoolInfo pool) =>
+        OfTiers(pool, tier => tier.Redundancy, SizeOf(pool.Redundancy, pool.Size));
+
+    /// <summary>The lines that say what a pool survives, and then the warnings.</summary>
+    public static IEnumerable<string> Sentences(IEnumerable<string> summary, IEnumerable<string> warnings) =>
         summary.Concat(warnings.Select(warning => "Warning: " + warning));
+
+    private static object OfTiers(PoolInfo pool, Func<PoolTierInfo, object> select, object withoutTiers) =>
+        pool.Tiers.Count > 0 ? string.Join(',', pool.Tiers.Select(select)) : withoutTiers;
 
     // Bytes that lie compressed to what they take, where there are any.
     private static string CompressionOf(PoolInfo pool) =>
@@ -358,15 +390,19 @@ internal static class PoolCommands
 
     private static Verb Set()
     {
-        var name = new Argument<string>("POOL") { Description = "The pool." };
+        var name = new Argument<string>("POOL") { Description = "The pool, or one of its tiers as POOL:TIER." };
         var key = new Argument<string>("KEY")
         {
             Description =
-                "size, min_size, pg_num, pg_autoscale_mode, target_size_ratio, compression, "
-                + "compression_required_ratio, compression_level, rule, failure_domain, quota_bytes, quota_objects, "
-                + "application or name.",
+                "redundancy, size, min_size, pg_num, pg_autoscale_mode, target_size_ratio, compression, "
+                + "compression_required_ratio, compression_level, rule, failure_domain, device_class, quota_bytes, "
+                + "quota_objects, application or name.",
         };
-        var value = new Argument<string>("VALUE") { Description = "The new value." };
+        var value = new Argument<string>("VALUE")
+        {
+            Description = "The new value. A redundancy is copies or a code, to which the pool is converted, or pause.",
+        };
+        Option<bool> wait = TierCommands.WaitOption("the conversion to another redundancy");
         var sure = new Option<bool>("--yes-i-really-mean-it")
         {
             Description =
@@ -377,6 +413,7 @@ internal static class PoolCommands
             "set",
             "Changes one setting of a pool.",
             "storage pool set vms size 3",
+            "storage pool set vms redundancy 4+2 --wait",
             "storage pool set vms quota_bytes 1TiB",
             "storage pool set vms compression lz4"
         )
@@ -384,10 +421,18 @@ internal static class PoolCommands
             name,
             key,
             value,
+            wait,
             sure,
         }.Does(
             async (run, cancellation) =>
             {
+                if (run.Get(wait) && (run.Get(key) != "redundancy" || run.Get(value) == "pause"))
+                {
+                    throw new OperatorException(
+                        "--wait waits for a conversion: give it with 'redundancy 4+2' or the like."
+                    );
+                }
+
                 // Monitors take bytes.
                 string given =
                     run.Get(key) == "quota_bytes"
@@ -406,6 +451,10 @@ internal static class PoolCommands
                     )
                     .ConfigureAwait(false);
                 run.Print(reply, ChangeText.Of(reply, $"pool {run.Get(name)}: {run.Get(key)} = {run.Get(value)}"));
+                if (run.Get(wait) && !run.Get(name).Contains(':', StringComparison.Ordinal))
+                {
+                    await DrainWatch.AwaitAsync(run, run.Get(name), null, cancellation);
+                }
             }
         );
     }

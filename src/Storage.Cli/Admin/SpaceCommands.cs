@@ -53,7 +53,7 @@ internal static class SpaceCommands
             table.Row(
                 pool.Name,
                 pool.Id,
-                pool.Redundancy,
+                pool.Tiers.Count > 0 ? string.Join(',', pool.Tiers.Select(tier => tier.Redundancy)) : pool.Redundancy,
                 pool.PgNum,
                 Amount.Count(pool.Objects),
                 Amount.Bytes(pool.StoredBytes),
@@ -62,6 +62,21 @@ internal static class SpaceCommands
                 Amount.Bytes(pool.AvailableBytes),
                 pool.QuotaBytes == 0 ? "-" : Amount.Bytes(pool.QuotaBytes)
             );
+            foreach (SpaceReport.Types.Tier tier in pool.Tiers)
+            {
+                table.Row(
+                    $"  {pool.Name}:{tier.Name}",
+                    tier.PoolId,
+                    tier.Redundancy,
+                    tier.PgNum,
+                    Amount.Count(tier.Objects),
+                    Amount.Bytes(tier.StoredBytes),
+                    Amount.Bytes(tier.UsedBytes),
+                    tier.Draining ? "drains" : Amount.Percent(tier.StoredBytes, tier.StoredBytes + tier.AvailableBytes),
+                    Amount.Bytes(tier.AvailableBytes),
+                    ""
+                );
+            }
         }
 
         console.Write(table);
@@ -98,7 +113,22 @@ internal static class SpaceCommands
                     Size = pool.Size,
                     Redundancy = PoolCommands.SizeOf(pool.Redundancy, pool.Size),
                     PgNum = pool.PgNum,
+                    Tiers = { pool.Tiers.Select(ReportOf) },
                 }),
             },
+        };
+
+    private static SpaceReport.Types.Tier ReportOf(PoolTierInfo tier) =>
+        new()
+        {
+            Name = tier.Name,
+            PoolId = tier.PoolId,
+            Redundancy = tier.Redundancy,
+            PgNum = tier.PgNum,
+            Objects = tier.Objects,
+            StoredBytes = tier.StoredBytes,
+            UsedBytes = tier.UsedBytes,
+            AvailableBytes = tier.AvailableBytes,
+            Draining = tier.Draining,
         };
 }

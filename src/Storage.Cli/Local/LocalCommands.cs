@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Globalization;
 using Spectre.Console;
 using Storage.Cli.Commands;
 using Storage.Cli.Daemons;
@@ -130,6 +131,11 @@ internal static class LocalCommands
             Description = "An erasure code for a new cluster's volumes and objects, as in 4+2; default 3 copies.",
             HelpName = "K+M",
         };
+        var classes = new Option<string?>("--classes")
+        {
+            Description = "In place of --osds: so many OSDs of each device class, as in ssd:3,hdd:6; default all ssd.",
+            HelpName = "CLASS:N,…",
+        };
         var size = new Option<string?>("--osd-size")
         {
             Description = "Size of each OSD's block file; default 8 GiB, less on a small disk.",
@@ -153,6 +159,7 @@ internal static class LocalCommands
             portBase,
             monitors,
             osds,
+            classes,
             redundancy,
             size,
             noFaults,
@@ -169,13 +176,38 @@ internal static class LocalCommands
                     run.Get(size) is { } text ? Amount.ParseBytes(text) : null,
                     !run.Get(noFaults),
                     run.Get(single),
-                    run.Get(redundancy) is { } code ? ParseCode(code) : null
+                    run.Get(redundancy) is { } code ? ParseCode(code) : null,
+                    run.Get(classes) is { } counts ? ParseClasses(counts, run.Get(osds)) : null
                 );
                 return new LocalCluster(request, new StartLog(Console.Out, !Console.IsOutputRedirected)).UpAsync(
                     cancellation
                 );
             }
         );
+    }
+
+    /// <summary>Reads <c>--classes</c>.</summary>
+    /// <returns>The class of each OSD, by its number.</returns>
+    internal static List<string> ParseClasses(string text, int? osds)
+    {
+        var classes = new List<string>();
+        foreach (string part in text.Split(','))
+        {
+            classes.AddRange(
+                part.Split(':') is [{ Length: > 0 and <= 32 } name, var number]
+                && name.All(char.IsAsciiLetterOrDigit)
+                && byte.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out byte count)
+                && count > 0
+                    ? Enumerable.Repeat(name, count)
+                    : throw new OperatorException(
+                        $"--classes {text}: write each class with its number of OSDs, as in ssd:3,hdd:6."
+                    )
+            );
+        }
+
+        return osds is null || osds == classes.Count
+            ? classes
+            : throw new OperatorException($"--classes {text} makes {classes.Count} OSDs: leave --osds out.");
     }
 
     private static StripeLayout ParseCode(string text) =>

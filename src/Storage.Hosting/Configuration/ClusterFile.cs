@@ -80,6 +80,11 @@ public sealed record ClusterFile
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public string? Redundancy { get; init; }
 
+    /// <summary>The device class with which each OSD of the local cluster begins, by its number; null for
+    /// <c>ssd</c>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<string>? OsdClasses { get; init; }
+
     /// <summary>The folder it was read from.</summary>
     [JsonIgnore]
     public string Folder { get; init; } = "";

@@ -4,6 +4,7 @@ using Storage.Crush;
 using Storage.Monitor.Core;
 using Storage.Monitor.Pools;
 using Storage.Monitor.Sites;
+using Storage.Monitor.Tiers;
 using Storage.Rpc.Admin;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
@@ -12,9 +13,6 @@ namespace Storage.Monitor.Admin;
 // Pools.
 internal sealed partial class AdminChanges
 {
-    private const int DefaultGroups = 32;
-    private const int MostGroups = 1 << 20;
-    private const int MostCopies = 16;
     private const int LargestSplit = 16;
     private const string FollowsSites =
         "the cluster is stretched: each pool has two copies at each site, on two hosts, and min_size 2 at most";
@@ -33,6 +31,7 @@ internal sealed partial class AdminChanges
         "compression_level",
         "rule",
         "failure_domain",
+        "device_class",
         "quota_bytes",
         "quota_objects",
         "application",
@@ -41,7 +40,13 @@ internal sealed partial class AdminChanges
 
     private void CreatePool(PoolCreateRequest request, AdminReplyTo reply)
     {
-        JudgeName(request.Name);
+        PoolLimits.JudgeName(request.Name);
+        if (request.Tiers.Count > 0)
+        {
+            new TierVerbs(leader).CreatePool(request, reply);
+            return;
+        }
+
         StripeLayout? layout = ErasurePools.LayoutOf(request);
         if (request.Rule.Length > 0 && (request.FailureDomain.Length > 0 || request.DeviceClass.Length > 0))
         {
@@ -52,14 +57,14 @@ internal sealed partial class AdminChanges
             );
         }
 
-        JudgeApplication(request.Application);
+        PoolLimits.JudgeApplication(request.Application);
         int size = layout?.Shards ?? (request.Size == 0 ? 3 : int.CreateSaturating(request.Size));
         int minSize =
             request.MinSize != 0 ? int.CreateSaturating(request.MinSize)
             : layout is null ? size - (size / 2)
             : ErasurePools.DefaultMinSize(layout);
-        int groups = request.PgNum == 0 ? DefaultGroups : int.CreateSaturating(request.PgNum);
-        JudgeSizes(size, minSize, groups, layout is null ? MostCopies : StripeLayout.MostShards);
+        int groups = request.PgNum == 0 ? PoolLimits.DefaultGroups : int.CreateSaturating(request.PgNum);
+        PoolLimits.JudgeSizes(size, minSize, groups, layout is null ? PoolLimits.MostCopies : StripeLayout.MostShards);
         long id = 0;
         PoolDescription? description = null;
         leader.Request(
@@ -69,7 +74,9 @@ internal sealed partial class AdminChanges
                     if (draft.FindPool(request.Name) is { } known)
                     {
                         id = known.Id;
-                        description = new PoolDescription(draft.Base, draft.Crush, known);
+                        description = known.Tiering is { HasSeveral: true }
+                            ? null
+                            : new PoolDescription(draft.Base, draft.Crush, known);
                         return request.IfNotExists
                             ? Verdict.NoChange
                             : change.Refuse(RefusalReason.AlreadyExists, $"pool '{request.Name}' exists");
@@ -80,7 +87,7 @@ internal sealed partial class AdminChanges
                         return change.Refuse(RefusalReason.NotAllowedNow, obstacle);
                     }
 
-                    if (TooManyGroups(draft, (long)groups * size) is { } many)
+                    if (PoolLimits.TooManyGroups(draft, (long)groups * size) is { } many)
                     {
                         return change.Refuse(
                             RefusalReason.NotAllowedNow,
@@ -210,12 +217,13 @@ internal sealed partial class AdminChanges
                     );
                 }
 
-                if (pool.Created == draft.Epoch)
+                PoolInfo[] family = [.. draft.Pools.Where(member => member.OwnerId == pool.Id)];
+                if (Array.Exists(family, member => member.Created == draft.Epoch))
                 {
                     return Verdict.Again; // made in this very draft
                 }
 
-                draft.RemovePool(pool.Id);
+                Array.ForEach(family, member => draft.RemovePool(member.Id));
                 NamespaceVerbs.ForgetPool(draft, pool.Id);
                 draft.Log(EventLevel.Warn, "admin", $"pool '{request.Name}' removed");
                 return Verdict.Drafted;
@@ -230,25 +238,45 @@ internal sealed partial class AdminChanges
         Change(
             (draft, change) =>
             {
-                if (draft.FindPool(request.Name) is not { } pool)
-                {
-                    return RefuseUnknown(draft, change, request.Name);
-                }
-
+                PoolInfo pool;
                 PoolInfo next;
+                PoolInfo[] others;
                 CrushMap crush = draft.Crush;
                 try
                 {
-                    if (request.Key == "failure_domain")
+                    if (request.Key == "redundancy" && RedundancyChange.IsMeant(draft, request.Name, request.Value))
                     {
-                        (crush, string rule) = PoolRules.ChooseAnew(draft, pool, request.Value);
+                        var conversion = new RedundancyChange(leader, request);
+                        Verdict verdict = conversion.Draft(draft, change);
+                        message = conversion.Message;
+                        return verdict;
+                    }
+
+                    PoolInfo[] targets = TierSettings.FindTargets(draft, request.Name, request.Key);
+                    pool = targets[0];
+                    if (request.Key is "failure_domain" or "device_class")
+                    {
+                        (crush, string rule) =
+                            request.Key == "failure_domain"
+                                ? PoolRules.ChooseAnew(draft, pool, request.Value)
+                                : PoolRules.ChooseForClass(draft, pool, request.Value);
                         next = pool with { RuleId = crush.FindRule(rule) };
-                        message = $"pool {pool.Name} is placed by the rule {rule}; see 'storage pool get {pool.Name}'";
+                        message =
+                            $"pool {request.Name} is placed by the rule {rule}; see 'storage pool get "
+                            + $"{draft.FindPool(pool.OwnerId)!.Name}'";
                     }
                     else
                     {
                         next = With(draft, pool, request.Key, request.Value, out message);
                     }
+
+                    others =
+                    [
+                        .. targets
+                            .Skip(1)
+                            .Select(tier => With(draft, tier, request.Key, request.Value, out _))
+                            .Except(targets),
+                    ];
                 }
                 catch (Exception e) when (e is ArgumentException or CrushFormatException)
                 {
@@ -259,7 +287,7 @@ internal sealed partial class AdminChanges
                     return change.Refuse(e.Reason, e.Message);
                 }
 
-                if (next == pool)
+                if (next == pool && others.Length == 0)
                 {
                     return Verdict.NoChange;
                 }
@@ -278,7 +306,7 @@ internal sealed partial class AdminChanges
                     && (
                         Danger(pool, next)
                         ?? PlacementRoom.Judge(draft, pool, next, crush)?.Text
-                        ?? (more > 0 ? TooManyGroups(draft, more) : null)
+                        ?? (more > 0 ? PoolLimits.TooManyGroups(draft, more) : null)
                     )
                         is { } danger
                 )
@@ -292,7 +320,13 @@ internal sealed partial class AdminChanges
                 }
 
                 draft.Set(next);
-                draft.Security = draft.Security.WithPoolRenamed(request.Name, next.Name);
+                Array.ForEach(others, draft.Set);
+                if (next.Name != pool.Name)
+                {
+                    draft.Security = draft.Security.WithPoolRenamed(pool.Name, next.Name);
+                    TierNames.RenameHiddenPools(draft, next);
+                }
+
                 draft.Log(EventLevel.Info, "admin", $"pool '{request.Name}': {request.Key} = {request.Value}");
                 return Verdict.Drafted;
             },
@@ -302,23 +336,7 @@ internal sealed partial class AdminChanges
     }
 
     private static Verdict RefuseUnknown(MapDraft draft, MapChange change, string pool) =>
-        change.Refuse(
-            RefusalReason.NotFound,
-            $"there is no pool '{pool}'{NearestName.Hint(pool, draft.Pools.Select(known => known.Name))}"
-        );
-
-    // Every PG costs its OSDs memory and work, also while it is idle; a typing error would take a cluster down.
-    private static string? TooManyGroups(MapDraft draft, long more)
-    {
-        int osds = draft.Osds.Count();
-        long copies = draft.Pools.Sum(pool => (long)pool.PgCount * pool.Size) + more;
-        return osds > 0 && copies > (long)osds * PgAutoscaler.MostGroupsPerOsd
-            ? string.Create(
-                CultureInfo.InvariantCulture,
-                $"each of {osds} OSDs would have {copies / osds} PG copies, more than {PgAutoscaler.MostGroupsPerOsd}"
-            )
-            : null;
-    }
+        change.Refuse(RefusalReason.NotFound, TierNames.NoPool(draft.Pools, pool).Message);
 
     // What a setting may cost that was safe before.
     private static string? Danger(PoolInfo before, PoolInfo after)
@@ -349,14 +367,14 @@ internal sealed partial class AdminChanges
         switch (key)
         {
             case "size" or "redundancy" when pool.Layout is not null || StripeLayout.Parse(value) is not null:
-                return value == pool.Redundancy ? pool : throw ErasurePools.RefuseConversion(pool);
+                return value == pool.Redundancy ? pool : throw TierSettings.RefuseInPlace(draft, pool, value);
             case "size" or "redundancy":
-                int size = Number(key, value, 1, MostCopies);
+                int size = Number(key, value, 1, PoolLimits.MostCopies);
                 return pool with { Size = size, MinSize = Math.Min(pool.MinSize, size) };
             case "min_size":
                 return pool with { MinSize = Number(key, value, pool.Layout?.DataShards ?? 1, pool.Size) };
             case "pg_num":
-                return WithGroups(pool, Number(key, value, 1, MostGroups), out message);
+                return WithGroups(pool, Number(key, value, 1, PoolLimits.MostGroups), out message);
             case "pg_autoscale_mode":
                 return pool with
                 {
@@ -445,10 +463,10 @@ internal sealed partial class AdminChanges
             case "quota_objects":
                 return pool with { QuotaObjects = Quota(key, value) };
             case "application":
-                JudgeApplication(value);
+                PoolLimits.JudgeApplication(value);
                 return pool with { Application = value };
             case "name":
-                JudgeName(value);
+                PoolLimits.JudgeName(value);
                 return draft.FindPool(value) is null || value == pool.Name
                     ? pool with
                     {
@@ -466,6 +484,14 @@ internal sealed partial class AdminChanges
     private static PoolInfo WithGroups(PoolInfo pool, int groups, out string message)
     {
         message = "";
+        if (groups > pool.PgCount && pool.Tiering?.IsOpen(pool.Id) == false)
+        {
+            throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                "a tier that drains gets no more pgs: see 'storage pool tier ls'"
+            );
+        }
+
         if (groups < pool.PgCount)
         {
             throw new RefusedException(
@@ -512,47 +538,4 @@ internal sealed partial class AdminChanges
                 RefusalReason.InvalidRequest,
                 $"{key} is a number from {least} to {most}, not '{value}'"
             );
-
-    private static void JudgeName(string name)
-    {
-        if (name.Length is 0 or > 128 || name.Any(c => !char.IsAsciiLetterOrDigit(c) && c is not ('.' or '-' or '_')))
-        {
-            throw new RefusedException(
-                RefusalReason.InvalidRequest,
-                $"'{name}' is no pool name: 1 to 128 of A-Z a-z 0-9 . - _"
-            );
-        }
-    }
-
-    private static void JudgeApplication(string application)
-    {
-        if (application.Length > 128 || application.Any(char.IsControl))
-        {
-            throw new RefusedException(
-                RefusalReason.InvalidRequest,
-                "what a pool is for is said in at most 128 characters on one line"
-            );
-        }
-    }
-
-    private static void JudgeSizes(int size, int minSize, int groups, int largest)
-    {
-        if (size < 1 || size > largest)
-        {
-            throw new RefusedException(RefusalReason.InvalidRequest, $"size is from 1 to {largest}, not {size}");
-        }
-
-        if (minSize < 1 || minSize > size)
-        {
-            throw new RefusedException(
-                RefusalReason.InvalidRequest,
-                $"min_size is from 1 to size ({size}), not {minSize}"
-            );
-        }
-
-        if (groups is < 1 or > MostGroups)
-        {
-            throw new RefusedException(RefusalReason.InvalidRequest, $"pg_num is from 1 to {MostGroups}, not {groups}");
-        }
-    }
 }

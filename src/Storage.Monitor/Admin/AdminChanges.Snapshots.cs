@@ -155,5 +155,6 @@ internal sealed partial class AdminChanges
             leader.Policy.BarrierVolumes
         );
 
-    private static PoolInfo? FindPool(MapDraft draft, long id) => draft.Pools.FirstOrDefault(pool => pool.Id == id);
+    private static PoolInfo? FindPool(MapDraft draft, long id) =>
+        draft.FindPool(id) is { TierOf: 0 } pool ? pool : null;
 }

@@ -36,6 +36,7 @@ internal sealed partial class AdminChanges(
         verbs.Change<PoolSnapshotPublishRequest>("PoolSnapshotPublish", PublishSnapshots);
         verbs.Change<PoolSnapshotRemoveRequest>("PoolSnapshotRemove", RemoveSnapshots);
         new NamespaceVerbs(leader, random).AddTo(verbs);
+        new Tiers.TierVerbs(leader).AddTo(verbs);
         verbs.Change<CrushSetRequest>("CrushSet", SetCrush);
         verbs.Change<CrushEditRequest>("CrushEdit", EditCrush);
         verbs.Change<ConfigSetRequest>("ConfigSet", SetConfiguration);

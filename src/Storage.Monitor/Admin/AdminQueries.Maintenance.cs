@@ -55,7 +55,7 @@ internal sealed partial class AdminQueries
             reply.Pools.Add(
                 new PoolAutoscale
                 {
-                    Pool = pool.Name,
+                    Pool = Tiers.TierNames.LabelOf(map, pool),
                     Mode = AutoscaleName(pool.Autoscale),
                     StoredBytes = (ulong)advice.Demand.StoredBytes,
                     Size = (uint)pool.Size,
@@ -100,7 +100,10 @@ internal sealed partial class AdminQueries
                 info.Steps.Add(Words(map.Crush, step));
             }
 
-            info.Pools.Add(map.Pools.Where(pool => pool.RuleId == rule.Id).Select(pool => pool.Name));
+            info.Pools.Add(
+                map.Pools.Where(pool => pool.PgCount > 0 && pool.RuleId == rule.Id)
+                    .Select(pool => Tiers.TierNames.LabelOf(map, pool))
+            );
             reply.Rules.Add(info);
         }
 

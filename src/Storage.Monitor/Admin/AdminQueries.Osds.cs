@@ -7,7 +7,7 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
 
-// OSDs and pools.
+// OSDs.
 internal sealed partial class AdminQueries
 {
     private OsdTreeReply OsdTree()
@@ -162,96 +162,7 @@ internal sealed partial class AdminQueries
         return counts;
     }
 
-    // Of the OSDs that report: what lies compressed on those that are down is not known.
-    private Dictionary<long, (long Original, long Stored)> Compressed(ClusterMap map)
-    {
-        var sums = new Dictionary<long, (long Original, long Stored)>();
-        foreach (Cluster.OsdInfo osd in map.Osds)
-        {
-            foreach ((long pool, long original, long stored) in leader.Statistics.Of(osd.Id)?.Compression ?? [])
-            {
-                (long Original, long Stored) sum = sums.GetValueOrDefault(pool);
-                sums[pool] = (sum.Original + original, sum.Stored + stored);
-            }
-        }
-
-        return sums;
-    }
-
-    private PoolListReply PoolList(PoolListRequest request)
-    {
-        ClusterMap map = Map;
-        var reply = new PoolListReply { Epoch = map.Epoch.Value };
-        PgView[] views = Views();
-        ILookup<long, PgView> byPool = views.ToLookup(view => view.Group.Pool);
-        Dictionary<long, PoolUsage> held = PoolUsage.Of(views);
-        Dictionary<long, long> used = PoolSpace.Used(map, leader.Statistics);
-        Dictionary<long, (long Original, long Stored)> compressed = Compressed(map);
-        foreach (Cluster.PoolInfo pool in map.Pools)
-        {
-            if (request.Name.Length > 0 && pool.Name != request.Name)
-            {
-                continue;
-            }
-
-            PoolUsage holds = held.GetValueOrDefault(pool.Id);
-            (long original, long stored) = compressed.GetValueOrDefault(pool.Id);
-            reply.Pools.Add(
-                new Rpc.Admin.PoolInfo
-                {
-                    Id = pool.Id,
-                    Name = pool.Name,
-                    Type = (PoolType)pool.Kind,
-                    Size = (uint)pool.Size,
-                    MinSize = (uint)pool.MinSize,
-                    Redundancy = pool.Redundancy,
-                    DataChunks = (uint)(pool.Layout?.DataShards ?? 0),
-                    CodingChunks = (uint)(pool.Layout?.ParityShards ?? 0),
-                    PgNum = (uint)pool.PgCount,
-                    PgpNum = (uint)pool.EffectivePlacedPgCount,
-                    Rule = map.Crush.GetRuleName(pool.RuleId) ?? "",
-                    RuleId = (uint)pool.RuleId,
-                    Application = pool.Application,
-                    QuotaBytes = (ulong)pool.QuotaBytes,
-                    QuotaObjects = (ulong)pool.QuotaObjects,
-                    Objects = (ulong)holds.Objects,
-                    StoredBytes = (ulong)holds.Bytes,
-                    UsedBytes = (ulong)used.GetValueOrDefault(pool.Id),
-                    AvailableBytes = (ulong)
-                        PoolSpace.Available(pool, byPool[pool.Id], holds, osd =>
-                            leader.Statistics.RoomOf(osd, leader.Policy.FullRatio)
-                        ),
-                    UnreportedPgs = (uint)byPool[pool.Id].Count(view => view.Report is null),
-                    CreatedEpoch = pool.Created.Value,
-                    SnapshotSequence = pool.SnapshotSequence,
-                    RemovedSnapshots = pool.RemovedSnapshots.Count,
-                    SnapshotBarrier = pool.SnapshotBarrier,
-                    Compression = pool.Compression switch
-                    {
-                        PoolCompression.Lz4 => "lz4",
-                        PoolCompression.Zstd => "zstd",
-                        _ => "none",
-                    },
-                    CompressionRequiredRatio = pool.CompressionRequiredRatio,
-                    CompressionLevel = (uint)pool.CompressionLevel,
-                    CompressedOriginalBytes = (ulong)original,
-                    CompressedBytes = (ulong)stored,
-                    Totals = ToProto(leader.Statistics.TrafficOf(pool.Id)),
-                    PgStates = { CountStates(byPool[pool.Id]) },
-                }
-            );
-            if (request.Name.Length > 0)
-            {
-                var description = new Pools.PoolDescription(map, map.Crush, pool);
-                reply.Pools[^1].Summary.Add(description.Summarize());
-                reply.Pools[^1].Warnings.Add(description.Warn());
-            }
-        }
-
-        return request.Name.Length > 0 && reply.Pools.Count == 0 ? throw NoPool(request.Name) : reply;
-    }
-
-    private static IoTotals ToProto(Traffic traffic) =>
+    internal static IoTotals ToProto(Traffic traffic) =>
         new()
         {
             Reads = traffic.Reads,

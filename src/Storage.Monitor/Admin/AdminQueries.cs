@@ -30,7 +30,8 @@ internal sealed partial class AdminQueries(
         verbs.Query<OsdDumpRequest>("OsdDump", OsdDump);
         verbs.Query<OsdIdsRequest>("OsdOkToStop", request => Judge(request, OsdSafety.JudgeStop));
         verbs.Query<OsdIdsRequest>("OsdSafeToDestroy", request => Judge(request, OsdSafety.JudgeDestroy));
-        verbs.Query<PoolListRequest>("PoolList", PoolList);
+        verbs.Query<PoolListRequest>("PoolList", request => NewPoolListing().List(request));
+        verbs.Query<PoolHeatRequest>("PoolHeat", request => NewPoolListing().Heat(request));
         verbs.Query<PoolAutoscaleStatusRequest>("PoolAutoscaleStatus", _ => AutoscaleStatus());
         verbs.Query<PgListRequest>("PgList", PgList);
         verbs.Query<MapGetRequest>("MapGet", MapGet);
@@ -44,6 +45,8 @@ internal sealed partial class AdminQueries(
         HealthReport.Make(state, leader.Statistics, quorum(), leader.Policy, clock());
 
     private PgView[] Views() => [.. leader.Statistics.Views(Map, clock(), leader.Policy.StaleAfter)];
+
+    private PoolListing NewPoolListing() => new(Map, leader.Statistics, Views(), leader.Policy);
 
     private static HealthCheck ToProto(HealthFinding finding, bool detail)
     {
@@ -83,7 +86,7 @@ internal sealed partial class AdminQueries(
             Fsid = map.Fsid.ToString(),
             Health = (HealthStatus)HealthReport.Worst(findings),
             Epoch = map.Epoch.Value,
-            Pools = (uint)map.Pools.Count(),
+            Pools = (uint)map.Pools.Count(pool => pool.TierOf == 0),
             Pgs = (ulong)views.Length,
             Quorum = new QuorumSummary
             {
@@ -129,7 +132,7 @@ internal sealed partial class AdminQueries(
         return reply;
     }
 
-    private static IEnumerable<PgStateCount> CountStates(IEnumerable<PgView> views) =>
+    internal static IEnumerable<PgStateCount> CountStates(IEnumerable<PgView> views) =>
         views
             .GroupBy(pg => pg.State, StringComparer.Ordinal)
             .OrderByDescending(group => group.Count())
@@ -202,21 +205,10 @@ internal sealed partial class AdminQueries(
         return reply;
     }
 
-    private RefusedException NoPool(string name) =>
-        new(
-            RefusalReason.NotFound,
-            $"there is no pool '{name}'{NearestName.Hint(name, Map.Pools.Select(pool => pool.Name))}"
-        );
-
     private PgListReply PgList(PgListRequest request)
     {
         ClusterMap map = Map;
-        long pool = 0;
-        if (request.Pool.Length > 0)
-        {
-            pool = map.FindPool(request.Pool)?.Id ?? throw NoPool(request.Pool);
-        }
-
+        long[] pools = request.Pool.Length == 0 ? [] : Tiers.TierNames.FindStores(map, request.Pool);
         PgView[] views = Views();
         RequireState(request.State, views);
         foreach (int osd in new[] { request.HasOsd ? request.Osd : -1, request.HasPrimary ? request.Primary : -1 })
@@ -230,7 +222,7 @@ internal sealed partial class AdminQueries(
         PgView[] matching =
         [
             .. views.Where(pg =>
-                (pool == 0 || pg.Group.Pool == pool)
+                (pools.Length == 0 || pools.Contains(pg.Group.Pool))
                 && (
                     !request.HasOsd
                     || pg.Mapping.Acting.Contains(new OsdId(request.Osd))
@@ -361,6 +353,7 @@ internal sealed partial class AdminQueries(
                             ["min_size"] = pool.MinSize,
                             ["pg_num"] = pool.PgCount,
                             ["rule"] = pool.RuleId,
+                            ["tier_of"] = pool.TierOf,
                             ["application"] = pool.Application,
                             ["quota_bytes"] = pool.QuotaBytes,
                             ["snapshot_sequence"] = pool.SnapshotSequence,

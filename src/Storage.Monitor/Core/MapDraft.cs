@@ -91,11 +91,17 @@ public sealed class MapDraft
     /// <returns>Its record, or null.</returns>
     public OsdInfo? FindOsd(OsdId id) => _osds.TryGetValue(id.Value, out OsdInfo? osd) ? osd : Base.FindOsd(id);
 
-    /// <summary>Finds a pool.</summary>
+    /// <summary>Finds a pool that users know; never a hidden one that stores a tier.</summary>
     /// <param name="name">Its name.</param>
     /// <returns>The pool, or null.</returns>
     public PoolInfo? FindPool(string name) =>
-        Pools.FirstOrDefault(pool => string.Equals(pool.Name, name, StringComparison.Ordinal));
+        Pools.FirstOrDefault(pool => pool.TierOf == 0 && string.Equals(pool.Name, name, StringComparison.Ordinal));
+
+    /// <summary>Finds a pool, also a hidden one. What tiers share with their owner is up to date in the owner
+    /// only.</summary>
+    /// <param name="id">Its id.</param>
+    /// <returns>The pool, or null.</returns>
+    public PoolInfo? FindPool(long id) => _pools.TryGetValue(id, out PoolInfo? pool) ? pool : Base.FindPool(id);
 
     /// <summary>Whether this draft already takes an OSD up or down. Once is all that an epoch can carry: intervals
     /// begin at epochs.</summary>

@@ -52,6 +52,7 @@ public sealed partial class MapLeader
                         if (
                             drafted is not { Autoscale: PgAutoscale.On, PlacedPgCount: 0 }
                             || drafted.PgCount != pool.PgCount
+                            || draft.FindPool(pool.OwnerId)?.Tiering?.IsOpen(pool.Id) == false
                         )
                         {
                             return Verdict.NoChange;

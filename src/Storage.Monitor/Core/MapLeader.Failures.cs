@@ -116,6 +116,7 @@ public sealed partial class MapLeader
         _databases.Tick(map, now);
         JudgeFull(map, now);
         PurgeSnapshots(map, now);
+        _drains.Tick(map, now);
         SpreadSplitPools(map, now);
         Statistics.Expire(map);
         JudgeQuotas(map, now);
@@ -433,8 +434,11 @@ public sealed partial class MapLeader
             return;
         }
 
-        Dictionary<long, Status.PoolUsage> usage = Status.PoolUsage.Of(Statistics.Views(map, now, Policy.StaleAfter));
-        foreach (PoolInfo pool in map.Pools)
+        Dictionary<long, Status.PoolUsage> usage = Status.PoolUsage.ByOwner(
+            map,
+            Statistics.Views(map, now, Policy.StaleAfter)
+        );
+        foreach (PoolInfo pool in map.Pools.Where(pool => pool.TierOf == 0))
         {
             // A new leader has not heard of every PG yet: what it does not know must not end a pool's fullness.
             bool full = usage.GetValueOrDefault(pool.Id).IsAtQuota(pool, 1);

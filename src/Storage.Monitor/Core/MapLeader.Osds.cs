@@ -210,7 +210,7 @@ public sealed partial class MapLeader
         ClusterMap map = draft.Base;
         if (
             !map.Contains(request.Group)
-            || !draft.Pools.Any(pool => pool.Id == request.Group.Pool)
+            || draft.FindPool(request.Group.Pool) is not { PgCount: > 0 }
             || !map.IsUp(request.Osd)
             || !_state.IsSameInterval(request.Group, request.Epoch)
         )

@@ -2,7 +2,7 @@ using Storage.Cluster;
 
 namespace Storage.Monitor.Core;
 
-// Removed snapshots leave the map once every PG says that it holds nothing of them.
+// Removed snapshots leave the map once every PG of every tier says that it holds nothing of them.
 public sealed partial class MapLeader
 {
     private static readonly TimeSpan s_purgeInterval = TimeSpan.FromSeconds(1);
@@ -18,23 +18,26 @@ public sealed partial class MapLeader
         _purgedAt = now;
         foreach (PoolInfo pool in map.Pools)
         {
-            if (pool.RemovedSnapshots.IsEmpty)
+            if (pool.TierOf != 0 || pool.RemovedSnapshots.IsEmpty)
             {
                 continue;
             }
 
-            SnapshotIntervals purged = Statistics.PurgedSnapshots(pool);
+            SnapshotIntervals purged = map.TiersOf(pool)
+                .Select(Statistics.PurgedSnapshots)
+                .Aggregate((all, tier) => all.Intersect(tier));
             if (purged.IsEmpty)
             {
                 continue;
             }
 
             long id = pool.Id;
+            Epoch? tiersChanged = pool.Tiering?.Changed;
             Request(
                 new MapChange(
                     (draft, _) =>
                     {
-                        if (draft.Pools.FirstOrDefault(pool => pool.Id == id) is not { } pool)
+                        if (draft.FindPool(id) is not { } pool || pool.Tiering?.Changed != tiersChanged)
                         {
                             return Verdict.NoChange;
                         }

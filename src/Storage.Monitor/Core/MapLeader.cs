@@ -20,6 +20,7 @@ public sealed partial class MapLeader
     private readonly List<MapChange> _inFlight = [];
     private readonly List<(EventLevel Level, string Source, string Text)> _events = [];
     private readonly DatabaseGuard _databases;
+    private readonly Tiers.DrainFinisher _drains;
     private MonitorPolicy _policy;
     private ClusterMap? _policyOf;
     private bool _isInFlight;
@@ -37,6 +38,7 @@ public sealed partial class MapLeader
         _policy = policy;
         _name = name;
         _databases = new DatabaseGuard(this, name);
+        _drains = new Tiers.DrainFinisher(this, name);
         Gateways = new Gateways.GatewayTracker(this);
     }
 
@@ -92,6 +94,7 @@ public sealed partial class MapLeader
         _lastSeen.Clear();
         Statistics.Clear();
         Progress.Clear();
+        _drains.Clear();
         Gateways.Start(now);
         _events.Add((EventLevel.Info, _name, text));
     }

@@ -111,7 +111,8 @@ public static class PgAutoscaler
     /// <param name="map">The newest map.</param>
     /// <param name="statistics">What OSDs reported.</param>
     /// <param name="views">Every PG.</param>
-    /// <returns>The pools in the map's order; null while a PG or an OSD that is up has not reported.</returns>
+    /// <returns>The pools and tiers that take objects, in the map's order; null while a PG or an OSD that is up has not
+    /// reported.</returns>
     public static IReadOnlyList<PoolDemand>? Demands(
         ClusterMap map,
         ClusterStatistics statistics,
@@ -128,7 +129,7 @@ public static class PgAutoscaler
 
         Dictionary<long, PoolUsage> usage = PoolUsage.Of(views);
         var demands = new List<PoolDemand>();
-        foreach (PoolInfo pool in map.Pools)
+        foreach (PoolInfo pool in map.Pools.Where(pool => pool.Tiering?.IsOpen(pool.Id) != false))
         {
             int osds = 0;
             long capacity = 0;

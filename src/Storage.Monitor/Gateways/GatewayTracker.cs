@@ -161,7 +161,9 @@ internal sealed class GatewayTracker(MapLeader leader)
     private static bool MayServe(Principal sender, ClusterMap map) =>
         sender.RightsIn(map) is { } rights
         && (
-            rights.Role != EntityRole.Client || rights.IsAdmin || map.Pools.Any(pool => rights.In(pool) != Access.None)
+            rights.Role != EntityRole.Client
+            || rights.IsAdmin
+            || map.Pools.Any(pool => pool.TierOf == 0 && rights.In(pool) != Access.None)
         );
 
     private static (EventLevel Level, string Text)? Describe(GatewayRecord? before, GatewayRecord? after) =>

@@ -75,21 +75,21 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
             }
         }
 
-        long pool =
-            request.Pool.Length == 0
-                ? 0
-                : context.Map!.FindPool(request.Pool)?.Id
-                    ?? throw new RefusedException(RefusalReason.NotFound, $"there is no pool '{request.Pool}'");
+        long[] pools = request.Pool.Length == 0 ? [] : Tiers.TierNames.FindStores(context.Map!, request.Pool);
         foreach (Cluster.PoolInfo info in context.Map!.Pools)
         {
             for (
                 uint seed = 0;
-                seed < (uint)info.PgCount && (request.All || request.Osds.Count > 0 || info.Id == pool);
+                seed < (uint)info.PgCount && (request.All || request.Osds.Count > 0 || pools.Contains(info.Id));
                 seed++
             )
             {
                 var group = new PgId(info.Id, seed);
-                if (request.All || info.Id == pool || request.Osds.Contains(context.Map.Locate(group).Primary.Value))
+                if (
+                    request.All
+                    || pools.Contains(info.Id)
+                    || request.Osds.Contains(context.Map.Locate(group).Primary.Value)
+                )
                 {
                     groups.Add(group);
                 }

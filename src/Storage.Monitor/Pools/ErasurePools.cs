@@ -6,7 +6,7 @@ using PoolInfo = Storage.Cluster.PoolInfo;
 
 namespace Storage.Monitor.Pools;
 
-/// <summary>Which erasure-coded pools the monitors create, and which changes of redundancy they refuse.</summary>
+/// <summary>Which erasure-coded pools the monitors create, and which of their settings are dangerous.</summary>
 internal static class ErasurePools
 {
     /// <summary>The code that a request asks for.</summary>
@@ -60,20 +60,6 @@ internal static class ErasurePools
             ? "a stretched cluster cannot have erasure-coded pools, because each site has to hold all data: leave "
                 + "--redundancy out"
         : null;
-
-    /// <summary>The refusal to change a pool from or to an erasure code.</summary>
-    public static RefusedException RefuseConversion(PoolInfo pool) =>
-        new(
-            RefusalReason.NotSupported,
-            (
-                pool.Layout is { } layout
-                    ? $"pool '{pool.Name}' has the erasure code {layout}, and its size and redundancy cannot change"
-                    : $"pool '{pool.Name}' keeps copies, and cannot change to an erasure code"
-            )
-                + ". Create another pool with 'storage pool create NEW --redundancy …'. Then move volumes there with "
-                + "'storage volume move' (those with snapshots: 'storage volume copy --with-snapshots'), and S3 "
-                + "objects with a storage class and a lifecycle rule (their pool needs --application object)"
-        );
 
     /// <summary>What a lower min_size may cost; null if it stays above k.</summary>
     public static string? FindDanger(PoolInfo before, PoolInfo after) =>

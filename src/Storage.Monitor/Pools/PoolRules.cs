@@ -8,6 +8,9 @@ namespace Storage.Monitor.Pools;
 /// be.</summary>
 internal static class PoolRules
 {
+    /// <summary>What operators write for the OSDs of all device classes.</summary>
+    public const string AnyClass = "any";
+
     /// <summary>Chooses a rule.</summary>
     /// <param name="draft">The map.</param>
     /// <param name="pool">The pool; its own rule does not matter.</param>
@@ -48,6 +51,26 @@ internal static class PoolRules
                     + "write a rule, and set that"
             );
     }
+
+    /// <summary>Chooses the rule for another device class of a pool, with the pool's failure domain.</summary>
+    /// <exception cref="ArgumentException">There is no such class, or an operator wrote the pool's rule.</exception>
+    public static (CrushMap Crush, string Rule) ChooseForClass(MapDraft draft, PoolInfo pool, string deviceClass) =>
+        FindDomain(draft.Crush, pool) is { } domain
+            ? Choose(draft, pool, domain, deviceClass == AnyClass ? "" : deviceClass)
+            : throw new ArgumentException(
+                $"pool '{pool.Name}' has a rule of your own, which device_class cannot change: write a rule, and set "
+                    + "that"
+            );
+
+    /// <summary>The failure domain of a pool's rule, as <see cref="Choose"/> takes it.</summary>
+    /// <returns>Null if <see cref="Choose"/> makes no rules of that form, or for that root.</returns>
+    public static string? FindDomain(CrushMap crush, PoolInfo pool) =>
+        RuleShape.Of(crush, pool.RuleId) is { } shape && Sites.StretchLayout.RootOf(crush, pool).Name == CrushPlan.Root
+            ? crush.Types.GetValueOrDefault(shape.DomainType, "osd")
+            : null;
+
+    /// <summary>The device class of a pool's rule; empty if it takes all OSDs.</summary>
+    public static string ClassOf(CrushMap crush, PoolInfo pool) => Sites.StretchLayout.RootOf(crush, pool).Class ?? "";
 
     /// <summary>The smallest number of a PG's members per failure domain with which all of them find a place. It is
     /// at most m for an erasure code, so that the pool survives the loss of a domain, and 1 for copies.</summary>

@@ -89,11 +89,17 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
             map.Level >= FormatLevel.Sites,
             "the cluster still writes the formats of an older release: run 'storage upgrade finish' first"
         );
+        string? tiered = draft.Pools.FirstOrDefault(pool => pool is { TierOf: 0, Tiering.HasSeveral: true })?.Name;
+        Expect(
+            tiered is null,
+            $"pool '{tiered}' has several tiers, and a stretched cluster cannot have tiers: keep one tier of copies, "
+                + "and remove the others with 'storage pool tier drain'"
+        );
         string? coded = draft.Pools.FirstOrDefault(pool => pool.Layout is not null)?.Name;
         Expect(
             coded is null,
-            $"pool '{coded}' is erasure-coded, and a stretched cluster keeps whole copies at each site: move its data "
-                + "to a pool of copies and remove it, or use 'storage mirror' instead"
+            $"pool '{coded}' is erasure-coded, and a stretched cluster keeps whole copies at each site: run 'storage "
+                + $"pool set {coded} redundancy 3' and wait for its end, or use 'storage mirror' instead"
         );
         Expect(request.Sites is [var one, var other] && one != other, "name two sites, as in --sites dc1,dc2");
         Expect(request.OnSiteLoss is "" or "pause" or "protect", "--on-site-loss is pause or protect");
@@ -148,7 +154,7 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
 
         foreach (PoolInfo before in map.Pools)
         {
-            PoolInfo pool = draft.FindPool(before.Name)! with { MinSize = StretchLayout.MinSize };
+            PoolInfo pool = draft.FindPool(before.Id)! with { MinSize = StretchLayout.MinSize };
             Expect(
                 before.Size > 1 && StretchLayout.RootOf(map.Crush, before).Name == CrushPlan.Root,
                 $"pool '{pool.Name}' has one copy, or a root of its own: all pools are stretched, so change or "

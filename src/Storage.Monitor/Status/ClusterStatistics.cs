@@ -76,12 +76,16 @@ public sealed class ClusterStatistics
     private readonly Dictionary<long, Traffic> _pools = [];
     private ClusterMap? _expiredFor;
 
+    /// <summary>What the tiers have served and moved since this monitor leads.</summary>
+    internal Tiers.TierCounters Tiers { get; } = new();
+
     /// <summary>Forgets everything.</summary>
     public void Clear()
     {
         _osds.Clear();
         _groups.Clear();
         _pools.Clear();
+        Tiers.Clear();
         _expiredFor = null;
     }
 
@@ -115,14 +119,16 @@ public sealed class ClusterStatistics
         // By differences: a sum of the OSDs' own counts would fall whenever one of them restarts.
         foreach ((long pool, Traffic traffic) in statistics.Traffic)
         {
-            _pools[pool] = TrafficOf(pool)
+            long owner = map.FindPool(pool)?.OwnerId ?? pool;
+            _pools[owner] = TrafficOf(owner)
                 .Plus(traffic.Since(before?.Statistics.Traffic.GetValueOrDefault(pool) ?? traffic));
         }
 
+        Tiers.Record(statistics, before?.Statistics);
         RecordGroups(statistics, map, now);
     }
 
-    /// <summary>Clients' operations in a pool since this monitor leads.</summary>
+    /// <summary>Clients' operations in a pool, with all its tiers, since this monitor leads.</summary>
     public Traffic TrafficOf(long pool) => _pools.GetValueOrDefault(pool);
 
     /// <summary>Drops what the map has no longer.</summary>
@@ -134,9 +140,9 @@ public sealed class ClusterStatistics
             return;
         }
 
-        // Reports are taken only of PGs that the map has, and PGs go only with their pool.
+        // Reports are taken only of PGs that the map has, and a pool loses all its PGs or none.
         bool lostPools =
-            _expiredFor?.Pools.All(pool => map.FindPool(pool.Id) is not null) != true
+            _expiredFor?.Pools.All(pool => map.FindPool(pool.Id)?.PgCount >= pool.PgCount) != true
             || _expiredFor.LastPoolId != map.LastPoolId;
         _expiredFor = map;
         foreach (int osd in _osds.Keys.Where(osd => map.FindOsd(new OsdId(osd)) is null).ToArray())

@@ -59,6 +59,8 @@ public static class HealthReport
         "SITE_LAYOUT",
         "SITE_LOST",
         "SLOW_OPS",
+        "TIER_DRAIN_NO_ROOM",
+        "TIER_MOVES_PAUSED",
         "TOO_FEW_OSDS",
     ];
 
@@ -118,6 +120,7 @@ public static class HealthReport
         JudgeGroups(findings, views);
         JudgePools(findings, map, views, full, AreOnlyDatabasesFull(statistics, full));
         JudgeGroupCounts(findings, map, statistics, views, policy);
+        Tiers.TierHealth.Judge(findings, map, statistics, views, policy);
         return
         [
             .. findings
@@ -257,7 +260,7 @@ public static class HealthReport
             "its data moves to other OSDs; repair or replace it, or purge it"
         );
         int usable = all.Count(osd => osd.IsIn);
-        PoolInfo[] wanting = [.. map.Pools.Where(pool => pool.Size > usable)];
+        PoolInfo[] wanting = [.. map.Pools.Where(pool => pool.PgCount > 0 && pool.Size > usable)];
         Add(
             findings,
             "TOO_FEW_OSDS",
@@ -513,7 +516,7 @@ public static class HealthReport
         bool areOnlyDatabasesFull
     )
     {
-        Dictionary<long, PoolUsage> usage = PoolUsage.Of(views);
+        Dictionary<long, PoolUsage> usage = PoolUsage.ByOwner(map, views);
         PoolInfo[] full = [.. map.Pools.Where(pool => usage.GetValueOrDefault(pool.Id).IsAtQuota(pool, 1))];
         string[] stopped = [.. StoppedByDisks(map, views, fullOsds)];
         string atQuota = full.Length == 0 ? "" : $"{Plural(full.Length, "pool")} at quota, their writes fail";
@@ -550,7 +553,7 @@ public static class HealthReport
             + $"in {usage.GetValueOrDefault(pool.Id).Objects} "
             + $"objects{(pool.QuotaObjects > 0 ? $" of {pool.QuotaObjects}" : "")}";
 
-        PoolInfo[] single = [.. map.Pools.Where(pool => pool.Size < 2)];
+        PoolInfo[] single = [.. map.Pools.Where(pool => pool.PgCount > 0 && pool.Size < 2)];
         Add(
             findings,
             "POOL_NO_REDUNDANCY",
@@ -569,7 +572,7 @@ public static class HealthReport
             [
                 .. views.Where(view => view.Group.Pool == pool.Id && view.Mapping.Acting.Any(full.Contains)),
             ];
-            if (hit.Length > 0)
+            if (hit.Length > 0 && !Tiers.TierHealth.HasWayOut(pool, views, full))
             {
                 yield return $"pool '{pool.Name}' takes no new data in {hit.Length} of {pool.PgCount} pgs: they lie on "
                     + string.Join(", ", full.Where(osd => hit.Any(view => view.Mapping.Acting.Contains(osd))));

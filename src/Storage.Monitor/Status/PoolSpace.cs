@@ -5,36 +5,52 @@ namespace Storage.Monitor.Status;
 /// <summary>What pools take on the disks, and what can still be written to them.</summary>
 public static class PoolSpace
 {
-    /// <summary>Data that can be written to a pool, once, until the first write is refused: because one of its OSDs is
-    /// full, or its quota reached. Objects spread evenly over hashes; so each OSD gets what its PGs' shares of them
-    /// are. A shard counts as 1/k of its object, which holds for large objects.</summary>
+    /// <summary>What each OSD gets of a byte that is written to a pool. Objects spread evenly over hashes; so each OSD
+    /// gets what its PGs' shares of them are. A shard counts as 1/k of its object, which holds for large
+    /// objects.</summary>
     /// <param name="pool">The pool.</param>
-    /// <param name="views">Its PGs.</param>
-    /// <param name="held">What it holds.</param>
-    /// <param name="roomOf">What an OSD still takes, in bytes; null if that is not known: then it is left out.</param>
-    /// <returns>Bytes, as they are written; compressed they may be more.</returns>
-    public static long Available(PoolInfo pool, IEnumerable<PgView> views, PoolUsage held, Func<OsdId, long?> roomOf)
+    /// <param name="membersOf">The OSDs of one of its PGs.</param>
+    public static Dictionary<OsdId, double> SharesOf(PoolInfo pool, Func<PgId, OsdId[]> membersOf)
     {
         ArgumentNullException.ThrowIfNull(pool);
-        ArgumentNullException.ThrowIfNull(views);
-        ArgumentNullException.ThrowIfNull(roomOf);
+        ArgumentNullException.ThrowIfNull(membersOf);
         var shares = new Dictionary<OsdId, double>();
-        foreach (PgView view in views)
+        for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
         {
-            double share = 1.0 / (1L << PgSplit.BitsOf(view.Group.Seed, pool.PgCount)) / (pool.Layout?.DataShards ?? 1);
-            foreach (OsdId osd in view.Mapping.Acting)
+            double share = 1.0 / (1L << PgSplit.BitsOf(seed, pool.PgCount)) / (pool.Layout?.DataShards ?? 1);
+            foreach (OsdId osd in membersOf(new PgId(pool.Id, seed)))
             {
                 shares[osd] = shares.GetValueOrDefault(osd) + share;
             }
         }
 
+        return shares;
+    }
+
+    /// <summary>Data that can be written to a pool, once, until one of its OSDs is full.</summary>
+    /// <param name="shares">From <see cref="SharesOf"/>.</param>
+    /// <param name="roomOf">What an OSD still takes, in bytes; null if that is not known: then it is left out.</param>
+    /// <returns>Bytes, as they are written; compressed they may be more.</returns>
+    public static long Available(Dictionary<OsdId, double> shares, Func<OsdId, long?> roomOf)
+    {
+        ArgumentNullException.ThrowIfNull(shares);
+        ArgumentNullException.ThrowIfNull(roomOf);
         double least = double.PositiveInfinity;
         foreach ((OsdId osd, double share) in shares)
         {
             least = roomOf(osd) is { } room ? Math.Min(least, room / share) : least;
         }
 
-        long available = double.IsPositiveInfinity(least) ? 0 : (long)Math.Min(least, long.MaxValue / 2);
+        return double.IsPositiveInfinity(least) ? 0 : (long)Math.Min(least, long.MaxValue / 8);
+    }
+
+    /// <summary>How much of some room a pool's quota lets clients use.</summary>
+    /// <param name="pool">The pool.</param>
+    /// <param name="held">What it holds.</param>
+    /// <param name="available">Bytes that its OSDs take.</param>
+    public static long WithinQuota(PoolInfo pool, PoolUsage held, long available)
+    {
+        ArgumentNullException.ThrowIfNull(pool);
         return pool.IsFull ? 0
             : pool.QuotaBytes > 0 ? Math.Min(available, Math.Max(0, pool.QuotaBytes - held.Bytes))
             : available;

@@ -25,6 +25,19 @@ public readonly record struct PoolUsage(long Objects, long Bytes)
         return usage;
     }
 
+    /// <summary>Sums up PGs over all tiers of each pool, as quotas count them.</summary>
+    /// <param name="map">The map that has the PGs.</param>
+    /// <param name="views">The PGs.</param>
+    /// <returns>By the ids of the pools that users know.</returns>
+    public static Dictionary<long, PoolUsage> ByOwner(ClusterMap map, IEnumerable<PgView> views) =>
+        Of(views)
+            .AggregateBy(
+                tier => map.FindPool(tier.Key)!.OwnerId,
+                default(PoolUsage),
+                (sum, tier) => new PoolUsage(sum.Objects + tier.Value.Objects, sum.Bytes + tier.Value.Bytes)
+            )
+            .ToDictionary();
+
     /// <summary>Whether it has come to a share of one of its quotas.</summary>
     /// <param name="pool">The pool.</param>
     /// <param name="share">1 for the quota itself.</param>

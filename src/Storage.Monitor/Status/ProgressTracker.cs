@@ -12,9 +12,9 @@ namespace Storage.Monitor.Status;
 public sealed record ProgressItem(string Id, string Message, double Fraction, TimeSpan? Remaining, TimeSpan Elapsed);
 
 /// <summary>
-/// Follows the work that OSDs report as object copies still to be made (recovery) or to be moved (rebalancing), per
-/// pool: how much of the most that there was is done, and how long the rest takes at the present pace. Soft state of
-/// the leader.
+/// Follows the work that OSDs report as object copies still to be made (recovery) or to be moved (rebalancing), and
+/// the objects of tiers that drain, per pool: how much of the most that there was is done, and how long the rest takes
+/// at the present pace. Soft state of the leader.
 /// </summary>
 public sealed class ProgressTracker
 {
@@ -45,12 +45,14 @@ public sealed class ProgressTracker
         _updatedAt = now;
         var missing = new Dictionary<long, long>();
         var misplaced = new Dictionary<long, long>();
+        var objects = new Dictionary<long, long>();
         foreach (PgView view in views)
         {
             if (view.Report is { } report)
             {
                 missing[view.Group.Pool] = missing.GetValueOrDefault(view.Group.Pool) + report.MissingCopies;
                 misplaced[view.Group.Pool] = misplaced.GetValueOrDefault(view.Group.Pool) + report.MisplacedCopies;
+                objects[view.Group.Pool] = objects.GetValueOrDefault(view.Group.Pool) + report.Objects;
             }
         }
 
@@ -68,6 +70,15 @@ public sealed class ProgressTracker
                 misplaced.GetValueOrDefault(pool.Id),
                 now
             );
+            if (Tiers.DrainSpace.IsDraining(pool))
+            {
+                Follow(
+                    "drain/" + Tiers.TierNames.LabelOf(map, pool),
+                    $"pool {map.OwnerOf(pool).Name} {Tiers.TierTexts.DescribeDrain(map, pool)}: objects to move",
+                    objects.GetValueOrDefault(pool.Id),
+                    now
+                );
+            }
         }
 
         foreach ((string id, Track track) in _tracks.ToArray())
@@ -89,6 +100,7 @@ public sealed class ProgressTracker
     {
         if (_tracks.TryGetValue(id, out Track? track))
         {
+            track.Text = text;
             track.Note(left, now);
         }
         else if (left > 0)
@@ -99,7 +111,6 @@ public sealed class ProgressTracker
 
     private sealed class Track
     {
-        private readonly string _text;
         private readonly TimeSpan _since;
         private readonly Queue<(TimeSpan At, long Left)> _samples = new();
         private long _most;
@@ -107,10 +118,12 @@ public sealed class ProgressTracker
 
         public Track(string text, long left, TimeSpan now)
         {
-            _text = text;
+            Text = text;
             _since = now;
             Note(left, now);
         }
+
+        public string Text { get; set; }
 
         public TimeSpan SeenAt { get; private set; }
 
@@ -138,7 +151,7 @@ public sealed class ProgressTracker
             double pace = SeenAt > at ? (before - _left) / (SeenAt - at).TotalSeconds : 0;
             return new ProgressItem(
                 id,
-                string.Create(CultureInfo.InvariantCulture, $"{_text}: {_left:#,0} of {_most:#,0} left"),
+                string.Create(CultureInfo.InvariantCulture, $"{Text}: {_left:#,0} of {_most:#,0} left"),
                 (double)(_most - _left) / _most,
                 _left == 0 ? TimeSpan.Zero
                     : pace > 0 && _left / pace < int.MaxValue ? TimeSpan.FromSeconds(_left / pace)

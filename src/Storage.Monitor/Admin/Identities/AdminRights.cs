@@ -86,7 +86,7 @@ internal static class AdminRights
 
         bool Writes(long id) => operates || WritesData(id);
 
-        bool WritesData(long id) => map.FindPool(id) is { } pool && rights.In(pool) == Access.All;
+        bool WritesData(long id) => map.FindPool(id) is { TierOf: 0 } pool && rights.In(pool) == Access.All;
     }
 
     private static bool DecidesWhoReachesData(

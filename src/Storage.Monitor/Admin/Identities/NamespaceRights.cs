@@ -19,7 +19,7 @@ internal sealed class NamespaceRights(Capabilities rights, ClusterMap map)
     private const uint LongestFenceSeconds = 30 * 24 * 3600;
 
     public bool Allow(NamespaceTagCreateRequest request) =>
-        map.FindPool(request.PoolId) is { } pool && rights.OnVolumes(pool, request.Namespace) == Access.All;
+        map.FindPool(request.PoolId) is { TierOf: 0 } pool && rights.OnVolumes(pool, request.Namespace) == Access.All;
 
     /// <summary>The request's number says to which namespace the snapshot is to belong.</summary>
     public bool Allow(PoolSnapshotCreateRequest request) => FindWritable(request.RequestId)?.Pool == request.PoolId;

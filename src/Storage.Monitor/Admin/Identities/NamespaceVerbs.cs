@@ -140,7 +140,7 @@ internal sealed class NamespaceVerbs(MapLeader leader, Random random)
                             RefusalReason.NotAllowedNow,
                             "older OSDs would not obey this: run 'storage cluster finish-upgrade' first"
                         )
-                    : draft.Pools.All(known => known.Id != pool)
+                    : draft.FindPool(pool) is not { TierOf: 0 }
                         ? change.Refuse(RefusalReason.NotFound, $"there is no pool with id {pool}")
                     : edit(draft, change),
                 outcome =>

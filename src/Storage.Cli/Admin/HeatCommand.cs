@@ -1,0 +1,104 @@
+using System.CommandLine;
+using System.Globalization;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Rpc.Admin;
+
+namespace Storage.Cli.Admin;
+
+/// <summary><c>pool heat</c>: how a pool's requests spread over its data, and what more flash would bring.</summary>
+internal static class HeatCommand
+{
+    private const int BarWidth = 40;
+
+    public static Verb Build()
+    {
+        var pool = new Argument<string>("POOL") { Description = "The pool; it need not have tiers." };
+        var flash = new Option<string?>("--flash")
+        {
+            Description = "The raw size of the further flash that the advice is about; default 1TiB.",
+            HelpName = "SIZE",
+        };
+        return new Verb(
+            "heat",
+            "Which share of a pool's data gets which share of its requests, and what more flash would bring.",
+            "storage pool heat vms",
+            "storage pool heat vms --flash 8TiB --json"
+        )
+        {
+            pool,
+            flash,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new PoolHeatRequest
+                {
+                    Pool = run.Get(pool),
+                    MoreFlashBytes = run.Get(flash) is { } size ? (ulong)Math.Max(1, Amount.ParseBytes(size)) : 0,
+                };
+                PoolHeatReply reply = await run.Admin.PoolHeatAsync(request, cancellationToken: cancellation);
+                run.Print(reply, console => Show(console, reply));
+            }
+        );
+    }
+
+    /// <summary>Says what the fast tier can serve now, and with more flash.</summary>
+    internal static IEnumerable<string> Advise(PoolHeatReply heat)
+    {
+        string flash = Amount.Bytes(heat.MoreFlashBytes);
+        string more =
+            $"hold the hottest {Amount.Bytes(heat.WithMoreFlash.Bytes)} and serve up to "
+            + $"{TierCommands.Percent(heat.WithMoreFlash.RequestShare)} of the requests";
+        if (heat.Tiers.Where(tier => !tier.Draining).ToArray() is not [var fastest, _, ..])
+        {
+            yield return $"A faster tier of three copies on {flash} of flash would {more}.";
+            yield break;
+        }
+
+        yield return $"Tier {fastest.Name} serves {TierCommands.Percent(fastest.HitRate)} of the requests. It has room "
+            + $"for the hottest {Amount.Bytes(heat.Best.Bytes)}, which get "
+            + $"{TierCommands.Percent(heat.Best.RequestShare)}.";
+        yield return heat.WithMoreFlash.RequestShare - heat.Best.RequestShare < 0.005
+            ? $"Another {flash} of flash would bring nothing."
+            : $"With another {flash} of flash it would {more}.";
+    }
+
+    private static void Show(IAnsiConsole console, PoolHeatReply heat)
+    {
+        console.WriteLine(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"Pool {heat.Pool} holds {Amount.Bytes(heat.StoredBytes)} and gets {heat.RequestsPerSecond:#,0.##} "
+                    + $"requests a second, on average."
+            )
+        );
+        console.WriteLine();
+        if (heat.Curve.Count > 0)
+        {
+            Table curve = Terminal.Table(">HOTTEST DATA", ">BYTES", ">REQUESTS", "");
+            foreach (HeatPoint point in heat.Curve)
+            {
+                curve.Row(
+                    TierCommands.Percent(point.DataShare),
+                    Amount.Bytes(point.Bytes),
+                    TierCommands.Percent(point.RequestShare),
+                    new string('#', (int)Math.Round(point.RequestShare * BarWidth))
+                );
+            }
+
+            console.Write(curve);
+            console.WriteLine();
+        }
+
+        console.Write(TierCommands.TableOf(heat.Tiers, heat.Paused));
+        console.WriteLine();
+        foreach (
+            string line in heat.Curve.Count > 0
+                ? Advise(heat)
+                : ["The OSDs have seen no requests to its data lately: run this again when the pool has been in use."]
+        )
+        {
+            console.WriteLine(line);
+        }
+    }
+}

@@ -1,0 +1,61 @@
+using Storage.Cluster;
+using Storage.Monitor.Pools;
+
+namespace Storage.Monitor.Tiers;
+
+/// <summary>Says in words what a pool's tiers survive, and what is happening to them.</summary>
+internal static class TierTexts
+{
+    /// <summary>The warning of each command that lets objects leave a pool's own PGs.</summary>
+    public const string OlderClients =
+        "Clients and commands of release 1.3 or older cannot use objects that have moved: upgrade them first.";
+
+    /// <summary>What a pool stores, takes and survives, tier by tier.</summary>
+    public static IEnumerable<string> Summarize(ClusterMap map, PoolInfo owner)
+    {
+        if (owner.Tiering is not { HasSeveral: true } tiering)
+        {
+            return Describe(map, map.DirectoryOf(owner)).Summarize();
+        }
+
+        string directory = tiering.Tiers[tiering.IndexOf(tiering.Directory)].Name;
+        return
+        [
+            .. tiering.Tiers.Select(tier =>
+                $"Tier {tier.Name}: {string.Join(' ', Describe(map, map.FindPool(tier.Pool)!).Summarize())}"
+            ),
+            $"Each object lies in one tier. Tier {directory} also keeps the names of all objects, so all data depends "
+                + "on it.",
+        ];
+    }
+
+    /// <summary>What an operator may not expect of a pool, tier by tier.</summary>
+    public static IEnumerable<string> Warn(ClusterMap map, PoolInfo owner)
+    {
+        if (owner.Tiering is not { HasSeveral: true } tiering)
+        {
+            return Describe(map, map.DirectoryOf(owner)).Warn();
+        }
+
+        return tiering.Tiers.SelectMany(tier =>
+            Describe(map, map.FindPool(tier.Pool)!).Warn().Select(warning => $"Tier {tier.Name}: {warning}")
+        );
+    }
+
+    /// <summary>What a pool does, as in <c>converts from 3 to 4+2</c>.</summary>
+    /// <param name="map">The map.</param>
+    /// <param name="store">A tier that drains.</param>
+    public static string DescribeDrain(ClusterMap map, PoolInfo store)
+    {
+        PoolTiering tiering = store.Tiering!;
+        return (
+                RedundancyChange.Find(map, store) is var (from, to)
+                    ? $"converts from {from.Redundancy} to {to.Redundancy}"
+                    : $"drains its tier {tiering.Tiers[tiering.IndexOf(store.Id)].Name}"
+            ) + (tiering.IsPaused ? " (paused)" : "");
+    }
+
+    /// <summary>Describes one tier, under the name by which <c>pool set</c> finds it.</summary>
+    public static PoolDescription Describe(ClusterMap map, PoolInfo store) =>
+        new(map, map.Crush, store with { Name = TierNames.LabelOf(map, store) });
+}
