@@ -11,6 +11,7 @@ internal sealed class GroupLane
     private PgMapping? _mapping;
     private int _size;
     private int _minSize;
+    private Epoch _tiersChanged;
     private ulong _primaryInstance;
     private Epoch _primaryUpFrom;
     private NodeAddress _primaryAddress;
@@ -19,6 +20,9 @@ internal sealed class GroupLane
 
     /// <summary>Pool's pg_num when the operations were given to PGs.</summary>
     public int PgCount { get; private set; }
+
+    /// <summary>The PG's pool, by the newest map that has the PG.</summary>
+    public PoolInfo Pool { get; private set; } = null!;
 
     public OsdId Primary { get; private set; }
 
@@ -65,7 +69,7 @@ internal sealed class GroupLane
     /// were sent by the map before.</summary>
     public void Follow(ClusterMap map, ShardHints hints)
     {
-        if (map.FindPool(Group.Pool) is not { } pool)
+        if (map.FindPool(Group.Pool) is not { PgCount: > 0 } pool)
         {
             Fate = LaneFate.PoolGone;
             return;
@@ -85,12 +89,15 @@ internal sealed class GroupLane
             && mapping.Acting.AsSpan().SequenceEqual(_mapping.Acting)
             && pool.Size == _size
             && pool.MinSize == _minSize
+            && (pool.Tiering?.Changed ?? Epoch.None) == _tiersChanged
             && (primary?.Instance ?? 0) == _primaryInstance
             && (primary?.UpFrom ?? Epoch.None) == _primaryUpFrom
             && (primary?.Address ?? default) == _primaryAddress;
         _mapping = mapping;
         _size = pool.Size;
         _minSize = pool.MinSize;
+        _tiersChanged = pool.Tiering?.Changed ?? Epoch.None;
+        Pool = pool;
         _primaryInstance = primary?.Instance ?? 0;
         _primaryUpFrom = primary?.UpFrom ?? Epoch.None;
         _primaryAddress = primary?.Address ?? default;
@@ -107,13 +114,13 @@ internal enum LaneFate
     /// <summary>Nothing.</summary>
     Same,
 
-    /// <summary>They are sent again: the members, or the primary's process, changed, and OSDs drop what
+    /// <summary>They are sent again: the members, the primary's process or the pool's tiers changed, and OSDs drop what
     /// waited.</summary>
     NewInterval,
 
     /// <summary>pg_num changed: they belong to other PGs now.</summary>
     Regroup,
 
-    /// <summary>They fail.</summary>
+    /// <summary>They fail, unless the pool was only a tier.</summary>
     PoolGone,
 }

@@ -59,7 +59,10 @@ public sealed partial class ObjectClient
     }
 
     private OsdSession? FindMember(PendingOperation read) =>
-        read.Operation!.ReadLength == 0 || read.Context.ReadSnapshot is not (null or ObjectId.NoSnapshot) ? null
+        read.Operation!.ReadLength == 0
+        || !read.IsRouted
+        || read.Context.ReadSnapshot is not (null or ObjectId.NoSnapshot)
+            ? null
         : read.Lane!.Shards is { } hint ? FindShard(read, hint)
         : FindCopyAtOwnSite(read);
 
@@ -109,14 +112,7 @@ public sealed partial class ObjectClient
     {
         read.Lane!.Shards?.OnRefused(Loop.Now);
         MarkUnsent(read);
-        if (read.Lane.Unsent == 1)
-        {
-            TrySend(read);
-        }
-        else
-        {
-            SendWaiting();
-        }
+        SendPlaced(read);
     }
 
     private void RecallReadsBefore(PendingOperation write, OsdSession primary)

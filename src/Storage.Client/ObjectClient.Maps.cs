@@ -138,12 +138,21 @@ public sealed partial class ObjectClient
         }
 
         SendWaiting();
+        Admit();
         CompleteRefused();
         CompleteMapWaiters(map);
     }
 
     private void Reconsider(PendingOperation operation)
     {
+        if (
+            operation is { Route: null, IsRouted: true, Lane: not null }
+            && _map!.FindPool(operation.Pool) is { Tiering.HasSeveral: true } pool
+        )
+        {
+            _routes.Adopt(operation, pool);
+        }
+
         switch (operation.Lane?.Fate)
         {
             case LaneFate.Same:
@@ -159,6 +168,16 @@ public sealed partial class ObjectClient
                     MarkUnsent(operation);
                 }
 
+                break;
+            case LaneFate.PoolGone when operation.IsRouted && _map!.FindPool(operation.Pool) is not null:
+                // Its tier was drained a while ago.
+                if (operation.SentOn is not null)
+                {
+                    MarkUnsent(operation);
+                }
+
+                Redirect(operation, default, Epoch.None);
+                Place(operation);
                 break;
             case LaneFate.PoolGone:
                 _refused.Enqueue((operation, operation.Sequence, ResultCode.NoSuchPool));
@@ -236,7 +255,11 @@ public sealed partial class ObjectClient
 
         for (PendingOperation? operation = _issued.First; operation is { Admitted: true }; operation = operation.Next)
         {
-            if (operation.SentOn is null && operation.Lane?.Session is not { CanSend: true })
+            if (
+                operation is { SentOn: null, Lane: null, Route: { } route }
+                    ? route.WaitFor > _map!.Epoch
+                    : operation.SentOn is null && operation.Lane?.Session is not { CanSend: true }
+            )
             {
                 return true;
             }

@@ -69,21 +69,35 @@ public sealed partial class ObjectClient
             return;
         }
 
-        if (reply.Result == ResultCode.WrongPrimary)
+        // A tier that is gone may have left its owner: the newer map tells.
+        if (
+            reply.Result == ResultCode.WrongPrimary
+            || (reply.Result == ResultCode.NoSuchPool && operation.IsRouted && operation.Lane!.Pool.TierOf != 0)
+        )
         {
             OnWrongPrimary(operation, reply.MapEpoch);
             return;
         }
 
         _answeredBy = reply.MapEpoch > _answeredBy ? reply.MapEpoch : _answeredBy;
+        if (reply.Result == ResultCode.Moved && operation.Route is not null)
+        {
+            MarkUnsent(operation);
+            Redirect(operation, reply.Place, reply.MapEpoch);
+            Admit();
+            CompleteRefused();
+            return;
+        }
+
+        operation.Route?.OnAnswered(operation, reply.Place);
         OperationResult result = OperationResult.Create(
             reply.Result,
-            reply.Version,
+            operation.Lane!.Pool.VisibleVersion(reply.Version),
             reply.StepCount,
             reply.Steps,
             data
         );
-        if (operation.Lane!.Shards is { } hint)
+        if (operation.Lane.Shards is { } hint)
         {
             LearnFromAnswer(operation, hint, in reply);
         }
@@ -116,6 +130,50 @@ public sealed partial class ObjectClient
         {
             ArmWatchdog();
             SendWaiting(); // direct reads go to the primary
+        }
+    }
+
+    // Takes back an operation that is not sent, and that its tier has not carried out.
+    private void Redirect(PendingOperation operation, ObjectPlace place, Epoch epoch)
+    {
+        Uncount(operation);
+        LeaveLane(operation);
+        if (operation.Route is not { } route)
+        {
+            return;
+        }
+
+        route.OnRefused(operation, place, epoch);
+        if (route is { IsAstray: true, IsPaused: false })
+        {
+            route.IsPaused = true;
+            route.Pause = NextPause(route.Pause);
+            Loop.Schedule(route.Pause, _ => EndPause(route), null);
+        }
+
+        _routes.Stir(route);
+    }
+
+    private void EndPause(ObjectRoute route)
+    {
+        route.IsPaused = false;
+        if (!_disposed)
+        {
+            _routes.Stir(route);
+            Admit();
+            CompleteRefused();
+        }
+    }
+
+    private void SendPlaced(PendingOperation operation)
+    {
+        if (operation.Lane!.Unsent == 1)
+        {
+            TrySend(operation);
+        }
+        else
+        {
+            SendWaiting();
         }
     }
 
@@ -171,7 +229,7 @@ public sealed partial class ObjectClient
 
     /// <summary>Finds the PG of an operation.</summary>
     /// <returns>False if there is no map yet, or none with the pool: then it is refused once a map is known to be the
-    /// newest.</returns>
+    /// newest. Also false while it waits in its object's route.</returns>
     private bool Place(PendingOperation operation)
     {
         if (_map is null)
@@ -179,7 +237,7 @@ public sealed partial class ObjectClient
             return false;
         }
 
-        if (_map.FindPool(operation.Pool) is not { } pool)
+        if (_map.FindPool(operation.Pool) is not { } pool || (pool.PgCount == 0 && !operation.IsRouted))
         {
             if (operation.Question == 0)
             {
@@ -193,6 +251,16 @@ public sealed partial class ObjectClient
             return false;
         }
 
+        if (pool.Tiering is not null && operation.IsRouted)
+        {
+            if (_routes.Choose(operation, pool, _map) is not { } tier)
+            {
+                return false;
+            }
+
+            pool = tier;
+        }
+
         PgId group = ClusterMap.GroupOf(pool, operation.Hash);
         if (!_lanes.TryGetValue(group, out GroupLane? lane))
         {
@@ -201,6 +269,12 @@ public sealed partial class ObjectClient
             lane.Follow(_map, _hints);
             lane.Session = SessionFor(lane.Primary);
             _lanes.Add(group, lane);
+        }
+
+        if (operation.Context.MoverPlace is not null && _answeredBy > lane.WaitFor)
+        {
+            // An object's new tier has to know the fences and snapshots that its old one knew.
+            lane.WaitFor = _answeredBy;
         }
 
         operation.Lane = lane;
@@ -307,6 +381,7 @@ public sealed partial class ObjectClient
             (steps.IsWrite ? OperationFlags.Write : OperationFlags.None)
             | DirectFlagsOf(operation)
             | UseFlagsOf(context.Use)
+            | TierFlagsOf(operation)
             | (context.EvenIfFull ? OperationFlags.FullTry : OperationFlags.None)
             | (context.Snapshots is not null ? OperationFlags.Snapshots : OperationFlags.None)
             | (context.LockOwner != 0 ? OperationFlags.LockOwner : OperationFlags.None)
@@ -321,14 +396,15 @@ public sealed partial class ObjectClient
             Id = new OperationId(_options.ClientId, operation.Sequence),
             Attempt = ++operation.Attempt,
             MapEpoch = _map!.Epoch,
-            Pool = operation.Pool,
+            Pool = operation.Lane!.Group.Pool,
             Hash = operation.Hash,
             Flags = flags,
             ReadSnapshot = context.ReadSnapshot ?? ObjectId.NoSnapshot,
             SnapshotBarrier = context.Snapshots?.Barrier ?? 0,
             Snapshots = context.Snapshots is null ? default : context.Snapshots.Packed,
             LockOwner = context.LockOwner,
-            Committed = operation.Lane!.Shards?.Committed ?? PgVersion.Zero,
+            Committed = operation.Lane.Shards?.Committed ?? PgVersion.Zero,
+            Generation = (context.MoverPlace ?? operation.Place)?.Generation ?? 0,
             Name = operation.NameBuffer.AsSpan(0, operation.NameLength),
             StepCount = steps.Count,
             Steps = steps.EncodedSteps,
@@ -339,6 +415,11 @@ public sealed partial class ObjectClient
         _unsent--;
         session.Send(_body.WrittenSpan, steps.Data);
     }
+
+    private static OperationFlags TierFlagsOf(PendingOperation operation) =>
+        operation.Route is { } route ? OperationFlags.Tiered | (route.IsAstray ? OperationFlags.Astray : 0)
+        : operation.Context.MoverPlace is null ? OperationFlags.None
+        : OperationFlags.Tiered | OperationFlags.Mover;
 
     // Older OSDs would refuse the flags.
     private OperationFlags UseFlagsOf(DataUsage use) =>

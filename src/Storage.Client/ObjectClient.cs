@@ -29,6 +29,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     private readonly Dictionary<PgId, GroupLane> _lanes = [];
     private readonly SortedDictionary<OsdId, OsdSession> _sessions = [];
     private readonly Queue<(PendingOperation Operation, ulong Sequence, ResultCode Result)> _refused = new();
+    private readonly ObjectRoutes _routes = new();
     private readonly List<MapWaiter> _mapWaiters = [];
     private readonly List<OsdSession> _scratchSessions = [];
     private readonly List<PgId> _scratchGroups = [];
@@ -361,6 +362,14 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
     /// <summary>Lets waiting operations in, in order, as far as the budget goes.</summary>
     private void Admit()
     {
+        while (_routes.TakeStirred() is { } route)
+        {
+            while (route.FirstWaiting is { } next && Place(next))
+            {
+                SendPlaced(next);
+            }
+        }
+
         while (
             _firstWaiting is { } operation
             && (
@@ -412,6 +421,11 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
 
         LeaveLane(operation);
         operation.SentOn = null;
+        if (operation.Route is not null)
+        {
+            _routes.Leave(operation);
+        }
+
         if (operation.Admitted)
         {
             operation.Admitted = false;

@@ -47,6 +47,16 @@ internal sealed class PendingOperation(ObjectClient client)
     /// <summary>Null unless it is traced.</summary>
     public TracedCall? Trace { get; set; }
 
+    /// <summary>Whether the client chooses its tier: it is neither a listing nor a mover's.</summary>
+    public bool IsRouted => NameLength > 0 && Context.MoverPlace is null;
+
+    /// <summary>Null unless its pool has several tiers.</summary>
+    public ObjectRoute? Route { get; set; }
+
+    /// <summary>Where its route has sent it; null while it waits there. A write that is not answered keeps its place,
+    /// because only that tier's log can tell whether it was done.</summary>
+    public ObjectPlace? Place { get; set; }
+
     /// <summary>Its PG; null until it is admitted and a map is there.</summary>
     public GroupLane? Lane { get; set; }
 

@@ -103,7 +103,10 @@ public sealed class OsdProcess(
                     _thread.Loop,
                     context.Shared?.Join(transport) ?? transport,
                     _store,
-                    options,
+                    options with
+                    {
+                        ClientTransport = NewMoverTransport,
+                    },
                     ClientSession.NewRandom(),
                     context.Log
                 );
@@ -119,6 +122,14 @@ public sealed class OsdProcess(
                     }
                 };
                 _daemon.Start();
+
+                ITransport NewMoverTransport(ulong id)
+                {
+                    var mover = new PeerIdentity(EntityKind.Client, id, instance);
+                    TcpTransport own = context.NewTransport(_thread.Loop, mover, joining, points);
+                    own.Map = transport.Map;
+                    return context.Shared?.Join(own) ?? own;
+                }
             })
             .ConfigureAwait(false);
         _keeper = context.NewKeeper(() => _daemon!.Map);

@@ -42,6 +42,7 @@ public sealed partial class OsdDaemon
     private readonly BootRequests _boot;
     private readonly StatisticsReports _reports;
     private readonly MonitorOrders _orders;
+    private readonly TierServices _tiers;
     private readonly GroupHost _host;
     private readonly GroupInbox _inbox;
     private readonly PeerMessages _messages;
@@ -93,6 +94,8 @@ public sealed partial class OsdDaemon
         _boot = new BootRequests(_state, _membership, _monitor, _peers, _database);
         _reports = new StatisticsReports(_state, _monitor, _groups, _space, _database, _operations);
         _orders = new MonitorOrders(_state, _groups, _scrubs, _reports, _operations);
+        _tiers = new TierServices(_state, random, Fail);
+        _tiers.Policy = new TierPolicy(_tiers);
         _host = new GroupHost(
             _state,
             _maps,
@@ -107,7 +110,8 @@ public sealed partial class OsdDaemon
             _scrubs,
             _space,
             new MonitorRequests(_state, _monitor, _deaths),
-            _reports
+            _reports,
+            _tiers
         );
         _inbox = new GroupInbox(_state, _groups, past, _follower, _host);
         _messages = new PeerMessages(_state, _follower, _space, _boot, _orders, _inbox);
@@ -250,6 +254,7 @@ public sealed partial class OsdDaemon
         }
 
         _monitor.Close();
+        _tiers.Close();
         _peers.Close();
         _accepted.Close();
         _inbound.Clear();

@@ -306,6 +306,60 @@ public enum RarePath
 
     /// <summary>A write waited for the old blocks of its rows.</summary>
     WaitedForOldBlocks,
+
+    /// <summary>An operation was told that its object lies in another tier.</summary>
+    OperationRedirected,
+
+    /// <summary>A client waited while a directory looked into a record that led nowhere.</summary>
+    ClientWaitedForSettling,
+
+    /// <summary>A write found its tier full, and waited for its object to move.</summary>
+    TierSpilled,
+
+    /// <summary>A tier other than the directory has an empty copy for an object that is about to be created.</summary>
+    PlacePrepared,
+
+    /// <summary>The directory points to that copy.</summary>
+    PlaceEntered,
+
+    /// <summary>A move's source has noted that the object is leaving.</summary>
+    MoveAnnounced,
+
+    /// <summary>A move's target has begun an arriving copy.</summary>
+    MoveBegun,
+
+    /// <summary>A move has copied its object once.</summary>
+    MoveCopied,
+
+    /// <summary>A move has copied what was written meanwhile.</summary>
+    MoveCaughtUp,
+
+    /// <summary>A move made clients' writes wait for its last round.</summary>
+    MoveHeldWrites,
+
+    /// <summary>A move's source has dropped the object, and forwards to the copy.</summary>
+    MoveHandedOver,
+
+    /// <summary>An arriving copy was told that it counts.</summary>
+    MoveConfirmed,
+
+    /// <summary>A source was told that its object stays.</summary>
+    MoveCalledOff,
+
+    /// <summary>A move or a settling ran out of time.</summary>
+    MoveTimedOut,
+
+    /// <summary>A directory's stub was set to where the object lives.</summary>
+    StubPointed,
+
+    /// <summary>A directory's record of an object that does not exist was removed.</summary>
+    StubRemoved,
+
+    /// <summary>A forward or an arriving copy to which nothing leads was removed.</summary>
+    LeftoverRemoved,
+
+    /// <summary>The record of an object without data or clones was given up.</summary>
+    RemovalForwarded,
 }
 
 /// <summary>Counts of <see cref="RarePath"/>.</summary>

@@ -193,7 +193,9 @@ public readonly ref struct OperationStep
                 or OperationCode.SetAttribute
                 or OperationCode.RemoveAttribute
                 or >= OperationCode.SetOmap
-                and <= OperationCode.AddToOmap;
+                and <= OperationCode.AddToOmap
+                or OperationCode.SwapTierRecord
+                or OperationCode.KeepClone;
 
     /// <summary>Whether a step takes Length bytes from the data segment.</summary>
     /// <param name="code">The step.</param>

@@ -133,4 +133,16 @@ public enum OperationCode : byte
     /// which the object as it is read may differ from what it was at snapshot Key (u64). With a Value also those whose
     /// owner has changed (<see cref="OwnBlocks"/>). Invalid if that snapshot is removed.</summary>
     ListChanges = 52,
+
+    /// <summary>For movers: answer (inline) with the object's tier record, clones, size and version, and with what was
+    /// written since the version in Key, if there is one. Clients' writes to an object that is leaving then wait for up
+    /// to Length milliseconds.</summary>
+    OutlineObject = 53,
+
+    /// <summary>For movers: replace the object's tier record as Value says, else GuardFailed.</summary>
+    SwapTierRecord = 54,
+
+    /// <summary>For movers: keep an arriving copy as it is now as the clone with the id Offset, for the snapshots in
+    /// Value (u64 each, newest first). Without snapshots, only note that the copy has passed that id.</summary>
+    KeepClone = 55,
 }

@@ -69,6 +69,38 @@ public sealed partial class MemoryObjectStore
         return new StoredSize(blocks * StoreLimits.BlockSize, own * StoreLimits.BlockSize);
     }
 
+    /// <inheritdoc/>
+    public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes)
+    {
+        changes.Clear();
+        var changed = new SortedSet<long>();
+        AddUnshared(Find(collection, id), Find(collection, older), changed);
+        AddUnshared(Find(collection, older), Find(collection, id), changed);
+        foreach (long offset in changed.Select(block => block * StoreLimits.BlockSize))
+        {
+            if (changes.Count > 0 && changes[^1].Offset + changes[^1].Length == offset)
+            {
+                changes[^1] = changes[^1] with { Length = changes[^1].Length + StoreLimits.BlockSize };
+            }
+            else
+            {
+                changes.Add(new DataExtent(offset, StoreLimits.BlockSize));
+            }
+        }
+    }
+
+    private static void AddUnshared(MemoryObject? one, MemoryObject? other, SortedSet<long> blocks)
+    {
+        for (int i = 0; i < one?.Blocks.Count; i++)
+        {
+            long block = one.Blocks.KeyAt(i);
+            if (other is null || !other.Blocks.TryGet(block, out MemoryBlock same) || same != one.Blocks.ValueAt(i))
+            {
+                blocks.Add(block);
+            }
+        }
+    }
+
     private static SpaceUse Count(MemoryCollection collection)
     {
         long blocks = 0;

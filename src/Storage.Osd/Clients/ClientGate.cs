@@ -126,6 +126,11 @@ internal sealed partial class ClientGate(
                 SendTrace(operation);
             }
 
+            if (result == ResultCode.Moved || operation.IsMover)
+            {
+                maps.Send(operation.Connection, operation.MapEpoch); // it goes on only by a map as new as this one
+            }
+
             WireWriter body = state.Body();
             new OperationReply
             {
@@ -134,6 +139,7 @@ internal sealed partial class ClientGate(
                 Result = result,
                 Version = version,
                 MapEpoch = state.Epoch,
+                Place = (operation.Flags & OperationFlags.Tiered) == 0 ? default : operation.Place,
                 StepCount = stepCount,
                 Steps = steps,
             }.Encode(body);
@@ -151,7 +157,7 @@ internal sealed partial class ClientGate(
             }
         }
 
-        if (result is not (ResultCode.WrongPrimary or ResultCode.NoSuchPool))
+        if (result is not (ResultCode.WrongPrimary or ResultCode.NoSuchPool or ResultCode.Moved) && !operation.IsMover)
         {
             LatencyBuckets latencies =
                 operation.Data.Length > 0 ? state.Counters.WriteLatency
@@ -213,6 +219,7 @@ internal sealed partial class ClientGate(
 
         if (map.FindPool(operation.Pool) is not { } pool)
         {
+            maps.Send(operation.Connection, operation.MapEpoch); // if it was a tier, the client then goes elsewhere
             Complete(operation, ResultCode.NoSuchPool, PgVersion.Zero, 0, default, default);
             return;
         }
@@ -220,6 +227,15 @@ internal sealed partial class ClientGate(
         if (!operation.Session.May(operation, pool, map))
         {
             RefuseStranger(operation, pool);
+            return;
+        }
+
+        if (pool.PgCount == 0)
+        {
+            // Its objects are in tiers of which older clients cannot learn.
+            maps.Send(operation.Connection, operation.MapEpoch);
+            ResultCode refusal = operation.KnowsTiers ? ResultCode.WrongPrimary : ResultCode.NotSupported;
+            Complete(operation, refusal, PgVersion.Zero, 0, default, default);
             return;
         }
 

@@ -14,6 +14,7 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
     private readonly Dictionary<long, (Access Whole, TenantRights? Tenant)> _access = []; // by pool
     private ClusterMap? _judgedBy;
     private bool _isOperator;
+    private bool _isNode;
     private int _underWay;
     private long _bytes;
     private bool _isPaused;
@@ -34,8 +35,15 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
             _judgedBy = map;
             _access.Clear();
             _isOperator = connection.Principal.RightsIn(map)?.IsOperator ?? false;
+            _isNode = connection.Principal.RightsIn(map)?.Role >= EntityRole.Node;
         }
 
+        if (operation.IsMover)
+        {
+            return _isNode && pool.Tiering is not null;
+        }
+
+        pool = map.OwnerOf(pool);
         if (!_access.TryGetValue(pool.Id, out (Access Whole, TenantRights? Tenant) allowed))
         {
             Capabilities? rights = connection.Principal.RightsIn(map);

@@ -112,7 +112,9 @@ internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
     }
 
     private PgId? GroupOf(ClientOperation operation) =>
-        state.Map?.FindPool(operation.Pool) is { } pool ? ClusterMap.GroupOf(pool, operation.Object.Hash) : null;
+        state.Map?.FindPool(operation.Pool) is { PgCount: > 0 } pool
+            ? ClusterMap.GroupOf(pool, operation.Object.Hash)
+            : null;
 
     private GroupReport? ReportOf(PgId? id) => id is { } known ? groups.Find(known)?.Report : null;
 }

@@ -85,6 +85,12 @@ internal sealed class GroupState
 
     public bool IsPrimary => Primary == Self;
 
+    /// <summary>Whether objects may have a <see cref="SnapSet"/>: the pool has had snapshots or tiers.</summary>
+    public bool HasSnapSets => Pool.SnapshotSequence > 0 || Pool.Tiering is not null;
+
+    /// <summary>Whether the PG belongs to the directory of its pool, as all do in a pool without tiers.</summary>
+    public bool IsDirectory => Pool.DirectoryId == Pool.Id;
+
     public bool IsMember => IsActing(Self) || Array.IndexOf(Up, Self) >= 0;
 
     /// <summary>The map has recorded that this primary serves in the present interval.</summary>

@@ -10,8 +10,18 @@ internal sealed partial class PlacementGroup
 {
     void IScrubEvents.Wake(TimeSpan delay) => _host.Wake(this, delay);
 
-    void IReplicationEvents.OnWritten(ObjectId id, long objects, long bytes) =>
+    void IReplicationEvents.OnWritten(ObjectId id, long objects, long bytes)
+    {
         _scrubber.Current?.OnWrite(id, objects, bytes);
+        if (
+            _state.Pool.Tiering is not null
+            && _snapshots.Peek(id) is { IsTombstone: true, Record.IsAtRest: true }
+            && _snapshots.IsEmpty(id)
+        )
+        {
+            _host.Tiers.Policy.OnEmptied(_state, id);
+        }
+    }
 
     void IReplicationEvents.OnTrimmed(ObjectId id) => _trimming.OnTrimmed(id);
 

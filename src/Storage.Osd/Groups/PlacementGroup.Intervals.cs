@@ -237,6 +237,7 @@ internal sealed partial class PlacementGroup
         _shardRepairs.Abandon();
         _store.Erasure?.Abandon();
         _trimming.Abandon();
+        _tierGate.Abandon();
     }
 
     /// <summary>A life of another OSD is proven to be over: nobody has to wait for its lease any more.</summary>

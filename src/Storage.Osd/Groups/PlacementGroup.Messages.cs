@@ -322,7 +322,10 @@ internal sealed partial class PlacementGroup
         }
 
         // The object itself says which shard it is. That attribute is in memory only now.
-        if (_store.IsOtherShard(operation.Object))
+        if (
+            _store.IsOtherShard(operation.Object)
+            || (_state.Pool.Tiering is not null && !_tierGate.AdmitsDirectRead(operation))
+        )
         {
             return false;
         }

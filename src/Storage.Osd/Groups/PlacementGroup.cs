@@ -81,6 +81,8 @@ internal sealed partial class PlacementGroup
     private readonly MessageFetches _messageFetches;
     private readonly OperationFetches _operationFetches;
     private readonly OperationQueue _operations;
+    private readonly TierGate _tierGate;
+    private readonly MoverSteps _moverSteps;
     private readonly ClientWrites _clientWrites;
     private readonly ClientReads _clientReads;
     private readonly GroupReport _report;
@@ -171,6 +173,9 @@ internal sealed partial class PlacementGroup
         {
             PrimarySince = history.SameIntervalSince,
         };
+        _tierGate = new TierGate(host, _state, _snapshots, _replication, _operations);
+        _moverSteps = new MoverSteps(host, _state, _store, _snapshots, gate, _replication, _operations, _tierGate);
+        _operations.WaitsForMover = _tierGate.Blocks;
         _clientWrites = new ClientWrites(
             host,
             _state,
@@ -179,7 +184,8 @@ internal sealed partial class PlacementGroup
             _recoveries,
             gate,
             _replication,
-            _operations
+            _operations,
+            _tierGate
         );
         _clientReads = new ClientReads(host, _state, _store, _reads, _faults, _snapshots, _replication, _operations);
         _report = new GroupReport(
@@ -268,6 +274,15 @@ internal sealed partial class PlacementGroup
 
     private void CarryOut(ClientOperation operation)
     {
+        if (
+            _state.Pool.Tiering is not null
+            && _state.IsPrimary
+            && (!_tierGate.Admits(operation) || (operation.IsMover && _moverSteps.TryRun(operation)))
+        )
+        {
+            return;
+        }
+
         operation.Queued = _host.Now - operation.Arrived;
         _host.Counters.QueueLatency.Add(operation.Queued);
         if (operation.IsWrite)
@@ -326,6 +341,7 @@ internal sealed partial class PlacementGroup
             _scrubber.Tick();
             _counts.Tick();
             _operations.TickSpace();
+            _tierGate.Tick();
         }
         else
         {

@@ -21,7 +21,8 @@ internal sealed class GroupHost(
     ScrubTurns scrubs,
     DiskSpace space,
     MonitorRequests monitors,
-    StatisticsReports reports
+    StatisticsReports reports,
+    ITierServices tiers
 ) : IPlacementGroupHost
 {
     private readonly WireWriter _scratch = new(1024);
@@ -43,6 +44,8 @@ internal sealed class GroupHost(
     public IObjectStore Store => splits.Store;
 
     public PendingSplits Splits => splits;
+
+    public ITierServices Tiers => tiers;
 
     // By the newest map: an OSD that was away splits its copies by maps of an older level.
     public bool SplitsInBackground => state.Map!.Level >= FormatLevel.BackgroundSplits;

@@ -14,6 +14,7 @@ internal abstract class SimulatedNode
     private readonly EntityKind _kind;
     private readonly ulong _id;
     private MemoryTransport? _network;
+    private MemoryTransport? _clientNetwork;
 
     protected SimulatedNode(SimulatedCluster cluster, EntityKind kind, ulong id, string name, string host)
     {
@@ -77,6 +78,13 @@ internal abstract class SimulatedNode
         loop.Run(_ => Boot(loop, transport, instance, new NodeLogger(loop, Cluster.Coverage.OnLog)), null);
     }
 
+    /// <summary>Gives the running process a second transport, on which it is a client.</summary>
+    public NodeTransport CreateClientTransport(ulong id)
+    {
+        var self = new PeerIdentity(EntityKind.Client, id, Instance) { Level = Level };
+        return new NodeTransport(Loop!, _clientNetwork = Cluster.Network.CreateTransport(Host, self, Cluster.Fsid));
+    }
+
     /// <summary>Ends the process at once.</summary>
     /// <param name="power">Its machine goes too: peers are not told.</param>
     public void Crash(bool power = false)
@@ -91,6 +99,12 @@ internal abstract class SimulatedNode
         Note(power ? "loses power" : "dies");
         Loop!.Kill();
         Cluster.Network.Crash(_network!, power);
+        if (_clientNetwork is not null)
+        {
+            Cluster.Network.Crash(_clientNetwork, power);
+            _clientNetwork = null;
+        }
+
         OnDead();
     }
 

@@ -128,6 +128,12 @@ public sealed class OsdCluster
                 ListenAddress = new NodeAddress($"host{osd}", 0),
                 MonitorAddresses = [Monitor.Address],
                 LogEntriesInAll = 0,
+                ClientTransport = id =>
+                    node.MoverTransport = Network.CreateTransport(
+                        $"host{osd}",
+                        new PeerIdentity(EntityKind.Client, id, instance),
+                        MapAuthority.Fsid
+                    ),
             }
         );
         node.Daemon = new OsdDaemon(Loop, _wrap(node.Transport), node.Store, options, _random, NullLogger.Instance);
@@ -139,6 +145,12 @@ public sealed class OsdCluster
     {
         Node node = _nodes[osd];
         Network.Crash(node.Transport!);
+        if (node.MoverTransport is { } mover)
+        {
+            Network.Crash(mover);
+            node.MoverTransport = null;
+        }
+
         node.Daemon!.Kill();
         node.Store!.Crash();
         node.Daemon = null;
@@ -337,6 +349,7 @@ public sealed class OsdCluster
         public MemoryDisk Disk = null!;
         public MemoryObjectStore? Store;
         public MemoryTransport? Transport;
+        public MemoryTransport? MoverTransport;
         public OsdDaemon? Daemon;
     }
 }

@@ -50,6 +50,27 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
     /// <summary>See <see cref="OperationRequest.Committed"/>.</summary>
     public PgVersion Committed { get; private set; }
 
+    /// <summary>See <see cref="OperationRequest.Generation"/>.</summary>
+    public ulong Generation { get; private set; }
+
+    /// <summary>See <see cref="OperationReply.Place"/>.</summary>
+    public ObjectPlace Place { get; set; }
+
+    /// <summary>See <see cref="OperationFlags.Mover"/>.</summary>
+    public bool IsMover => (Flags & OperationFlags.Mover) != 0;
+
+    /// <summary>Whether its sender learns of tiers from the map; those of release 1.3 and older do not.</summary>
+    public bool KnowsTiers => Connection.Peer.Level >= FormatLevel.Tiers;
+
+    /// <summary>A mover has worked on its object for it once.</summary>
+    public bool HasWaitedForMover { get; set; }
+
+    /// <summary>Whether it is worth moving its object for it: its sender would follow, and that was not tried
+    /// yet.</summary>
+    public bool MayWaitForMover => (Flags & OperationFlags.Tiered) != 0 && !IsMover && !HasWaitedForMover;
+
+    public OperationCode FirstCode => (OperationCode)_steps[0];
+
     /// <summary>For reads: the object that shows what is asked for. Set when the read begins to run.</summary>
     public ObjectId Target { get; set; } = null!;
 
@@ -102,6 +123,7 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
         SnapshotBarrier = request.SnapshotBarrier;
         LockOwner = request.LockOwner;
         Committed = request.Committed;
+        (Generation, Place, HasWaitedForMover) = (request.Generation, default, false);
         Target = id;
         if (_snapshots.Length < request.Snapshots.Length)
         {

@@ -100,19 +100,25 @@ internal sealed class ClientReads
                 OperationCode.ListObjects => MetadataReads.ListObjects(
                     _host.Store,
                     _state.Collection,
-                    _state.Pool.SnapshotSequence > 0,
+                    _state.HasSnapSets,
                     in step,
                     read.Reply
                 ),
                 OperationCode.ListStored => ListStored(read, in step),
                 _ when operation.Object.Name.Length == 0 => ResultCode.Invalid,
                 OperationCode.ListSnapshots => _snapshots.List(operation.Object, read.Reply),
-                OperationCode.ListChanges => _changes.List(operation.Object, operation.Target, in step, read.Reply),
+                OperationCode.ListChanges => _changes.List(
+                    operation.Object,
+                    operation.Target,
+                    in step,
+                    read.Reply,
+                    operation.IsMover
+                ),
                 _ => MetadataReads.Read(
                     _state.Content,
                     _state.Collection,
                     operation.Target,
-                    read.Version,
+                    _state.Pool.VisibleVersion(read.Version),
                     in step,
                     read.Reply,
                     operation.Tenant

@@ -18,6 +18,7 @@ internal sealed class ClientWrites
     private readonly WriteGate _gate;
     private readonly Replication _replication;
     private readonly IOperationWaits _waits;
+    private readonly TierGate _tiers;
     private readonly WriteRoom _room;
     private readonly WireWriter _steps;
 
@@ -29,7 +30,8 @@ internal sealed class ClientWrites
         RecoveryOperations recoveries,
         WriteGate gate,
         Replication replication,
-        IOperationWaits waits
+        IOperationWaits waits,
+        TierGate tiers
     )
     {
         _host = host;
@@ -40,6 +42,7 @@ internal sealed class ClientWrites
         _gate = gate;
         _replication = replication;
         _waits = waits;
+        _tiers = tiers;
         _steps = host.Pools.Outcomes;
         _room = new WriteRoom(host, state);
     }
@@ -82,6 +85,14 @@ internal sealed class ClientWrites
             _steps
         );
         ResultCode result = evaluation.Run();
+        bool isTiered = _state.Pool.Tiering is not null;
+        bool creates = result == ResultCode.Ok && evaluation.Exists && evaluation.Prior == PgVersion.Zero;
+        if (isTiered && creates && _tiers.TryPlaceElsewhere(operation))
+        {
+            _replication.Recycle(write);
+            return;
+        }
+
         if (
             result == ResultCode.Ok
             && write.Transaction.Count > 0
@@ -90,7 +101,7 @@ internal sealed class ClientWrites
         {
             _host.Reached(RarePath.NoSpace);
             result = ResultCode.NoSpace;
-            if (_room.MayFitSoon && _waits.TryWaitForSpace(operation))
+            if ((_room.MayFitSoon && _waits.TryWaitForSpace(operation)) || (isTiered && _tiers.TrySpill(operation)))
             {
                 _replication.Recycle(write);
                 return;
@@ -168,10 +179,15 @@ internal sealed class ClientWrites
     {
         ObjectId id = operation.Object;
         var version = new PgVersion(_state.Interval, _state.Info.LastUpdate.Number + 1);
+        TierRecord record =
+            _state.Pool.Tiering is null || operation.IsMover
+                ? head.Record
+                : _snapshots.RecordAfterWrite(in head, evaluation.Prior == PgVersion.Zero, version);
+        operation.Place = record.Generation == 0 ? operation.Place : new ObjectPlace(_state.Pool.Id, record.Generation);
         bool stands =
-            head.Packed.IsEmpty && newest == 0
+            head.Packed.IsEmpty && newest == 0 && record == default
                 ? evaluation.Exists
-                : _snapshots.Keep(operation, write, in evaluation, in head, newest, version);
+                : _snapshots.Keep(operation, write, in evaluation, in head, newest, version, record);
         if (stands)
         {
             _store.SetVersion(write.Transaction, id, version);

@@ -114,6 +114,13 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
                 host.Store.TryStat(collection, id, out long size);
                 fetcher.FetchObject(collection, id, size, step.Length, DataUse.Change, wait);
                 break;
+            case OperationCode.KeepClone:
+                fetcher.FetchWhole(collection, id, DataUse.Share, wait);
+                fetcher.FetchForOmapChange(collection, SnapshotIndex.Object, wait);
+                break;
+            case OperationCode.SwapTierRecord when TryFetchAttributes(id, wait):
+                FetchForSwap(fetcher, id, RecordSwap.Decode(step.Value), wait);
+                break;
             case OperationCode.Rollback:
                 fetcher.FetchWhole(collection, id, DataUse.Change, wait);
                 FetchClone(fetcher, id, (ulong)step.Offset, DataUse.Share, wait);
@@ -138,6 +145,18 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
             default:
                 fetcher.FetchAttributes(collection, id, wait);
                 break;
+        }
+    }
+
+    private void FetchForSwap(IMetadataFetcher fetcher, ObjectId id, RecordSwap? swap, FetchWait wait)
+    {
+        if (swap?.Next.Generation != swap?.Expected.Generation)
+        {
+            fetcher.FetchWhole(state.Collection, id, DataUse.Change, wait);
+            foreach (SnapClone clone in snapshots.Peek(id).ToSet().Clones)
+            {
+                fetcher.FetchWhole(state.Collection, id.WithSnapshot(clone.Id), DataUse.Change, wait);
+            }
         }
     }
 
@@ -182,7 +201,7 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
                 ObjectId head = id.WithSnapshot(ObjectId.NoSnapshot);
                 FetchClone(fetcher, head, BinaryPrimitives.ReadUInt64LittleEndian(step.Key), DataUse.Read, wait);
                 break;
-            case OperationCode.ListObjects when state.Pool.SnapshotSequence > 0: // it looks for tombstones
+            case OperationCode.ListObjects when state.HasSnapSets: // it looks for tombstones
                 limit = Math.Min(limit, OperationLimits.MostListedObjects(readsAttributes: true) + 1);
                 host.Store.FetchListedObjects(collection, CursorOf(in step), limit, null, wait);
                 break;

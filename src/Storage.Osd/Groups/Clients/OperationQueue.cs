@@ -58,6 +58,9 @@ internal sealed class OperationQueue : IOperationWaits
     /// <summary>While this OSD is the primary: no other one was in any map since this one.</summary>
     public Epoch PrimarySince { get; set; }
 
+    /// <summary>Tells whether operations on an object wait for a mover.</summary>
+    public Func<ObjectId, bool>? WaitsForMover { get; set; }
+
     /// <summary>Operations that wait for the group.</summary>
     public int ForActive => _forActive.Count;
 
@@ -101,9 +104,10 @@ internal sealed class OperationQueue : IOperationWaits
             // no effect any more.
             _host.Drop(operation);
         }
-        else if (_forObject.TryGetValue(operation.Object, out Queue<ClientOperation>? queue))
+        else if (_forObject.TryGetValue(operation.Object, out Queue<ClientOperation>? queue) && !operation.IsMover)
         {
             // Behind those that came before, also while clients are paused: those go to the group's queue later.
+            // A mover does not line up, because those may be waiting for it.
             queue.Enqueue(operation);
             _fetches.ReadAhead(operation);
         }
@@ -270,7 +274,7 @@ internal sealed class OperationQueue : IOperationWaits
                 // Clients are paused; nobody would look at the object's queue again.
                 _forActive.Enqueue(operation);
             }
-            else if (_forObject.TryGetValue(id, out Queue<ClientOperation>? again))
+            else if (_forObject.TryGetValue(id, out Queue<ClientOperation>? again) && !operation.IsMover)
             {
                 again.Enqueue(operation);
                 if (operation.IsWrite)
@@ -450,6 +454,7 @@ internal sealed class OperationQueue : IOperationWaits
             {
                 return _forSpace.Contains(id)
                         ? "waits for room that its nearly full disk gets back with its next checkpoint"
+                    : WaitsForMover?.Invoke(id) == true ? $"waits for {id} to move to another tier"
                     : _gate.IsGathered(id) ? $"waits for other OSDs to read their shards of {id}"
                     : queue.Peek().FetchRounds > 0 && _gate.IsOpen(id)
                         ? $"waits for the disk to read the metadata of {id}"

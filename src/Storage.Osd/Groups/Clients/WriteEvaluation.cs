@@ -70,6 +70,8 @@ internal struct WriteEvaluation
     public bool HasInline;
     public int Answered;
 
+    private readonly PgVersion Visible => Existed ? _pool.VisibleVersion(Prior) : PgVersion.Zero;
+
     public ResultCode Run()
     {
         if (_operation.Object.Name.Length == 0)
@@ -441,7 +443,7 @@ internal struct WriteEvaluation
             case OperationCode.AssertMissing:
                 return Exists ? ResultCode.Exists : ResultCode.Ok;
             case OperationCode.AssertVersion:
-                return (ulong)step.Offset == (Existed ? Prior.Number : 0) ? ResultCode.Ok : ResultCode.GuardFailed;
+                return (ulong)step.Offset == Visible.Number ? ResultCode.Ok : ResultCode.GuardFailed;
             case OperationCode.CompareAttribute:
                 TryGetAttribute(MetadataReads.AttributeName(step.Key), out ReadOnlyMemory<byte> attribute);
                 return attribute.Span.SequenceEqual(step.Value) ? ResultCode.Ok : ResultCode.GuardFailed;
@@ -463,7 +465,7 @@ internal struct WriteEvaluation
                 }
 
                 Span<byte> stat = stackalloc byte[20];
-                MetadataReads.EncodeStat(stat, SizeAfter, Existed ? Prior : PgVersion.Zero);
+                MetadataReads.EncodeStat(stat, SizeAfter, Visible);
                 return Answer(stat);
             default:
                 // Reads of data and listings do not mix with changes in one operation.

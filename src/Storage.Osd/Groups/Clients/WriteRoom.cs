@@ -16,13 +16,20 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
     /// what they overwrite, until all of them have the write.</summary>
     public bool MayFitSoon { get; private set; }
 
+    /// <summary>Whether all members have room for a few more bytes of metadata.</summary>
+    public bool TakesNotes => LeastRoom().TakesNotes;
+
+    /// <summary>Whether all members have room for so many more bytes of objects.</summary>
+    public bool Takes(long bytes) => LeastRoom().Growth > Math.Max(0, bytes) / (state.Layout?.DataShards ?? 1);
+
     /// <summary>A write that would not fit on some member goes to none.</summary>
     public bool IsEnough(ClientOperation operation, Transaction transaction, in WriteEvaluation evaluation, bool clones)
     {
         MayFitSoon = false;
         DiskRoom room = LeastRoom();
         int bytes = transaction.DataLength;
-        if (room.Growth > 0 && bytes < room.Reserve && !state.Pool.IsFull)
+        bool isAtQuota = state.Pool.IsFull && !operation.IsMover; // a move adds nothing to a pool
+        if (room.Growth > 0 && bytes < room.Reserve && !isAtQuota)
         {
             return true; // nearly always
         }
@@ -33,14 +40,14 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
                 && (room.TakesNotes || !GrowsMetadata(operation.Object, transaction, in evaluation));
         }
 
-        if ((room.Growth <= 0 || state.Pool.IsFull) && GrowsMetadata(operation.Object, transaction, in evaluation))
+        if ((room.Growth <= 0 || isAtQuota) && GrowsMetadata(operation.Object, transaction, in evaluation))
         {
             return false;
         }
 
         SpaceUse growth = GrowthOf(transaction, clones && evaluation.Existed);
         MayFitSoon = state.Layout is not null && growth.DiskBytes == 0;
-        return (growth.DataBytes == 0 || !state.Pool.IsFull)
+        return (growth.DataBytes == 0 || !isAtQuota)
             && (growth.DiskBytes == 0 || (room.Growth > 0 && growth.DiskBytes <= room.Reserve))
             && (bytes == 0 || room.Reserve > 0);
     }

@@ -13,6 +13,9 @@ internal interface IPlacementGroupHost
         IDiskRoom,
         IMonitorRequests
 {
+    /// <summary>For PGs of tiered pools.</summary>
+    ITierServices Tiers { get; }
+
     /// <summary>What splits have left to do on this disk.</summary>
     PendingSplits Splits { get; }
 

@@ -186,7 +186,7 @@ internal sealed class UnfoundObjects
         bool stays = _store.VersionOf(head) != PgVersion.Zero && (!isLost || (revert && CanRevert(head)));
         var effects = new List<CloneEffect>();
         SnapSet set = WithClonesThatAreLeft(head, stays, revert, write.Transaction, version, effects);
-        bool stands = !set.IsTombstone || set.Clones.Length > 0;
+        bool stands = !set.IsTombstone || set.Clones.Length > 0 || set.Record.OutlivesObject(_state.IsDirectory);
         if (stands && (!stays || set.IsTombstone))
         {
             write.Transaction.Remove(_state.Collection, head);
@@ -195,7 +195,7 @@ internal sealed class UnfoundObjects
 
         if (stands)
         {
-            if (set.Sequence > 0)
+            if (set.Sequence > 0 || set.Record != default)
             {
                 write.Transaction.SetAttribute(_state.Collection, head, SnapSet.Attribute, set.Encode());
             }
@@ -347,7 +347,8 @@ internal sealed class UnfoundObjects
         return new SnapSet(
             Math.Max(known.Sequence, left.Count > 0 ? left[^1].Id : 0),
             !stays || known.IsTombstone,
-            [.. left]
+            [.. left],
+            known.Record
         );
     }
 

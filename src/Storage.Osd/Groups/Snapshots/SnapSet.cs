@@ -15,15 +15,17 @@ internal sealed record SnapClone(ulong Id, long Size, ulong[] Snapshots);
 
 /// <summary>
 /// What is kept of an object for snapshots; an attribute of the live object. Where that is removed while clones are
-/// left, an empty object stays in its place as a tombstone. Immutable. Packed: version u8, flags u8 (1: tombstone),
-/// sequence u64, count i32 and per clone, oldest first: id u64, size i64, count i32, snapshots u64 each.
+/// left, an empty object stays in its place as a tombstone; so it does for a <see cref="TierRecord"/>. Immutable.
+/// Packed: version u8, flags u8 (1: tombstone), sequence u64, in version 2 the tier record, count i32 and per clone,
+/// oldest first: id u64, size i64, count i32, snapshots u64 each.
 /// </summary>
-internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clones)
+internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clones, TierRecord record = default)
 {
     /// <summary>Name of the attribute; clients' attributes have a prefix.</summary>
     public const string Attribute = "ss";
 
     private const byte FormatVersion = 1;
+    private const byte WithTierRecord = 2;
     private const byte TombstoneFlag = 1;
     private const int SequenceOffset = 2;
     private const int CountOffset = 10;
@@ -39,6 +41,9 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
 
     /// <summary>The clones, oldest first. None has an id above <see cref="Sequence"/>.</summary>
     public SnapClone[] Clones => clones;
+
+    /// <summary>What this tier knows of the object; the default in a pool without tiers.</summary>
+    public TierRecord Record => record;
 
     /// <summary>The number of the version that follows a clone: of the next clone, or of the live object.</summary>
     /// <param name="index">The clone's place in <see cref="Clones"/>.</param>
@@ -75,7 +80,7 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
         }
 
         // Each clone has its number, its size, and a list of snapshots.
-        long at = CountOffset + 4;
+        long at = CountOffset + 4 + (packed[0] == WithTierRecord ? TierRecord.PackedLength : 0);
         while (at + 20 <= packed.Length)
         {
             clone = BinaryPrimitives.ReadUInt64LittleEndian(packed[(int)at..]);
@@ -112,11 +117,14 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
     public SnapSet Advance(ulong newest, SnapClone? clone)
     {
         Invariant.Holds(newest > sequence && (clone is null || (clone.Id == newest && clone.Snapshots.Length > 0)));
-        return new SnapSet(newest, isTombstone, clone is null ? clones : [.. clones, clone]);
+        return new SnapSet(newest, isTombstone, clone is null ? clones : [.. clones, clone], record);
     }
 
     public SnapSet WithTombstone(bool tombstone) =>
-        tombstone == isTombstone ? this : new SnapSet(sequence, tombstone, clones);
+        tombstone == isTombstone ? this : new SnapSet(sequence, tombstone, clones, record);
+
+    public SnapSet WithRecord(TierRecord next) =>
+        next == record ? this : new SnapSet(sequence, isTombstone, clones, next);
 
     /// <summary>Without removed snapshots, and without the clones that show no others.</summary>
     /// <param name="removed">The removed ones.</param>
@@ -140,15 +148,20 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
             }
         }
 
-        return changed ? new SnapSet(sequence, isTombstone, [.. left]) : this;
+        return changed ? new SnapSet(sequence, isTombstone, [.. left], record) : this;
     }
 
     public byte[] Encode()
     {
         var writer = new WireWriter(64);
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(record == default ? FormatVersion : WithTierRecord);
         writer.WriteByte(isTombstone ? TombstoneFlag : (byte)0);
         writer.WriteUInt64(sequence);
+        if (record != default)
+        {
+            record.Encode(writer);
+        }
+
         writer.WriteInt32(clones.Length);
         foreach (SnapClone clone in clones)
         {
@@ -167,9 +180,11 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
     public static SnapSet Decode(ReadOnlySpan<byte> packed)
     {
         var reader = new WireReader(packed);
-        reader.ReadVersion(FormatVersion, "snapshot set");
+        bool hasRecord = packed is [WithTierRecord, ..];
+        reader.ReadVersion(hasRecord ? WithTierRecord : FormatVersion, "snapshot set");
         bool tombstone = (reader.ReadByte() & TombstoneFlag) != 0;
         ulong sequence = reader.ReadUInt64();
+        TierRecord record = hasRecord ? TierRecord.Decode(ref reader) : default;
         var clones = new SnapClone[reader.ReadCount(20)];
         ulong before = 0;
         for (int i = 0; i < clones.Length; i++)
@@ -195,7 +210,7 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
         }
 
         reader.ExpectEnd();
-        return new SnapSet(sequence, tombstone, clones);
+        return new SnapSet(sequence, tombstone, clones, record);
     }
 
     /// <summary>Reads what every write wants to know, without making objects.</summary>
@@ -207,7 +222,8 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
         }
 
         ReadOnlySpan<byte> span = packed.Span;
-        if (span.Length < CountOffset + 4 || span[0] != FormatVersion)
+        int recordLength = span[0] == WithTierRecord ? TierRecord.PackedLength : 0;
+        if (span.Length < CountOffset + recordLength + 4 || span[0] is not (FormatVersion or WithTierRecord))
         {
             throw new MalformedDataException($"snapshot set of version {span[0]}, {span.Length} bytes");
         }
@@ -218,6 +234,18 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
             (span[1] & TombstoneFlag) != 0
         );
     }
+
+    /// <summary>Reads the record of a set that <see cref="Peek"/> has taken.</summary>
+    public static TierRecord PeekRecord(ReadOnlySpan<byte> packed)
+    {
+        if (packed is not [WithTierRecord, ..])
+        {
+            return default;
+        }
+
+        var reader = new WireReader(packed[CountOffset..]);
+        return TierRecord.Decode(ref reader);
+    }
 }
 
 /// <summary>The head of an object's snapshot set; the default where it has none.</summary>
@@ -226,5 +254,7 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
 /// <param name="IsTombstone">See <see cref="SnapSet.IsTombstone"/>.</param>
 internal readonly record struct SnapHead(ReadOnlyMemory<byte> Packed, ulong Sequence, bool IsTombstone)
 {
+    public TierRecord Record => SnapSet.PeekRecord(Packed.Span);
+
     public SnapSet ToSet() => Packed.IsEmpty ? SnapSet.Empty : SnapSet.Decode(Packed.Span);
 }

@@ -22,7 +22,8 @@ internal sealed class SnapshotChanges(IGroupEnvironment host, GroupState state, 
     /// <param name="target">What is read of it: itself, or a clone.</param>
     /// <param name="step">The snapshot, and the range of interest.</param>
     /// <param name="reply">Takes the answer.</param>
-    public ResultCode List(ObjectId id, ObjectId target, in OperationStep step, WireWriter reply)
+    /// <param name="namesClone">The step names a clone by its id, as movers do, and not a snapshot.</param>
+    public ResultCode List(ObjectId id, ObjectId target, in OperationStep step, WireWriter reply, bool namesClone)
     {
         if (step.Key.Length != sizeof(ulong) || step.Offset < 0 || step.Length < 0)
         {
@@ -30,7 +31,11 @@ internal sealed class SnapshotChanges(IGroupEnvironment host, GroupState state, 
         }
 
         ulong since = BinaryPrimitives.ReadUInt64LittleEndian(step.Key);
-        if (since == 0 || since > state.Pool.SnapshotSequence || state.Pool.RemovedSnapshots.Contains(since))
+        if (
+            since == 0
+            || since > state.Pool.SnapshotSequence
+            || (!namesClone && state.Pool.RemovedSnapshots.Contains(since))
+        )
         {
             return ResultCode.Invalid;
         }
@@ -39,7 +44,10 @@ internal sealed class SnapshotChanges(IGroupEnvironment host, GroupState state, 
         long largest = host.Options.LargestObjectBytes;
         long end = step.Length > largest - step.Offset ? largest : step.Offset + step.Length;
         _changes.Clear();
-        ulong shown = host.Store.TryStat(state.Collection, id, out _) ? snapshots.Peek(id).ToSet().Resolve(since) : 0;
+        ulong shown =
+            namesClone ? since
+            : host.Store.TryStat(state.Collection, id, out _) ? snapshots.Peek(id).ToSet().Resolve(since)
+            : 0;
         ObjectId older = shown == ObjectId.NoSnapshot ? id : id.WithSnapshot(shown);
         if (older != target && state.Missing.ContainsKey(older))
         {

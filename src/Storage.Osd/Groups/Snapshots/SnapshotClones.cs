@@ -21,7 +21,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
     /// <summary>What the live object says of its snapshots; nothing if it has no clones.</summary>
     public SnapHead Peek(ObjectId id)
     {
-        if (state.Pool.SnapshotSequence == 0)
+        if (!state.HasSnapSets)
         {
             return default; // nobody can have made a clone
         }
@@ -31,12 +31,43 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
             : default;
     }
 
+    /// <summary>What this tier knows of an object. One that has never moved may lack a record of its own.</summary>
+    public TierRecord RecordOf(ObjectId id) =>
+        Peek(id).Record is var record && record == default && host.Store.TryStat(state.Collection, id, out _)
+            ? TierRecord.At(ObjectPlace.Original)
+            : record;
+
+    /// <summary>Whether there is neither the live object nor a clone.</summary>
+    public bool IsEmpty(ObjectId id) =>
+        Peek(id) is { IsTombstone: true } head
+            ? head.ToSet().Clones.Length == 0
+            : !host.Store.TryStat(state.Collection, id, out _);
+
+    /// <summary>The record that an object has after a client's write in a tiered pool. The write confirms an arriving
+    /// copy, and begins a stay if it creates the object.</summary>
+    /// <param name="head">The object's, before the write.</param>
+    /// <param name="isNew">Whether not even a tombstone stood there.</param>
+    /// <param name="version">Of the write.</param>
+    public TierRecord RecordAfterWrite(in SnapHead head, bool isNew, PgVersion version)
+    {
+        TierRecord record = head.Record;
+        if (record.Generation != 0)
+        {
+            return record.IsArriving ? TierRecord.At(record.Generation) : record;
+        }
+
+        // Movers draw numbers without the highest bit, and one PG never has the same version twice.
+        return (isNew || record != default) && state.Pool.Tiering!.HasSeveral
+            ? TierRecord.At((1UL << 63) | (((ulong)version.Epoch.Value << 32) ^ version.Number))
+            : default;
+    }
+
     /// <summary>What a client's read is about: the live object, a clone, or an id that no object has.</summary>
     public ObjectId Resolve(ClientOperation operation)
     {
         ObjectId id = operation.Object;
         ulong snapshot = operation.ReadSnapshot;
-        if (state.Pool.SnapshotSequence == 0 || id.Name.Length == 0)
+        if (!state.HasSnapSets || id.Name.Length == 0)
         {
             return id;
         }
@@ -45,6 +76,11 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
         if (snapshot == ObjectId.NoSnapshot)
         {
             return head.IsTombstone ? id.WithSnapshot(0) : id;
+        }
+
+        if (operation.IsMover)
+        {
+            return id.WithSnapshot(snapshot <= SnapshotIntervals.LargestId ? snapshot : 0);
         }
 
         if (state.Pool.RemovedSnapshots.Contains(snapshot))
@@ -125,18 +161,19 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
         in WriteEvaluation evaluation,
         in SnapHead head,
         ulong newest,
-        PgVersion version
+        PgVersion version,
+        TierRecord record
     )
     {
         write.CloneBytes = 0;
         bool advances = newest > head.Sequence;
-        if (!advances && evaluation.Exists && !evaluation.Replaced && !head.IsTombstone)
+        if (!advances && evaluation.Exists && !evaluation.Replaced && !head.IsTombstone && record == head.Record)
         {
             return true;
         }
 
         ObjectId id = operation.Object;
-        SnapSet set = head.ToSet();
+        SnapSet set = head.ToSet().WithRecord(record);
         if (advances)
         {
             SnapClone? clone = null;
@@ -150,7 +187,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
             set = set.Advance(newest, clone);
         }
 
-        if (!evaluation.Exists && set.Clones.Length == 0)
+        if (!evaluation.Exists && set.Clones.Length == 0 && !record.OutlivesObject(state.IsDirectory))
         {
             return false;
         }
@@ -161,7 +198,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
             write.Transaction.Touch(state.Collection, id);
         }
 
-        if (set.Sequence > 0)
+        if (set.Sequence > 0 || record != default || !head.Packed.IsEmpty)
         {
             write.Transaction.SetAttribute(
                 state.Collection,
@@ -219,7 +256,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
             }
 
             SnapSet set = SnapSet.Decode(packed.Span);
-            if (set.IsTombstone && set.Clones.Length == 0)
+            if (set.IsTombstone && set.Clones.Length == 0 && set.Record == default)
             {
                 return $"{id} is a tombstone without clones";
             }
@@ -263,7 +300,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
     {
         bool exists = host.Store.TryStat(state.Collection, id, out _);
         SnapHead head = Peek(id);
-        if (!exists)
+        if (!exists || IsEmpty(id))
         {
             return ResultCode.NotFound;
         }

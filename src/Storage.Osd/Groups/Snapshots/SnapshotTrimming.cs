@@ -190,7 +190,12 @@ internal sealed class SnapshotTrimming(
     private bool TryTrim(ObjectId id)
     {
         SnapHead head = snapshots.Peek(id);
-        Invariant.Holds(!head.Packed.IsEmpty);
+        if (head.Packed.IsEmpty)
+        {
+            Invariant.Holds(state.Pool.Tiering is not null);
+            return false; // it has moved to another tier while it waited for its turn
+        }
+
         _dropped.Clear();
         SnapSet before = head.ToSet();
         SnapSet set = before.Trim(state.Pool.RemovedSnapshots, _dropped);
@@ -226,7 +231,7 @@ internal sealed class SnapshotTrimming(
         }
 
         LogEntryKind kind = LogEntryKind.Modify;
-        if (set.IsTombstone && set.Clones.Length == 0)
+        if (set.IsTombstone && set.Clones.Length == 0 && !set.Record.OutlivesObject(state.IsDirectory))
         {
             kind = LogEntryKind.Delete;
             write.Transaction.Remove(state.Collection, id);

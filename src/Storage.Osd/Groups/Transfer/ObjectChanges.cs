@@ -43,6 +43,10 @@ internal sealed class ObjectChanges(IGroupEnvironment host, GroupState state)
         return true;
     }
 
+    /// <summary>What each write between two versions of an object touched; null where the log does not tell.</summary>
+    public List<TouchedRange>? List(ObjectId id, PgVersion since, PgVersion to) =>
+        TryFollowBack(id, since, to, _touched) ? [.. _touched] : null;
+
     /// <summary>What may have been written to an object after a version that a copy of it has; everything where the log
     /// does not tell.</summary>
     public TouchedRange TouchedSince(ObjectId id, PgVersion since, PgVersion to)

@@ -1,0 +1,25 @@
+using Storage.Cluster;
+
+namespace Storage.Osd;
+
+/// <summary>What the PGs of tiered pools need of their OSD.</summary>
+internal interface ITierServices
+{
+    /// <summary>Decides where objects belong.</summary>
+    TierPolicy Policy { get; }
+
+    /// <summary>Moves an object for which a client waits, or sets up its place if it does not exist yet.</summary>
+    /// <param name="from">The tier that has it, or the directory.</param>
+    /// <param name="id">The object.</param>
+    /// <param name="to">The pool of the other tier.</param>
+    /// <param name="isNew">Whether the object is missing.</param>
+    /// <param name="done">Called later, whatever has come of it, and within seconds; with true if the other tier
+    /// has refused the object.</param>
+    void MoveNow(PoolInfo from, ObjectId id, long to, bool isNew, Action<bool> done);
+
+    /// <summary>Settles an object for which a client waits.</summary>
+    /// <param name="pool">One of its tiers.</param>
+    /// <param name="id">The object.</param>
+    /// <param name="done">Called later with false, whatever has come of it, and within seconds.</param>
+    void SettleNow(PoolInfo pool, ObjectId id, Action<bool> done);
+}

@@ -1,0 +1,65 @@
+using Storage.Cluster;
+using Storage.Wire;
+
+namespace Storage.Osd;
+
+/// <summary>
+/// The one write of which moves are made: it replaces a tier's record of an object, if that is as expected. Where the
+/// generation changes, the object's data and clones go with the old one.
+/// <code>expected, next, planned u32, if version u64, only if empty bool, bytes i64, heat f32</code>
+/// </summary>
+/// <param name="Expected">The record that must be there.</param>
+/// <param name="Next">The record to write; the default removes everything.</param>
+internal readonly record struct RecordSwap(TierRecord Expected, TierRecord Next)
+{
+    /// <summary>The <see cref="PoolTiering.Changed"/> that the sender went by.</summary>
+    public Epoch Planned { get; init; }
+
+    /// <summary>The number of the version that the object must have; 0 for any.</summary>
+    public ulong IfVersion { get; init; }
+
+    /// <summary>The tier must have neither the live object nor a clone.</summary>
+    public bool OnlyIfEmpty { get; init; }
+
+    /// <summary>For a copy that begins to arrive: about how much data will follow.</summary>
+    public long Bytes { get; init; }
+
+    /// <summary>For a copy that begins to arrive: what <see cref="TierPolicy"/> at the source says of the
+    /// object.</summary>
+    public float Heat { get; init; }
+
+    /// <summary>Whether a copy begins to arrive.</summary>
+    public bool Begins => Next.IsArriving && Next.Generation != Expected.Generation;
+
+    public byte[] Encode()
+    {
+        var writer = new WireWriter(128);
+        Expected.Encode(writer);
+        Next.Encode(writer);
+        writer.WriteUInt32(Planned.Value);
+        writer.WriteUInt64(IfVersion);
+        writer.WriteBoolean(OnlyIfEmpty);
+        writer.WriteInt64(Bytes);
+        writer.WriteInt32(BitConverter.SingleToInt32Bits(Heat));
+        return writer.ToArray();
+    }
+
+    /// <summary>Null if the bytes are no swap.</summary>
+    public static RecordSwap? Decode(ReadOnlySpan<byte> packed)
+    {
+        if (packed.Length != (2 * TierRecord.PackedLength) + 25)
+        {
+            return null;
+        }
+
+        var reader = new WireReader(packed);
+        return new RecordSwap(TierRecord.Decode(ref reader), TierRecord.Decode(ref reader))
+        {
+            Planned = new Epoch(reader.ReadUInt32()),
+            IfVersion = reader.ReadUInt64(),
+            OnlyIfEmpty = reader.ReadByte() != 0,
+            Bytes = reader.ReadInt64(),
+            Heat = BitConverter.Int32BitsToSingle(reader.ReadInt32()),
+        };
+    }
+}

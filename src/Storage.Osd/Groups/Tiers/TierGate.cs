@@ -1,0 +1,241 @@
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Osd;
+
+/// <summary>
+/// Decides whether a PG of a tiered pool carries an operation out. If the object lies elsewhere, the gate says where.
+/// A client waits here only while its new object gets a place, while its object leaves a full tier, and for the last
+/// round of a move.
+/// </summary>
+/// <param name="host">For the policy and the mover.</param>
+/// <param name="state">The group's.</param>
+/// <param name="snapshots">Has the objects' records.</param>
+/// <param name="replication">Holds an answer back until the record that it shows is durable.</param>
+/// <param name="waits">Where operations wait.</param>
+internal sealed class TierGate(
+    IPlacementGroupHost host,
+    GroupState state,
+    SnapshotClones snapshots,
+    Replication replication,
+    OperationQueue waits
+)
+{
+    private static readonly TimeSpan s_longestHold = TimeSpan.FromSeconds(10);
+
+    private readonly HashSet<ObjectId> _withMover = [];
+    private readonly Dictionary<ObjectId, TimeSpan> _heldUntil = [];
+
+    // While the operations on an object go on for which another tier has just had no room.
+    private ObjectId? _refusedRoom;
+
+    private PoolTiering Tiering => state.Pool.Tiering!;
+
+    private bool IsDirectory => Tiering.Directory == state.Pool.Id;
+
+    /// <summary>Whether clients wait for a mover at this object.</summary>
+    public bool Blocks(ObjectId id) => _withMover.Contains(id) || _heldUntil.ContainsKey(id);
+
+    /// <summary>Whether the primary is to carry an operation out now. If not, it is answered or waits.</summary>
+    public bool Admits(ClientOperation operation)
+    {
+        // A write that was done here is answered from here, wherever its object has gone since.
+        ObjectId id = operation.Object;
+        if (id.Name.Length == 0 || (operation.IsWrite && state.Log.TryFindOperation(operation.Id, out _)))
+        {
+            return true;
+        }
+
+        if (operation.MapEpoch < Tiering.Changed && operation.KnowsTiers)
+        {
+            host.Drop(operation);
+            return false;
+        }
+
+        TierRecord record = snapshots.RecordOf(id);
+        if (operation.IsMover)
+        {
+            return AdmitsMover(operation, record);
+        }
+
+        if (_withMover.Contains(id) || (operation.IsWrite && _heldUntil.ContainsKey(id)))
+        {
+            waits.WaitForRows(operation);
+            return false;
+        }
+
+        if (IsHere(operation, record))
+        {
+            operation.Place = record.Generation == 0 ? default : new ObjectPlace(state.Pool.Id, record.Generation);
+            return true;
+        }
+
+        if (operation.Generation == 0 && IsDirectory)
+        {
+            return AdmitsAtDirectory(operation, record);
+        }
+
+        bool asksIfMissing = operation.Generation == ObjectPlace.Missing && !operation.IsWrite;
+        return (asksIfMissing && record.Forward == default && snapshots.IsEmpty(id))
+            || Redirect(operation, record.Forward);
+    }
+
+    /// <summary>Whether a member that is not the primary may answer a read.</summary>
+    public bool AdmitsDirectRead(ClientOperation read)
+    {
+        TierRecord record = snapshots.RecordOf(read.Object);
+        read.Place = new ObjectPlace(state.Pool.Id, record.Generation);
+        return !read.IsMover && read.MapEpoch >= Tiering.Changed && IsHere(read, record);
+    }
+
+    /// <summary>Makes a write that creates its object wait while the object gets a place in another tier, if it
+    /// belongs there.</summary>
+    public bool TryPlaceElsewhere(ClientOperation operation)
+    {
+        long tier = operation.MayWaitForMover ? host.Tiers.Policy.PlaceNew(state, operation) : state.Pool.Id;
+        if (tier == state.Pool.Id)
+        {
+            return false;
+        }
+
+        WaitForMove(operation, tier);
+        return true;
+    }
+
+    /// <summary>Makes a write for which there is no room wait while its object moves to another tier: the next slower
+    /// one, or else the next faster one.</summary>
+    public bool TrySpill(ClientOperation operation)
+    {
+        if (!operation.MayWaitForMover || state.Pool.IsFull)
+        {
+            return false;
+        }
+
+        int own = Tiering.IndexOf(state.Pool.Id);
+        long tier = Tiering
+            .Tiers.Skip(own + 1)
+            .Concat(Tiering.Tiers.Take(own).Reverse())
+            .FirstOrDefault(other => !other.IsDraining)
+            .Pool;
+        if (tier == 0)
+        {
+            return false;
+        }
+
+        host.Reached(RarePath.TierSpilled);
+        WaitForMove(operation, tier);
+        return true;
+    }
+
+    /// <summary>Makes clients' writes to an object wait until its record changes, or the time is over.</summary>
+    public void Hold(ObjectId id, TimeSpan length)
+    {
+        length = length < s_longestHold ? length : s_longestHold;
+        _heldUntil[id] = host.Now + length;
+        host.Reached(RarePath.MoveHeldWrites);
+    }
+
+    /// <summary>An object's record has changed.</summary>
+    public void Release(ObjectId id)
+    {
+        if (_heldUntil.Remove(id))
+        {
+            waits.RetryObject(id);
+        }
+    }
+
+    public void Tick()
+    {
+        if (_heldUntil.Count > 0)
+        {
+            foreach ((ObjectId id, _) in _heldUntil.Where(held => held.Value <= host.Now).ToArray())
+            {
+                Release(id);
+            }
+        }
+    }
+
+    /// <summary>The interval is over. A move that loses its hold finds the version changed, and tries again.</summary>
+    public void Abandon() => _heldUntil.Clear();
+
+    private bool IsHere(ClientOperation operation, TierRecord record) =>
+        record.Generation != 0
+        && (operation.Generation == 0 ? IsDirectory && !record.IsArriving : operation.Generation == record.Generation);
+
+    private bool AdmitsMover(ClientOperation operation, TierRecord record)
+    {
+        // Steps on the record name no generation, and have guards of their own.
+        bool fits =
+            operation.Generation == 0
+                ? operation.FirstCode is OperationCode.OutlineObject or OperationCode.SwapTierRecord
+                : operation.Generation == record.Generation && operation.IsWrite == record.IsArriving;
+        return fits || Redirect(operation, default);
+    }
+
+    private bool AdmitsAtDirectory(ClientOperation operation, TierRecord record)
+    {
+        bool isFollowed = record.Forward != default && Tiering.HasSeveral;
+        if (isFollowed && !((operation.Flags & OperationFlags.Astray) != 0 && operation.MayWaitForMover))
+        {
+            return Redirect(operation, record.Forward);
+        }
+
+        if (record.Forward != default || record.IsArriving)
+        {
+            // The stub leads nowhere, or a copy was still arriving when this tier became the directory.
+            host.Reached(RarePath.ClientWaitedForSettling);
+            host.Tiers.SettleNow(state.Pool, operation.Object, Park(operation));
+            return false;
+        }
+
+        if (Tiering.IsOpen(state.Pool.Id))
+        {
+            return true;
+        }
+
+        long successor = Tiering.Tiers.First(tier => tier.Pool != state.Pool.Id).Pool;
+        if (operation.IsWrite && operation.MayWaitForMover)
+        {
+            WaitForMove(operation, successor);
+            return false;
+        }
+
+        if (operation.IsWrite && _refusedRoom == operation.Object)
+        {
+            waits.Refuse(operation, ResultCode.NoSpace);
+            return false;
+        }
+
+        return Redirect(operation, operation.IsWrite ? default : new ObjectPlace(successor, ObjectPlace.Missing));
+    }
+
+    private void WaitForMove(ClientOperation operation, long tier)
+    {
+        bool isNew = snapshots.RecordOf(operation.Object) == default;
+        host.Tiers.MoveNow(state.Pool, operation.Object, tier, isNew, Park(operation));
+    }
+
+    private Action<bool> Park(ClientOperation operation)
+    {
+        ObjectId id = operation.Object;
+        operation.HasWaitedForMover = true;
+        _withMover.Add(id);
+        waits.WaitForRows(operation);
+        return wasRefused =>
+        {
+            _withMover.Remove(id);
+            _refusedRoom = wasRefused ? id : null;
+            waits.RetryObject(id);
+            _refusedRoom = null;
+        };
+    }
+
+    private bool Redirect(ClientOperation operation, ObjectPlace place)
+    {
+        host.Reached(RarePath.OperationRedirected);
+        operation.Place = place;
+        ResultCode result = (operation.Flags & OperationFlags.Tiered) == 0 ? ResultCode.NotSupported : ResultCode.Moved;
+        replication.Answer(operation, result, PgVersion.Zero, 0, default, default);
+        return false;
+    }
+}

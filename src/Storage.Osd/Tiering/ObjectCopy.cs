@@ -1,0 +1,271 @@
+using System.Buffers.Binary;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.ObjectStore;
+
+namespace Storage.Osd;
+
+/// <summary>
+/// Writes an arriving copy. It repeats the object's history: the oldest clone, then for each later version only what
+/// has changed. So the copy shares blocks with its clones as the source does, whatever the two tiers' redundancy, and
+/// backups stay incremental. The source's checksums travel with the data.
+/// </summary>
+/// <param name="at">The object.</param>
+/// <param name="source">Where it lives.</param>
+/// <param name="target">The arriving copy.</param>
+internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace target)
+{
+    // Clients' operations wait behind one piece at most; a piece is whole stripes of the usual codes.
+    private const int PieceBytes = 1 << 20;
+    private const int MostSteps = 256;
+    private const int OmapPage = 1024;
+    private const int Block = StoreLimits.BlockSize;
+
+    private Dictionary<string, byte[]> _attributes = [];
+    private long? _size; // of the target's live object; null while it has none
+
+    /// <summary>Bytes of data that were written.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>Whether the version that was copied last has an omap, which every round copies whole.</summary>
+    public bool HasOmap { get; private set; }
+
+    /// <summary>Copies the clones and the live object. Writes that come meanwhile may be copied in part.</summary>
+    public async Task CopyAllAsync(ObjectOutline outline)
+    {
+        ulong? before = null;
+        foreach (SnapClone clone in outline.Set.Clones)
+        {
+            await CopyVersionAsync(clone.Id, clone.Size, await ListChangesAsync(clone.Id, before, clone.Size));
+            await KeepCloneAsync(clone.Id, clone.Snapshots);
+            before = clone.Id;
+        }
+
+        if (outline.Set.Sequence > (before ?? 0))
+        {
+            await KeepCloneAsync(outline.Set.Sequence, []);
+        }
+
+        if (!outline.Set.IsTombstone)
+        {
+            await CopyVersionAsync(null, outline.Size, await ListChangesAsync(null, before, outline.Size));
+        }
+        else if (_size is not null)
+        {
+            await WriteAsync(new ObjectOperation().Add(OperationCode.Remove));
+            _size = null;
+        }
+    }
+
+    /// <summary>Copies what was written to the live object since the last round.</summary>
+    public Task CatchUpAsync(ObjectOutline outline) =>
+        outline.Set.IsTombstone
+            ? Task.CompletedTask
+            : CopyVersionAsync(null, outline.Size, outline.Written ?? [TouchedRange.Everything]);
+
+    /// <summary>Whether a copy has the sizes of an original. It lacks the clones whose snapshots were
+    /// removed.</summary>
+    public static bool Matches(ObjectOutline copy, ObjectOutline original) =>
+        (copy.Size, copy.Set.IsTombstone, copy.Set.Sequence)
+            == (original.Size, original.Set.IsTombstone, original.Set.Sequence)
+        && copy.Set.Clones.All(clone => original.Set.Clones.Any(one => (one.Id, one.Size) == (clone.Id, clone.Size)));
+
+    private async Task<List<TouchedRange>> ListChangesAsync(ulong? clone, ulong? before, long size)
+    {
+        if (before is not { } since)
+        {
+            return [TouchedRange.Everything];
+        }
+
+        byte[] key = new byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64LittleEndian(key, since);
+        using OperationResult result = await ReadAsync(
+            new ObjectOperation().Add(OperationCode.ListChanges, 0, size, key),
+            clone
+        );
+        return RangesOf(result, 0);
+    }
+
+    private async Task CopyVersionAsync(ulong? clone, long size, List<TouchedRange> changes)
+    {
+        List<TouchedRange> extents;
+        Dictionary<string, byte[]> attributes;
+        OmapPage omap;
+        ObjectOperation question = new ObjectOperation()
+            .Add(OperationCode.ListExtents, 0, size)
+            .Add(OperationCode.GetAttributes)
+            .Add(OperationCode.ListOmap, 0, OmapPage);
+        using (OperationResult result = await ReadAsync(question, clone))
+        {
+            (extents, attributes, omap) = (RangesOf(result, 0), result.AttributesOf(1), result.OmapOf(2));
+        }
+
+        long old = Math.Min(_size ?? 0, size);
+        await CopyMetadataAsync(size, attributes);
+        await CopyOmapAsync(clone, omap);
+        var piece = new List<(TouchedRange Range, bool HasData)>();
+        foreach (
+            (TouchedRange range, bool hasData) in Cut(changes, extents, size)
+                .Where(p => p.HasData || p.Range.From < old)
+        )
+        {
+            if (
+                piece.Count == MostSteps
+                || (piece.Count > 0 && piece[0].Range.From / PieceBytes != range.From / PieceBytes)
+            )
+            {
+                await CopyPieceAsync(clone, piece);
+            }
+
+            piece.Add((range, hasData));
+        }
+
+        await CopyPieceAsync(clone, piece);
+    }
+
+    // Divides the changed blocks into runs of data and of holes, in order. No run of data crosses the end of a piece.
+    private static IEnumerable<(TouchedRange Range, bool HasData)> Cut(
+        List<TouchedRange> changes,
+        List<TouchedRange> extents,
+        long size
+    )
+    {
+        (long at, int next) = (0, 0);
+        foreach (TouchedRange change in changes.Where(change => !change.IsEmpty).OrderBy(change => change.From))
+        {
+            long end = Math.Min(size, (Math.Min(change.To, size) + Block - 1) / Block * Block);
+            for (at = Math.Max(at, change.From / Block * Block); at < end; )
+            {
+                while (next < extents.Count && extents[next].To <= at)
+                {
+                    next++;
+                }
+
+                bool hasData = next < extents.Count && extents[next].From <= at;
+                long to =
+                    hasData ? Math.Min(extents[next].To, ((at / PieceBytes) + 1) * PieceBytes)
+                    : next < extents.Count ? extents[next].From
+                    : end;
+                yield return (new TouchedRange(at, Math.Min(to, end)), hasData);
+                at = Math.Min(to, end);
+            }
+        }
+    }
+
+    private async Task CopyPieceAsync(ulong? clone, List<(TouchedRange Range, bool HasData)> piece)
+    {
+        (ObjectOperation read, ObjectOperation write) = (new(), new());
+        foreach ((TouchedRange range, bool hasData) in piece)
+        {
+            (hasData ? read : write).Add(
+                hasData ? OperationCode.Read : OperationCode.Zero,
+                range.From,
+                range.To - range.From
+            );
+        }
+
+        if (read.Count > 0)
+        {
+            // A read comes back short if the object has been cut since; the next round learns of that.
+            using OperationResult result = await ReadAsync(read, clone);
+            foreach ((int step, (TouchedRange range, _)) in piece.Where(run => run.HasData).Index())
+            {
+                write.AddData(OperationCode.Write, range.From, result.DataOf(step));
+            }
+        }
+
+        piece.Clear();
+        Bytes += write.DataLength;
+        await WriteAsync(write);
+    }
+
+    private async Task CopyMetadataAsync(long size, Dictionary<string, byte[]> attributes)
+    {
+        var write = new ObjectOperation();
+        if (_size != size)
+        {
+            write.Add(OperationCode.Truncate, size);
+        }
+
+        if (HasOmap)
+        {
+            write.Add(OperationCode.ClearOmap);
+        }
+
+        foreach (string name in _attributes.Keys.Where(name => !attributes.ContainsKey(name)))
+        {
+            write.AddAttribute(OperationCode.RemoveAttribute, name);
+        }
+
+        foreach ((string name, byte[] value) in attributes)
+        {
+            if (!_attributes.TryGetValue(name, out byte[]? known) || !known.AsSpan().SequenceEqual(value))
+            {
+                write.AddAttribute(OperationCode.SetAttribute, name, value);
+            }
+
+            if (write.Count >= MostSteps || write.EncodedSteps.Length >= PieceBytes)
+            {
+                await WriteAsync(write);
+            }
+        }
+
+        await WriteAsync(write);
+        (_size, _attributes) = (size, attributes);
+    }
+
+    private async Task CopyOmapAsync(ulong? clone, OmapPage page)
+    {
+        HasOmap = page.Entries.Count > 0;
+        while (true)
+        {
+            var write = new ObjectOperation();
+            foreach ((byte[] key, byte[] value) in page.Entries)
+            {
+                write.Add(OperationCode.SetOmap, key: key, value: value);
+            }
+
+            await WriteAsync(write);
+            if (!page.More)
+            {
+                return;
+            }
+
+            using OperationResult result = await ReadAsync(
+                new ObjectOperation().Add(OperationCode.ListOmap, 0, OmapPage, page.NextKey()),
+                clone
+            );
+            page = result.OmapOf(0);
+        }
+    }
+
+    private Task KeepCloneAsync(ulong id, ulong[] snapshots)
+    {
+        byte[] packed = new byte[snapshots.Length * sizeof(ulong)];
+        foreach ((int index, ulong snapshot) in snapshots.Index())
+        {
+            BinaryPrimitives.WriteUInt64LittleEndian(packed.AsSpan(index * sizeof(ulong)), snapshot);
+        }
+
+        return WriteAsync(new ObjectOperation().Add(OperationCode.KeepClone, (long)id, value: packed));
+    }
+
+    private static List<TouchedRange> RangesOf(OperationResult result, int step)
+    {
+        var extents = new List<Client.ObjectExtent>();
+        result.ExtentsOf(step, extents);
+        return extents.ConvertAll(extent => new TouchedRange(extent.Offset, extent.Offset + extent.Length));
+    }
+
+    private Task<OperationResult> ReadAsync(ObjectOperation read, ulong? clone) =>
+        at.RunAsync(source, read, clone: clone);
+
+    private async Task WriteAsync(ObjectOperation write)
+    {
+        if (write.Count > 0)
+        {
+            (await at.RunAsync(target, write)).Dispose();
+        }
+    }
+}
