@@ -51,7 +51,7 @@ public readonly record struct WishSubject(WishKind Kind, long Pool, string Name)
         Array.IndexOf(s_kinds, text) is >= 0 and int index ? (WishKind)index : null;
 
     /// <summary>Reads a <see cref="Key"/>; null for any other text.</summary>
-    internal static WishSubject? Parse(string key) =>
+    public static WishSubject? Parse(string key) =>
         TierWishes.IsKey(key)
         && key.Split('/') is [_, string pool, string kind, string name]
         && long.TryParse(pool, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long id)
@@ -81,6 +81,9 @@ public sealed class TierWishes
 
     /// <summary>The most wishes in a cluster.</summary>
     public const int MostWishes = 20_000;
+
+    /// <summary>The most wishes that one request to the monitors changes.</summary>
+    public const int MostAtOnce = 1000;
 
     /// <summary>The most wishes of one namespace's volumes to which its own identities may add another.</summary>
     public const int MostOfTenant = 256;

@@ -110,6 +110,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Limits and guarantees.</summary>
     public QosService Qos => field ??= new(context);
 
+    /// <summary>In which tiers volumes, namespaces and buckets want their data to lie.</summary>
+    public TierWishService Wishes => field ??= new(context, S3);
+
     /// <summary>The caches that volumes have in their gateways.</summary>
     public CacheService Caches => field ??= new(context);
 

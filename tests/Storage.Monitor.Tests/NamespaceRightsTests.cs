@@ -46,6 +46,46 @@ public sealed class NamespaceRightsTests
     }
 
     [Fact]
+    public void ATenantMaySendItsOwnVolumesToTheSlowTierAndClaimsNoFastOne()
+    {
+        Assert.True(May(Wish("volume", _own, "slow")));
+        Assert.True(May(Wish("volume", _own, "auto")));
+        Assert.True(May(Wish("implied", _own, "auto")));
+        Assert.False(May(Wish("volume", _own, "fast")));
+        Assert.False(May(Wish("implied", _own, "fast")));
+        Assert.False(May(Wish("volume", _other, "auto")));
+        Assert.False(May(Wish("namespace", _own, "auto")));
+        Assert.False(May(Wish("bucket", _own, "slow")));
+        _core.Change(draft =>
+        {
+            for (ulong i = 1; i <= TierWishes.MostOfTenant; i++)
+            {
+                draft.SetConfiguration(
+                    new WishSubject(WishKind.Volume, Pool, VolumeObjects.IdOf(_own + i)).Key,
+                    "slow"
+                );
+            }
+        });
+        Assert.False(May(Wish("volume", _own, "slow")));
+        Assert.True(May(Wish("volume", _own + 1, "slow")));
+
+        static TierWishSetRequest Wish(string kind, ulong volume, string wish) =>
+            new()
+            {
+                PoolId = Pool,
+                Wishes =
+                {
+                    new TierWishEntry
+                    {
+                        Kind = kind,
+                        Name = VolumeObjects.IdOf(volume),
+                        Wish = wish,
+                    },
+                },
+            };
+    }
+
+    [Fact]
     public void NoTagIsGivenWhileOlderOsdsMayRun()
     {
         var older = new CoreHarness(level: FormatLevel.Sites);

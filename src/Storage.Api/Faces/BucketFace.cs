@@ -36,4 +36,9 @@ internal sealed class BucketFace(ApiCalls calls) : BucketApi.BucketApiBase
 
     public override Task<BucketCount> RecountBucket(RecountBucketRequest request, ServerCallContext context) =>
         calls.RunAsync<RecountBucketRequest, BucketCount>(request, context, services => services.Buckets.RecountAsync);
+
+    public override Task<BucketInfo> SetBucketTier(SetBucketTierRequest request, ServerCallContext context) =>
+        calls.RunAsync<SetBucketTierRequest, BucketInfo>(request, context, services =>
+            services.Wishes.SetOfBucketAsync
+        );
 }

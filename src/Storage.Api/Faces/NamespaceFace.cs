@@ -32,4 +32,9 @@ internal sealed class NamespaceFace(ApiCalls calls) : NamespaceApi.NamespaceApiB
         calls.RunAsync<RemoveNamespaceRequest, RemoveNamespaceReply>(request, context, services =>
             services.Namespaces.RemoveAsync
         );
+
+    public override Task<NamespaceTier> SetNamespaceTier(SetNamespaceTierRequest request, ServerCallContext context) =>
+        calls.RunAsync<SetNamespaceTierRequest, NamespaceTier>(request, context, services =>
+            services.Wishes.SetOfNamespaceAsync
+        );
 }

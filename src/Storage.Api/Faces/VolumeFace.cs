@@ -41,4 +41,7 @@ internal sealed class VolumeFace(ApiCalls calls) : VolumeApi.VolumeApiBase
         calls.RunAsync<ChangeVolumeMetadataRequest, VolumeMetadataResult>(request, context, services =>
             services.VolumeMetadata.ChangeAsync
         );
+
+    public override Task<Volume> SetVolumeTier(SetVolumeTierRequest request, ServerCallContext context) =>
+        calls.RunAsync<SetVolumeTierRequest, Volume>(request, context, services => services.Wishes.SetOfVolumeAsync);
 }

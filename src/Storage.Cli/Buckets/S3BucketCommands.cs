@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Cli.Volumes;
 using Storage.Contracts;
 using Storage.Services;
 
@@ -18,6 +19,7 @@ internal static class S3BucketCommands
             List(),
             Create(),
             SetPool(),
+            Set(),
             Remove(),
             RemoveObject(),
             S3RecountCommand.Build()
@@ -40,10 +42,16 @@ internal static class S3BucketCommands
                 );
                 run.Print(buckets, console =>
                 {
-                    Table table = Terminal.Table("NAME", "OWNER", "CREATED", "POOL");
+                    Table table = Terminal.Table("NAME", "OWNER", "CREATED", "POOL", "TIER");
                     foreach (BucketInfo bucket in buckets)
                     {
-                        table.Row(bucket.Name, bucket.Owner, bucket.Created, bucket.HasPool ? bucket.Pool : "-");
+                        table.Row(
+                            bucket.Name,
+                            bucket.Owner,
+                            bucket.Created,
+                            bucket.HasPool ? bucket.Pool : "-",
+                            TierOf(bucket)
+                        );
                     }
 
                     console.Write(table);
@@ -114,6 +122,33 @@ internal static class S3BucketCommands
             }
         );
     }
+
+    private static Verb Set()
+    {
+        Option<string?> tier = VolumeSetCommand.Tier("Where its data should lie; with 'auto', its use decides.");
+        tier.Required = true;
+        return new Verb(
+            "set",
+            "Says in which tier of its pools a bucket's data should lie. The data follows in the background.",
+            "storage s3 bucket set backups --tier slow"
+        )
+        {
+            s_bucket,
+            tier,
+        }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new SetBucketTierRequest { Bucket = run.Get(s_bucket), Tier = run.Get(tier) };
+                BucketInfo bucket = await run.CallAsync(
+                    (services, caller) => services.Wishes.SetOfBucketAsync(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(bucket, $"bucket {bucket.Name}: tier {TierOf(bucket)}");
+            }
+        );
+    }
+
+    private static string TierOf(BucketInfo bucket) => bucket.HasTierWish ? bucket.TierWish : "auto";
 
     private static Verb Remove() =>
         new Verb("rm", "Removes an empty bucket.", "storage s3 bucket rm photos") { s_bucket }.Does(

@@ -18,6 +18,7 @@ internal static class VolumeCommands
             VolumeChangeCommands.Remove(),
             VolumeChangeCommands.Resize(),
             VolumeChangeCommands.Rename(),
+            VolumeSetCommand.Build(),
             VolumeJobCommands.Move(),
             VolumeJobCommands.Copy(),
             VolumeCloneCommands.Clone(),

@@ -77,15 +77,18 @@ internal static class VolumeNamespaceCommands
     private static Verb Set()
     {
         Argument<string> name = Name();
+        Option<string?> tier = VolumeSetCommand.Tier("Where the data of its volumes without a wish should lie.");
         return new Verb(
             "set",
-            "Changes a namespace's limits. Volumes that are beyond them stay.",
-            "storage volume namespace set fast/shop --max-size 1TiB"
+            "Changes a namespace's limits or its wish for a tier. Volumes that are beyond the limits stay.",
+            "storage volume namespace set fast/shop --max-size 1TiB",
+            "storage volume namespace set vms/archive --tier slow"
         )
         {
             name,
             s_size,
             s_volumes,
+            tier,
         }.Does(
             async (run, cancellation) =>
             {
@@ -98,6 +101,15 @@ internal static class VolumeNamespaceCommands
                 if (VolumesOf(run) is { } volumes)
                 {
                     request.MaxVolumes = volumes;
+                }
+
+                if (run.Get(tier) is { } wish)
+                {
+                    var wanted = new SetNamespaceTierRequest { Namespace = request.Namespace, Tier = wish };
+                    await run.CallAsync(
+                        (services, caller) => services.Wishes.SetOfNamespaceAsync(wanted, caller, cancellation),
+                        cancellation
+                    );
                 }
 
                 Print(
@@ -189,7 +201,7 @@ internal static class VolumeNamespaceCommands
 
     private static void Print(Invocation run, List<Namespace> namespaces)
     {
-        Table table = Terminal.Table("NAMESPACE", ">VOLUMES", ">OF", ">SIZE", ">OF");
+        Table table = Terminal.Table("NAMESPACE", ">VOLUMES", ">OF", ">SIZE", ">OF", "TIER");
         foreach (Namespace one in namespaces)
         {
             table.Row(
@@ -197,7 +209,8 @@ internal static class VolumeNamespaceCommands
                 one.Volumes,
                 one.MaxVolumes?.ToString(CultureInfo.InvariantCulture) ?? "-",
                 Amount.Bytes(one.Size),
-                one.MaxSize is { } most ? Amount.Bytes(most) : "-"
+                one.MaxSize is { } most ? Amount.Bytes(most) : "-",
+                one.HasTierWish ? one.TierWish : "auto"
             );
         }
 

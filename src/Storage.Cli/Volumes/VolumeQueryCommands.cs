@@ -108,6 +108,11 @@ internal static class VolumeQueryCommands
         yield return $"  id:           {volume.Id} (data objects volume_data.{volume.Id}.*)";
         yield return $"  uuid:         {volume.Uuid}";
         yield return $"  created:      {volume.Created}";
+        if (volume.HasTierWish)
+        {
+            yield return $"  tier wish:    {VolumeSetCommand.Describe(volume)}";
+        }
+
         if (volume.HasParent)
         {
             yield return $"  clone of:     {volume.Parent}{(volume.ParentRemoved ? " (removed)" : "")}";

@@ -71,6 +71,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the census", s_look, CountAsync),
             RepeatAsync("the list of uncounted buckets", TimeSpan.FromMinutes(1), PollUncountedAsync),
             RepeatAsync("the health of jobs and schedules", TimeSpan.FromSeconds(20), PollJobsAsync),
+            RepeatAsync("the wishes for tiers", TimeSpan.FromMinutes(10), ReconcileWishesAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
         );
 
@@ -204,6 +205,21 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             ? await (await OpenDataAsync(cancellation)).FindOverdueAsync(s_scheduleGrace, cancellation)
             : [];
         daemon.Jobs = new([.. found.SelectMany(pool => pool.Missed)], [.. found.SelectMany(pool => pool.Failed)]);
+    }
+
+    private async Task ReconcileWishesAsync(CancellationToken cancellation)
+    {
+        if (daemon.IsLeader && TierWishService.NeedsReconciling(Map))
+        {
+            await (await OpenClientAsync(cancellation)).CallAsync(async services =>
+            {
+                await services.Wishes.ReconcileAsync(
+                    reason => context.Log.LogWarning("a wish for a tier was not checked: {Reason}", reason),
+                    cancellation
+                );
+                return true;
+            });
+        }
     }
 
     private TimeSpan AgeAt(DateTimeOffset time) =>

@@ -225,6 +225,7 @@ internal sealed partial class AdminChanges
 
                 Array.ForEach(family, member => draft.RemovePool(member.Id));
                 NamespaceVerbs.ForgetPool(draft, pool.Id);
+                TierWishVerbs.ForgetPool(draft, pool.Id);
                 draft.Log(EventLevel.Warn, "admin", $"pool '{request.Name}' removed");
                 return Verdict.Drafted;
             },

@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Crush;
 using Storage.Monitor.Core;
+using Storage.Monitor.Pools;
 using Storage.Monitor.Status;
 using Storage.Rpc.Admin;
 using OsdInfo = Storage.Cluster.OsdInfo;
@@ -37,6 +38,7 @@ internal sealed partial class AdminChanges(
         verbs.Change<PoolSnapshotRemoveRequest>("PoolSnapshotRemove", RemoveSnapshots);
         new NamespaceVerbs(leader, random).AddTo(verbs);
         new Tiers.TierVerbs(leader).AddTo(verbs);
+        new TierWishVerbs(leader).AddTo(verbs);
         verbs.Change<CrushSetRequest>("CrushSet", SetCrush);
         verbs.Change<CrushEditRequest>("CrushEdit", EditCrush);
         verbs.Change<ConfigSetRequest>("ConfigSet", SetConfiguration);

@@ -197,6 +197,9 @@ public sealed class MapDraft
     /// <returns>False if only the map before it has that value.</returns>
     public bool SetsValue(string value) => _configuration.ContainsValue(value);
 
+    /// <summary>The names of the settings that this draft sets or removes.</summary>
+    public IEnumerable<string> ChangedConfiguration => _configuration.Keys;
+
     /// <summary>Lets daemons write newer formats from this change on.</summary>
     /// <param name="level">The level; at least that of the map.</param>
     public void RaiseLevel(byte level) => _level = Math.Max(_level, level);

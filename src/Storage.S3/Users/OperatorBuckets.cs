@@ -17,6 +17,15 @@ public sealed record OwnedBucket(string Name, string Owner, DateTimeOffset Creat
 {
     /// <summary>The name of the bucket's own pool, or its id if it was removed; null if it has none.</summary>
     public string? Pool { get; init; }
+
+    /// <summary>Names its data objects; empty unless the bucket was read from the cluster.</summary>
+    public string Id { get; init; } = "";
+
+    /// <summary>In which tier its data should lie.</summary>
+    public TierWish Wish { get; init; }
+
+    /// <summary>Names its wish in the cluster map.</summary>
+    public WishSubject WishSubject => new(WishKind.Bucket, 0, Id);
 }
 
 /// <summary>An object, or without a size a folder.</summary>
@@ -72,6 +81,10 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     /// <summary>Finds a bucket's owner.</summary>
     public async Task<OwnedBucket> FindAsync(string name, CancellationToken cancellation) =>
         Describe(await ReadAsync(name, cancellation));
+
+    /// <summary>Whether the bucket of a name is still the one with an id.</summary>
+    public async Task<bool> ExistsAsync(string name, string id, CancellationToken cancellation) =>
+        IndexPool is not null && (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket?.Id == id;
 
     /// <summary>Reads how many objects and bytes a bucket holds, older versions too.</summary>
     public async Task<S3Usage> CountAsync(string name, CancellationToken cancellation) =>
@@ -278,6 +291,8 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
         new(bucket.Name, bucket.Owner, DateTimeOffset.FromUnixTimeMilliseconds(bucket.CreatedUnixMilliseconds))
         {
             Pool = BucketPools.OwnOf(bucket.Settings) is { } id ? client.Map?.FindPool(id)?.Name ?? $"#{id}" : null,
+            Id = bucket.Id,
+            Wish = client.Map?.TierWishes.Of(new WishSubject(WishKind.Bucket, 0, bucket.Id)) ?? TierWish.Auto,
         };
 
     // Nothing runs in the background here. Gateways find the events and the changes to replicate in the work lists.

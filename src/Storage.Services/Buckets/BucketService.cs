@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Contracts;
 using Storage.S3.Backend;
 using Storage.S3.Users;
@@ -162,7 +163,7 @@ public sealed class BucketService
 
     private static string? PoolOf(string text) => text.Length == 0 ? null : S3Fields.Text(text, "a pool's name", 128);
 
-    private static BucketInfo Describe(OwnedBucket bucket)
+    internal static BucketInfo Describe(OwnedBucket bucket)
     {
         var info = new BucketInfo
         {
@@ -173,6 +174,11 @@ public sealed class BucketService
         if (bucket.Pool is { } pool)
         {
             info.Pool = pool;
+        }
+
+        if (bucket.Wish != TierWish.Auto)
+        {
+            info.TierWish = TierWishes.Text(bucket.Wish);
         }
 
         return info;

@@ -141,8 +141,18 @@ public sealed class NamespaceService(ServiceContext context)
             MaxSize = usage.Namespace.MostBytes,
         };
 
-    private async Task<Namespace> DescribeAsync(VolumeNamespace found, CancellationToken cancellation) =>
-        Describe(await Namespaces.MeasureAsync(found, cancellation));
+    private async Task<Namespace> DescribeAsync(VolumeNamespace found, CancellationToken cancellation)
+    {
+        Namespace described = Describe(await Namespaces.MeasureAsync(found, cancellation));
+        ClusterMap map = context.Client.Map!;
+        var subject = new WishSubject(WishKind.Namespace, map.FindPool(found.Pool)?.Id ?? 0, found.Name);
+        if (map.TierWishes.Of(subject) is not TierWish.Auto and var wish)
+        {
+            described.TierWish = TierWishes.Text(wish);
+        }
+
+        return described;
+    }
 
     private async Task<(string Pool, string Name)> RequirePoolAsync(
         string text,

@@ -78,7 +78,9 @@ public sealed class QosService(ServiceContext context)
             await context.Store.Settings.ChangeLimitsAsync(name, Change, cancellation);
         }
 
-        return Describe(await context.Store.GetAsync(name, cancellation));
+        volume = await context.Store.GetAsync(name, cancellation);
+        new TierWishService(context).WarnOfGuarantee(volume, caller);
+        return Describe(volume);
 
         VolumeLimits Change(VolumeLimits before) =>
             RateMessages.Change(

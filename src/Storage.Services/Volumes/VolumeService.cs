@@ -73,7 +73,7 @@ public sealed class VolumeService(ServiceContext context)
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.Read, cancellation);
         ReadableVolumes readable = await ReadableVolumes.OfAsync(context, caller, cancellation);
         VolumeInfo info = await Store.GetAsync(name, cancellation);
-        Contracts.Volume volume = VolumeMessages.Describe(info);
+        Contracts.Volume volume = TierWishService.Describe(Store.Client.Map!, info);
         foreach ((VolumeOpener opener, Opener shown) in info.Openers.All.Zip(volume.Openers))
         {
             if (await Store.Openers.GetLastSeenAsync(info, opener, cancellation) is { } seen)

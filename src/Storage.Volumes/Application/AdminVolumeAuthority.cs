@@ -7,7 +7,7 @@ namespace Storage.Volumes;
 
 /// <summary>Snapshots and fences by the monitors' admin API.</summary>
 /// <param name="admin">Gives the client of the day.</param>
-public sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAuthority, ITenantAuthority
+public sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAuthority, ITenantAuthority, IWishAuthority
 {
     // An entry has to outlast whatever may come back from the dead.
     private static readonly TimeSpan s_fenced = TimeSpan.FromDays(30);
@@ -111,6 +111,24 @@ public sealed class AdminVolumeAuthority(Func<AdminClient> admin) : IVolumeAutho
             IsRemoved = true,
         };
         await admin().VolumeReleaseAsync(request, cancellationToken: cancellation).ConfigureAwait(false);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<Epoch> SetWishesAsync(IReadOnlyList<WishChange> changes, CancellationToken cancellation)
+    {
+        var request = new TierWishSetRequest { PoolId = changes[0].Subject.Pool };
+        request.Wishes.Add(
+            changes.Select(change => new TierWishEntry
+            {
+                Kind = change.Subject.KindName,
+                Name = change.Subject.Name,
+                Wish = TierWishes.Text(change.Wish),
+                Label = change.Label,
+            })
+        );
+        return new Epoch(
+            (await admin().TierWishSetAsync(request, cancellationToken: cancellation).ConfigureAwait(false)).Epoch
+        );
     }
 
     /// <inheritdoc/>

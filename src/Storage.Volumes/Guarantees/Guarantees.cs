@@ -51,7 +51,17 @@ public sealed class Guarantees(VolumeStore store, long pool)
         {
             await TryChangeAsync(Put(new ObjectOperation(), Volumes + volume.Id, operations), cancellation);
         }
+
+        await store.Wishes.RefreshAsync(volume with { GuaranteedOperations = operations }, cancellation);
     }
+
+    /// <summary>The ids of the volumes that may have a promise. Some of them may have been removed.</summary>
+    internal async ValueTask<HashSet<string>> ListAsync(CancellationToken cancellation) =>
+        [
+            .. (await ReadAsync(cancellation))
+                .Keys.Where(key => key.StartsWith(Volumes, StringComparison.Ordinal))
+                .Select(key => key[Volumes.Length..]),
+        ];
 
     private async ValueTask<bool> TryReserveAsync(VolumeInfo volume, long operations, CancellationToken cancellation)
     {

@@ -92,6 +92,7 @@ public sealed class VolumeNamespaces(VolumeStore store)
                 );
             }
 
+            await store.Wishes.ForgetNamespaceAsync(pool, name, cancellation);
             if (await TryReplaceAsync(before, null, cancellation))
             {
                 return;

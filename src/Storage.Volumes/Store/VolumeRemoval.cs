@@ -181,6 +181,7 @@ public sealed class VolumeRemoval(VolumeStore store)
         var volume = new Volume(store.Client, info, kept, store) { Maintenance = locked.Maintenance };
         await store.MakeAllLookAsync(volume, cancellation);
         await store.Objects.RemoveObjectsAsync(volume, progress, cancellation);
+        await store.Wishes.ForgetAsync(info.Place, cancellation);
         if (await store.Clones.TryKeepAsync(info, entry, cancellation))
         {
             return true;

@@ -115,4 +115,11 @@ public sealed partial class VolumeStore
 
     /// <summary>The monitors' part in namespaces; null if this store has no way to them.</summary>
     internal ITenantAuthority? TenantAuthority => _authority as ITenantAuthority;
+
+    /// <summary>In which tiers volumes and namespaces want their data to lie.</summary>
+    [Experimental(NoPromise.Id)]
+    public VolumeWishes Wishes => field ??= new(this);
+
+    /// <summary>The monitors' part in wishes; null if this store has no way to them.</summary>
+    internal IWishAuthority? WishAuthority => _authority as IWishAuthority;
 }

@@ -485,6 +485,7 @@ public sealed partial class VolumeStore
         await RunLockedAsync(volume, () => RenameAsync(volume, newName, cancellation), cancellation);
         await new VolumeNames(this).NoteAsync(volume.Info.PoolId, volume.Info.Id, newName, cancellation);
         await Creation.RemoveAbandonedAsync(volume.Info.PoolId, newName, cancellation);
+        await Wishes.RefreshAsync(info with { Name = newName }, cancellation);
     }
 
     private async ValueTask RenameAsync(Volume volume, VolumeName newName, CancellationToken cancellation)

@@ -201,6 +201,7 @@ public sealed class VolumeTrash(VolumeStore store)
         );
         await new VolumeNames(store).NoteAsync(pool.Id, trashed.Id, name, cancellation);
         await store.Creation.RemoveAbandonedAsync(pool.Id, name, cancellation);
+        await store.Wishes.RefreshAsync(volume.Info with { Name = name }, cancellation);
         return await store.RereadAsync(volume.Info with { Name = name }, cancellation);
 
         async ValueTask<VolumeInfo> ReadWholeAsync() =>

@@ -1,11 +1,12 @@
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Tests.Kit.Osd;
+using Storage.Volumes;
 
 namespace Storage.Tests.Kit.Block;
 
 /// <summary>The monitors' part in volumes, on the map authority of an <see cref="OsdCluster"/>.</summary>
-public sealed class ClusterAuthority(OsdCluster cluster) : IVolumeAuthority
+public sealed class ClusterAuthority(OsdCluster cluster) : IVolumeAuthority, IWishAuthority
 {
     private readonly Dictionary<ulong, ulong> _given = [];
 
@@ -58,6 +59,18 @@ public sealed class ClusterAuthority(OsdCluster cluster) : IVolumeAuthority
     public ValueTask<Epoch> FenceAsync(ulong lockOwner, CancellationToken cancellation)
     {
         cluster.Monitor.ChangeNow(increment => increment.Blocklisted[lockOwner] = long.MaxValue);
+        return new ValueTask<Epoch>(cluster.Monitor.Map.Epoch);
+    }
+
+    public ValueTask<Epoch> SetWishesAsync(IReadOnlyList<WishChange> changes, CancellationToken cancellation)
+    {
+        cluster.Monitor.ChangeNow(increment =>
+        {
+            foreach (WishChange change in changes)
+            {
+                increment.Configuration[change.Subject.Key] = TierWishes.ValueOf(change.Wish, change.Label);
+            }
+        });
         return new ValueTask<Epoch>(cluster.Monitor.Map.Epoch);
     }
 

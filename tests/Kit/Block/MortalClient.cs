@@ -3,6 +3,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Client;
+using Storage.Volumes;
 
 namespace Storage.Tests.Kit.Block;
 
@@ -14,7 +15,8 @@ namespace Storage.Tests.Kit.Block;
 public sealed class MortalClient(IObjectClient client, IVolumeAuthority authority, int steps)
     : PassingClient(client),
         IObjectClient,
-        IVolumeAuthority
+        IVolumeAuthority,
+        IWishAuthority
 {
     private int _left = steps;
 
@@ -78,6 +80,12 @@ public sealed class MortalClient(IObjectClient client, IVolumeAuthority authorit
     {
         Step();
         return authority.FenceAsync(lockOwner, cancellation);
+    }
+
+    public ValueTask<Epoch> SetWishesAsync(IReadOnlyList<WishChange> changes, CancellationToken cancellation)
+    {
+        Step();
+        return ((IWishAuthority)authority).SetWishesAsync(changes, cancellation);
     }
 
     private void Step() => ObjectDisposedException.ThrowIf(_left-- <= 0, this);

@@ -70,6 +70,8 @@ internal static class AdminRights
                 && (Writes(tag.PoolId) || tenant.Allow(tag)),
             // It can give a volume back to its namespace, so it takes rights to the data.
             "VolumeRelease" => rights.IsAdmin || WritesData(VolumeReleaseRequest.Parser.ParseFrom(request).PoolId),
+            "TierWishSet" => TierWishSetRequest.Parser.ParseFrom(request) is var wishes
+                && (Writes(wishes.PoolId) || tenant.Allow(wishes) || (wishes.PoolId == 0 && ManagesS3(rights))),
             "BlocklistAdd" => operates
                 || (
                     BlocklistAddRequest.Parser.ParseFrom(request) is { Kind: BlocklistKind.LockOwner } fence
@@ -88,6 +90,9 @@ internal static class AdminRights
 
         bool WritesData(long id) => map.FindPool(id) is { TierOf: 0 } pool && rights.In(pool) == Access.All;
     }
+
+    private static bool ManagesS3(Capabilities rights) =>
+        rights.IsOperator || rights.Items.Any(item => item.Kind == CapabilityKind.S3);
 
     private static bool DecidesWhoReachesData(
         Capabilities rights,

@@ -39,6 +39,22 @@ internal sealed class NamespaceRights(Capabilities rights, ClusterMap map)
         return request.Snapshots.All(id => own.Contains(id) || pool.RemovedSnapshots.Contains(id));
     }
 
+    /// <summary>A tenant may send one of its volumes to the slow tier, and take its volumes' wishes back.</summary>
+    public bool Allow(TierWishSetRequest request) =>
+        request.Wishes.Count > 0
+        && request.Wishes.All(entry =>
+            VolumeObjects.TryParseId(entry.Name, out ulong volume)
+            && map.Tenants.OwnerOf(request.PoolId, volume) is not null
+            && FindWritable(volume) is not null
+            && (WishSubject.ParseKind(entry.Kind), TierWishes.Parse(entry.Wish)) switch
+            {
+                (WishKind.Volume or WishKind.Implied, TierWish.Auto) => true,
+                (WishKind.Volume, TierWish.Slow) => request.Wishes.Count == 1
+                    && map.TierWishes.HasRoomForTenant(request.PoolId, volume),
+                _ => false,
+            }
+        );
+
     /// <summary>Half of the blocklist stays free for the cluster's own gateways.</summary>
     public bool Allow(BlocklistAddRequest request)
     {

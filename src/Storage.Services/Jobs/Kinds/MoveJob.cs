@@ -71,9 +71,13 @@ public sealed class MoveJob(ServiceContext context) : JobKind<MoveVolumeRequest,
         {
             VolumeInfo source = await run.FindAsync(state.Source, Access.All, cancellation);
             await context.Rights.RequireAsync(run.Caller, request.Target, Access.All, cancellation);
-            state.Moved = VolumeReferences.Of(
-                await run.Store.Mover.RelocateAsync(source, VolumeName.Parse(request.Target), cancellation)
+            VolumeInfo there = await run.Store.Mover.RelocateAsync(
+                source,
+                VolumeName.Parse(request.Target),
+                cancellation
             );
+            await new TierWishService(context).FollowMoveAsync(source.Place, there, run.Caller, cancellation);
+            state.Moved = VolumeReferences.Of(there);
             await run.SaveAsync(state, cancellation);
         }
 
