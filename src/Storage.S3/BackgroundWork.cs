@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Storage.Client;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -21,9 +22,10 @@ internal sealed class BackgroundWork
 
     internal BackgroundWork(ObjectStack stack, ICallerDirectory callers, ILogger logger)
     {
-        (Pool pool, TimeProvider time) = (stack.IndexPool, stack.Time);
+        (Pool pool, TimeProvider time) = (stack.IndexPool.For(DataUsage.Background), stack.Time);
+        ObjectData data = stack.Data.Cold;
         _stack = stack;
-        var mover = new ObjectMover(stack.Index, stack.Data, time);
+        var mover = new ObjectMover(stack.Index, data, time);
         _lifecycle = new LifecycleRunner(pool, stack.Changes, stack.Uploads, mover, stack.Classes, time, logger);
         _reports =
         [
@@ -33,23 +35,15 @@ internal sealed class BackgroundWork
         _rounds = new BucketRounds(pool, stack.Options, time, logger);
         _counts = new PendingCounts(pool, time, logger);
         Meter = new RequestMeter(pool, time, logger);
-        Garbage = new GarbageCollector(pool, stack.Data.Pool, stack.Options, time, logger)
+        Garbage = new GarbageCollector(pool, stack.Data.Pool.For(DataUsage.Background), stack.Options, time, logger)
         {
             Changed = stack.Index.ChangedShards,
         };
         Replicator = new Replicator(
             pool,
             stack.Index,
-            new LocalReplicas(
-                stack.Buckets,
-                stack.Index,
-                stack.Copies,
-                stack.Data,
-                stack.Secret,
-                stack.Encryption,
-                time
-            ),
-            new RemoteReplicas(new RemoteStores(pool), stack.Data, stack.Secret, time),
+            new LocalReplicas(stack.Buckets, stack.Index, stack.Copies, data, stack.Secret, stack.Encryption, time),
+            new RemoteReplicas(new RemoteStores(pool), data, stack.Secret, time),
             time,
             logger
         );

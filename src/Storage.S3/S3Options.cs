@@ -48,6 +48,10 @@ public sealed record S3Options
     /// <summary>Bytes per data object of the cluster, 64 KiB to 8 MiB. Default 4 MiB.</summary>
     public int ChunkBytes { get; init; } = 4 << 20;
 
+    /// <summary>An upload of more bytes counts as a stream: it leaves no heat, and starts in the slow tier of a pool
+    /// that has tiers.</summary>
+    public long StreamBytes { get; init; } = 32 << 20;
+
     /// <summary>Objects up to this many bytes stand in the index, beside their entries: at most 64 KiB, or -1 for none.
     /// Default 16 KiB.</summary>
     public int SmallObjectBytes { get; init; } = 16 << 10;

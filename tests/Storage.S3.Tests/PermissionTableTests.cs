@@ -65,6 +65,10 @@ public sealed class PermissionTableTests
         GetBucketInventoryConfiguration | GET /$B?inventory&id=a | | | GetInventoryConfiguration | NoSuch
         PutBucketInventoryConfiguration | PUT /$B?inventory&id=a | | other | PutInventoryConfiguration | MalformedXML
         DeleteBucketInventoryConfiguration | DELETE /$B?inventory&id=a | | | PutInventoryConfiguration | NoSuch
+        ListBucketIntelligentTieringConfigurations | GET /$B?intelligent-tiering | | | Get$TIERING
+        GetBucketIntelligentTieringConfiguration | GET /$B?intelligent-tiering&id=a | | | Get$TIERING | NoSuch
+        PutBucketIntelligentTieringConfiguration | PUT /$B?intelligent-tiering&id=a | | other | Put$TIERING | NotImpl
+        DeleteBucketIntelligentTieringConfiguration | DELETE /$B?intelligent-tiering&id=a | | | Put$TIERING | NoSuch
         GetBucketLogging | GET /$B?logging | | | GetBucketLogging
         PutBucketLogging | PUT /$B?logging | | logging | PutBucketLogging
         GetBucketNotificationConfiguration | GET /$B?notification | | | GetBucketNotification
@@ -158,6 +162,7 @@ public sealed class PermissionTableTests
     private static readonly (string Name, string Text)[] s_words =
     [
         ("$LOCKS", "x-amz-bucket-object-lock-enabled: true"),
+        ("$TIERING", "IntelligentTieringConfiguration"),
         ("$ETAG", "x-amz-object-attributes: ETag"),
         ("$RETAIN", $"x-amz-object-lock-mode: GOVERNANCE; x-amz-object-lock-retain-until-date: {s_until}"),
         ("$HOLD", "x-amz-object-lock-legal-hold: ON"),
@@ -219,7 +224,7 @@ public sealed class PermissionTableTests
             string own = fill(row[1]).Split(' ')[1].Split('?')[0][1..];
             (string Action, string Resource)[] needs =
             [
-                .. row[4]
+                .. fill(row[4])
                     .Split(' ')
                     .Select(need => need.Split('@'))
                     .Select(need =>

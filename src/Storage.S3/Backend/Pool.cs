@@ -20,12 +20,23 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
     private bool WaitsForEver { get; init; }
 
-    /// <summary>The bytes of data in one stripe of an erasure-coded pool; 0 for a pool of copies. A write of whole
-    /// stripes needs no old blocks for its parity, and pads none.</summary>
+    private DataUsage Use { get; init; }
+
+    /// <summary>The bytes of data in one stripe of an erasure-coded pool, or of its slowest such tier; 0 if it has only
+    /// copies. A write of whole stripes needs no old blocks for its parity, and pads none.</summary>
     internal int StripeBytes =>
-        (id != 0 ? client.Map?.FindPool(id) : client.Map?.FindPool(name))?.Layout is { } layout
+        OpenTiers.LastOrDefault(tier => tier.Layout is not null)?.Layout is { } layout
             ? layout.DataShards * layout.UnitBytes
             : 0;
+
+    /// <summary>Whether its objects move between tiers by their use. A pool that only changes its redundancy has two
+    /// tiers for a while, of which one drains.</summary>
+    internal bool IsTiered => OpenTiers.Count() > 1;
+
+    private IEnumerable<PoolInfo> OpenTiers =>
+        client.Map is { } map && (id != 0 ? map.FindPool(id) : map.FindPool(name)) is { } pool
+            ? map.TiersOf(pool).Where(tier => pool.Tiering?.IsOpen(tier.Id) != false)
+            : [];
 
     internal static Pool OfIndex(IObjectClient client, S3Options options) =>
         new(client, options.IndexPool) { WaitsForEver = options.WaitsForEver };
@@ -35,7 +46,12 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
     /// <summary>The pool that a segment names; 0 stands for this one.</summary>
     internal Pool At(long pool) =>
-        pool == 0 ? this : new Pool(client, $"with the id {pool}", pool) { WaitsForEver = WaitsForEver };
+        pool == 0 ? this : new Pool(client, $"with the id {pool}", pool) { WaitsForEver = WaitsForEver, Use = Use };
+
+    /// <summary>The same pool, for operations that say how they use their objects. With
+    /// <see cref="DataUsage.Stream"/>, reads count as <see cref="DataUsage.Background"/>.</summary>
+    internal Pool For(DataUsage use) =>
+        use == Use ? this : new Pool(client, name, id) { WaitsForEver = WaitsForEver, Use = use };
 
     internal async ValueTask<long> GetIdAsync(CancellationToken cancellation)
     {
@@ -113,7 +129,10 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
                 pool,
                 objectName,
                 operation,
-                new OperationContext(EvenIfFull: evenIfFull),
+                new OperationContext(EvenIfFull: evenIfFull)
+                {
+                    Use = Use == DataUsage.Stream && !operation.IsWrite ? DataUsage.Background : Use,
+                },
                 timeout.Token
             );
         }
@@ -290,7 +309,8 @@ internal static class Chunks
 {
     private const int ProbeMisses = 16;
 
-    internal static string Name(string bucketId, string dataId, long chunk) => $"data.{bucketId}.{dataId}.{chunk:x}";
+    internal static string Name(string bucketId, string dataId, long chunk) =>
+        $"{TierWishes.BucketDataPrefix}{bucketId}.{dataId}.{chunk:x}";
 
     /// <summary>Removes all chunks of a segment.</summary>
     /// <returns>How many there were.</returns>

@@ -42,7 +42,7 @@ public sealed class S3Import
         _users = new UserStore(client, options, time);
         _sources = new ImportSources(_pool, time);
         var memory = new MemoryBudget(options.MemoryBytes, options.ClientPatience, time);
-        _data = new ObjectData(Pool.OfData(client, options), memory, options, _sources);
+        _data = new ObjectData(Pool.OfData(client, options), memory, options, _sources).Cold;
         _secret = new ClusterSecret(_pool);
     }
 

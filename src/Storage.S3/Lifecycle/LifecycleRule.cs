@@ -104,13 +104,14 @@ internal sealed record LifecycleRule
         );
 
     /// <summary>Refuses a document that moves objects to storage classes that there are none of.</summary>
-    internal static void ExpectClasses(XElement document, StorageClasses classes)
+    internal static void ExpectClasses(XElement document, StorageClasses classes, BucketRecord bucket)
     {
         if (
             document
                 .Descendants()
                 .Any(element =>
-                    element.Name.LocalName == "StorageClass" && classes.Find(element.Value) is not { Name: not null }
+                    element.Name.LocalName == "StorageClass"
+                    && classes.Find(element.Value, bucket) is not { Name: not null }
                 )
         )
         {

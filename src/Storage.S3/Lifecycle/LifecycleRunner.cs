@@ -135,7 +135,7 @@ internal sealed partial class LifecycleRunner(
             if (
                 storage is not null
                 && entry is { IsMarker: false, IsRemote: false }
-                && classes.Find(storage) is { } target
+                && classes.Find(storage, run.Bucket) is { } target
                 && target.Name != entry.StorageClass
                 && run.AreRulesInForce
                 && !ReplicationStatus.HasFailed(run.Bucket.Settings, key, entry)

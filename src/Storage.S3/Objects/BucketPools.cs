@@ -23,6 +23,11 @@ internal static class BucketPools
     internal static BucketSettings With(BucketSettings settings, long? pool) =>
         settings.With(Setting, pool?.ToString(CultureInfo.InvariantCulture));
 
+    /// <summary>The id of the pool that a bucket names for new data, which may be gone; 0 for the gateways' data
+    /// pool.</summary>
+    internal static long Of(ClusterMap? map, BucketRecord bucket) =>
+        OwnOf(bucket.Settings) ?? StorageClasses.PoolOf(map, StorageClasses.Standard)?.Id ?? 0;
+
     /// <summary>Chooses the pool for new data of a bucket.</summary>
     /// <param name="data">The gateways' data pool.</param>
     /// <param name="bucket">The bucket.</param>
@@ -33,7 +38,7 @@ internal static class BucketPools
     {
         if (OwnOf(bucket.Settings) is not { } own)
         {
-            return StorageClasses.PoolOf(data.Client.Map, StorageClasses.Standard)?.Id ?? 0;
+            return Of(data.Client.Map, bucket);
         }
 
         // The pool may be newer than this gateway's map.

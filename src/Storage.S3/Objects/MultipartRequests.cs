@@ -128,7 +128,7 @@ internal sealed class MultipartRequests(
         {
             Encryption = protection?.Kind,
             Tags = ObjectTags.Of(call),
-            StorageClass = (await classes.OfAsync(call)).Name,
+            StorageClass = (await classes.OfAsync(call, bucket)).Name,
             Retention = retention,
             HasDefaultRetention = call.Header("x-amz-object-lock-mode").Length == 0,
             LegalHold = hold,
@@ -200,7 +200,7 @@ internal sealed class MultipartRequests(
     )
     {
         using QuotaReservation room = await uploads.ReservePartAsync(bucket, length, call.Cancellation);
-        StorageClass storage = await classes.ExpectAsync(upload.StorageClass, call.Cancellation);
+        StorageClass storage = classes.OfPart(upload);
         long pool = await data.PoolForAsync(bucket, storage, call.Cancellation);
         Segment segment = new ObjectWriter(data, bucket.Id).NewSegment(secret, pool);
         await uploads.AddIntentAsync(bucket, uploadId, segment, call.Cancellation);
@@ -268,7 +268,7 @@ internal sealed class MultipartRequests(
             {
                 ObjectCopies.Copy copy = await copies.CopyAsync(
                     bucket,
-                    (segment, secret),
+                    (segment, secret, data.IsStream(number * range.Length)),
                     origin,
                     range,
                     upload.ChecksumAlgorithm,
@@ -311,7 +311,14 @@ internal sealed class MultipartRequests(
 
         return async segment =>
         {
-            segment = await new ObjectWriter(data, bucket.Id).WriteAsync(segment, call.Body, secret, call.Cancellation);
+            // Nobody says how large the object will be, but the parts before this one are about as large as it is.
+            ObjectData target = data.ForUpload(PartNumberOf(call) * call.Body.DeclaredLength);
+            segment = await new ObjectWriter(target, bucket.Id).WriteAsync(
+                segment,
+                call.Body,
+                secret,
+                call.Cancellation
+            );
             ChecksumVerifier? checksum = call.Body.Checksum;
             return PartOf(segment, Convert.ToHexStringLower(call.Body.Md5), checksum?.Algorithm, checksum?.Value);
         };

@@ -37,7 +37,7 @@ internal sealed class ObjectCopies(
         (Retention? retention, string? hold) = ObjectLock.Of(call, bucket, time.GetUtcNow());
         string? algorithm = ChecksumVerifier.Known(call.Header("x-amz-checksum-algorithm"));
         Ownership ownership = await Ownership.OfAsync(call, bucket);
-        StorageClass storage = await classes.OfAsync(call);
+        StorageClass storage = await classes.OfAsync(call, bucket);
         WriteCondition condition = WriteCondition.Of(call.Request);
         await protocol.CheckConditionAsync(bucket, key, condition, call.Cancellation);
         CopyOrigin origin = await OpenSourceAsync(call);
@@ -92,7 +92,7 @@ internal sealed class ObjectCopies(
         await using NotedData noted = await protocol.NoteAsync(bucket, key, settings, source.Size, call.Cancellation);
         Copy copy = await CopyAsync(
             bucket,
-            (noted.Segment, settings.Secret),
+            (noted.Segment, settings.Secret, data.IsStream(source.Size)),
             origin,
             (0, source.Size),
             algorithm,
@@ -176,17 +176,19 @@ internal sealed class ObjectCopies(
     }
 
     /// <summary>Copies a range of an object to a new segment, chunk by chunk. The data is hashed on its way, and never
-    /// copied in memory unless it gets encrypted.</summary>
+    /// copied in memory unless it gets encrypted. The source gets no heat, and with <c>to.IsStream</c> the copy starts
+    /// in the slow tier.</summary>
     internal async ValueTask<Copy> CopyAsync(
         BucketRecord bucket,
-        (Segment Segment, byte[]? Secret) to,
+        (Segment Segment, byte[]? Secret, bool IsStream) to,
         CopyOrigin origin,
         (long Offset, long Length) range,
         string? algorithm,
         CancellationToken cancellation
     )
     {
-        (Segment target, byte[]? secret) = to;
+        (Segment target, byte[]? secret, bool isStream) = to;
+        ObjectData cold = data.Cold;
         SegmentCipher? cipher = SegmentCipher.Of(target, secret);
         byte[] small = [];
         using var md5 = IncrementalHash.CreateHash(HashAlgorithmName.MD5);
@@ -203,7 +205,7 @@ internal sealed class ObjectCopies(
                 try
                 {
                     pieces = await data.ReadAsync(
-                        data.Pieces(origin.Bucket.Id, origin.Entry.Segments, range.Offset + done, count, origin.Secret),
+                        cold.Pieces(origin.Bucket.Id, origin.Entry.Segments, range.Offset + done, count, origin.Secret),
                         cancellation
                     );
                 }
@@ -226,7 +228,14 @@ internal sealed class ObjectCopies(
                     break;
                 }
 
-                DataPlace place = data.PlaceOf(bucket.Id, target, range.Length, done, count, cipher);
+                DataPlace place = (isStream ? cold : data).PlaceOf(
+                    bucket.Id,
+                    target,
+                    range.Length,
+                    done,
+                    count,
+                    cipher
+                );
                 inFlight.Enqueue(WriteAsync(place, cipher is null ? pieces : [Join(pieces, count)], cancellation));
                 if (inFlight.Count >= data.Options.ChunksInFlight)
                 {
@@ -262,7 +271,7 @@ internal sealed class ObjectCopies(
     )
     {
         using var checksum = ChecksumVerifier.Begin(algorithm);
-        await new ObjectReader(data, bucket.Id, secret).ReadAsync(
+        await new ObjectReader(data.Cold, bucket.Id, secret).ReadAsync(
             [segment],
             0,
             segment.Size,

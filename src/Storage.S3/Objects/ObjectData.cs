@@ -57,10 +57,20 @@ internal sealed class DataPiece(BufferSegment bytes, OperationResult? result) : 
 /// <param name="Sources">Where data is that is being imported.</param>
 internal sealed record ObjectData(Pool Pool, MemoryBudget Memory, S3Options Options, ImportSources Sources)
 {
+    /// <summary>The same for work that no reader waits for: it leaves no heat, and what it writes starts in the slow
+    /// tier.</summary>
+    internal ObjectData Cold => this with { Pool = Pool.For(DataUsage.Stream) };
+
+    /// <summary>Whether an upload of at least so many bytes is a stream.</summary>
+    internal bool IsStream(long length) => length > Options.StreamBytes;
+
+    /// <summary>The same for an upload of at least so many bytes.</summary>
+    internal ObjectData ForUpload(long length) => IsStream(length) ? Cold : this;
+
     /// <summary>The pool for new data of a bucket in a storage class; 0 for the gateways' own.</summary>
     /// <exception cref="Protocol.S3Exception">The bucket's pool takes no data.</exception>
     internal ValueTask<long> PoolForAsync(BucketRecord bucket, StorageClass storage, CancellationToken cancellation) =>
-        storage.Name is null ? BucketPools.ChooseAsync(Pool, bucket, cancellation) : new(storage.Pool);
+        storage.Pool == 0 ? BucketPools.ChooseAsync(Pool, bucket, cancellation) : new(storage.Pool);
 
     /// <summary>The pieces of chunks that a range of an object consists of, none larger than the memory budget likes at
     /// that moment.</summary>

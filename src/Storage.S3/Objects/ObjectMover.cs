@@ -10,7 +10,8 @@ namespace Storage.S3.Objects;
 /// <summary>
 /// Moves the data of an object or a version to the pool of another storage class. The data is copied as it is stored,
 /// encrypted or not, and then changes hands in one step, guarded by the entry that was read: whoever changes the object
-/// meanwhile wins, and the copy is removed. What a crash leaves is noted as garbage.
+/// meanwhile wins, and the copy is removed. What a crash leaves is noted as garbage. Data that lies in
+/// the bucket's own pool already only gets the new class's name.
 /// </summary>
 internal sealed class ObjectMover(BucketIndex index, ObjectData data, TimeProvider time)
 {
@@ -40,6 +41,16 @@ internal sealed class ObjectMover(BucketIndex index, ObjectData data, TimeProvid
         )
         {
             return false;
+        }
+
+        if (target.Pool == 0)
+        {
+            target = target with { Pool = await data.PoolForAsync(bucket, target, cancellation) };
+            if (await LiesInAsync(whole, target.Pool, cancellation))
+            {
+                KeyChange rename = history.Annotate(found, found.Entry with { StorageClass = target.Name });
+                return await index.TryCommitAsync(bucket, rename, time.GetUtcNow(), cancellation);
+            }
         }
 
         Segment[] copies = [.. whole.Segments.Select(source => NewOf(source, target))];
@@ -84,6 +95,21 @@ internal sealed class ObjectMover(BucketIndex index, ObjectData data, TimeProvid
                 cancellation
             );
         }
+    }
+
+    // A small object stays in the index. A segment may name the gateways' data pool by its id or by 0.
+    private async ValueTask<bool> LiesInAsync(ObjectEntry entry, long pool, CancellationToken cancellation)
+    {
+        long wanted = await data.Pool.At(pool).GetIdAsync(cancellation);
+        foreach (long other in entry.Segments.Where(one => !one.IsSmall).Select(one => one.Pool).Distinct())
+        {
+            if (await data.Pool.At(other).GetIdAsync(cancellation) != wanted)
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private Segment NewOf(Segment source, StorageClass target) =>

@@ -23,6 +23,9 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
 {
     private readonly MemoryBudget _memory = data.Memory;
 
+    // Where in the object the last chunk begins that has got its heat.
+    private long _touched = -1;
+
     /// <summary>Hands a range of an object to a sink.</summary>
     /// <param name="segments">All of the object's segments.</param>
     /// <param name="offset">First byte.</param>
@@ -55,6 +58,7 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
     )
     {
         long taken = 0;
+        long next = offset;
         var ahead = new Queue<(Task<DataPiece> Read, int Count)>();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         try
@@ -62,6 +66,8 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
             foreach (DataPlace place in data.Pieces(bucketId, segments, offset, length, secret))
             {
                 int count = place.Count;
+                long chunkStart = next - place.Start;
+                next += count;
 
                 // Only who holds nothing waits for memory; who reads ahead does without.
                 while (ahead.Count > 0 && (ahead.Count >= data.Options.ChunksInFlight || !_memory.TryTake(count)))
@@ -79,7 +85,7 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
                     await _memory.TakeAsync(count, cancellation);
                 }
 
-                ahead.Enqueue((data.ReadAsync(place, stop.Token), count));
+                ahead.Enqueue((data.ReadAsync(TouchOnce(place, chunkStart), stop.Token), count));
             }
 
             while (ahead.Count > 0)
@@ -111,6 +117,19 @@ internal sealed class ObjectReader(ObjectData data, string bucketId, byte[]? sec
                 }
             }
         }
+    }
+
+    // While memory is short or the client slow, a chunk is read in many pieces, and some of them twice. That is still
+    // one use of it.
+    private DataPlace TouchOnce(DataPlace place, long chunkStart)
+    {
+        if (chunkStart <= _touched)
+        {
+            return place with { Pool = place.Pool.For(DataUsage.Background) };
+        }
+
+        _touched = chunkStart;
+        return place;
     }
 
     private async ValueTask<(int Taken, bool Whole)> DrainAsync(

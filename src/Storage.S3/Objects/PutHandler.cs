@@ -61,7 +61,7 @@ internal sealed class PutHandler(
                 );
 
                 // 4. Write the data, which no reader can find yet. Its signature and checksums are verified at its end.
-                Segment written = await new ObjectWriter(data, bucket.Id).WriteAsync(
+                Segment written = await new ObjectWriter(data.ForUpload(body.DeclaredLength), bucket.Id).WriteAsync(
                     noted.Segment,
                     body,
                     settings.Secret,
@@ -125,7 +125,7 @@ internal sealed class PutHandler(
             body.DeclaredLength,
             cancellation
         );
-        Segment written = await new ObjectWriter(data, bucket.Id).WriteAsync(
+        Segment written = await new ObjectWriter(data.ForUpload(body.DeclaredLength), bucket.Id).WriteAsync(
             noted.Segment,
             body,
             settings.Secret,
@@ -197,7 +197,7 @@ internal sealed class PutHandler(
             hold,
             protection,
             ownership,
-            await classes.OfAsync(call)
+            await classes.OfAsync(call, bucket)
         );
     }
 

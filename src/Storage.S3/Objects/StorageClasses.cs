@@ -6,31 +6,51 @@ namespace Storage.S3.Objects;
 
 /// <summary>A storage class.</summary>
 /// <param name="Name">Its name; null for STANDARD.</param>
-/// <param name="Pool">The pool that the data of its objects goes to; 0 for STANDARD, whose pool depends on
-/// the bucket (<see cref="BucketPools"/>).</param>
+/// <param name="Pool">The pool that the data of its objects goes to; 0 if that depends on the bucket
+/// (<see cref="BucketPools"/>).</param>
 internal readonly record struct StorageClass(string? Name, long Pool);
 
 /// <summary>The storage classes that there are: the cluster's setting <c>s3_storage_classes</c> names each with its
-/// pool, as <c>STANDARD_IA=cold,GLACIER=archive</c>. Data that is stored stays where it is when that changes.</summary>
+/// pool, as <c>STANDARD_IA=cold,GLACIER=archive</c>. Data that is stored stays where it is when that changes.
+/// Unless the setting names it, INTELLIGENT_TIERING exists in the buckets whose pool has tiers, and means that
+/// pool.</summary>
 internal sealed class StorageClasses(Pool data)
 {
     internal const string Standard = "STANDARD";
+    internal const string IntelligentTiering = "INTELLIGENT_TIERING";
 
     private const string Setting = "s3_storage_classes";
     private const string Header = "x-amz-storage-class";
 
-    /// <summary>The class that a request wants for what it writes.</summary>
-    /// <exception cref="S3Exception">There is none of that name.</exception>
-    internal async ValueTask<StorageClass> OfAsync(S3Call call) =>
-        call.Header(Header) is { Length: > 0 } name ? await ExpectAsync(name, call.Cancellation) : default;
+    /// <summary>The class that a request wants for what it writes to a bucket.</summary>
+    /// <exception cref="S3Exception">The bucket has none of that name.</exception>
+    internal async ValueTask<StorageClass> OfAsync(S3Call call, BucketRecord bucket) =>
+        call.Header(Header) is { Length: > 0 } name ? await ExpectAsync(name, bucket, call.Cancellation) : default;
 
-    /// <summary>Finds a class.</summary>
-    /// <param name="name">Its name; null for STANDARD.</param>
-    /// <param name="cancellation">Gives up.</param>
+    /// <summary>The class of an upload's next part. The upload goes on if its pool has lost its tiers.</summary>
+    /// <exception cref="S3Exception">The setting no longer names the class.</exception>
+    internal StorageClass OfPart(UploadRecord upload) =>
+        FindNamed(upload.StorageClass)
+        ?? (
+            upload.StorageClass == IntelligentTiering
+                ? new StorageClass(IntelligentTiering, 0)
+                : throw new S3Exception(S3Error.InvalidStorageClass)
+        );
+
+    /// <summary>Finds a class that a bucket's objects can have.</summary>
     /// <exception cref="S3Exception">There is none of that name.</exception>
-    internal async ValueTask<StorageClass> ExpectAsync(string? name, CancellationToken cancellation)
+    internal async ValueTask<StorageClass> ExpectAsync(string name, BucketRecord bucket, CancellationToken cancellation)
     {
-        StorageClass found = Find(name) ?? throw new S3Exception(S3Error.InvalidStorageClass);
+        StorageClass found = Find(name, bucket)
+            ?? throw (
+                name == IntelligentTiering
+                    ? new S3Exception(
+                        S3Error.InvalidStorageClass,
+                        $"{name} needs a pool with tiers, and this bucket's has none. An operator can add one: "
+                            + "storage pool tier add"
+                    )
+                    : new S3Exception(S3Error.InvalidStorageClass)
+            );
         if (found.Name is not null)
         {
             await data.ExpectLevelAsync(FormatLevel.S3Settings, cancellation);
@@ -39,16 +59,14 @@ internal sealed class StorageClasses(Pool data)
         return found;
     }
 
-    /// <summary>Finds a class; null if there is none of that name.</summary>
-    internal StorageClass? Find(string? name)
-    {
-        if (name is null or Standard)
-        {
-            return default(StorageClass);
-        }
-
-        return PoolOf(data.Client.Map, name) is { } pool ? new StorageClass(name, pool.Id) : null;
-    }
+    /// <summary>Finds a class that a bucket's objects can have; null if there is none of that name.</summary>
+    internal StorageClass? Find(string name, BucketRecord bucket) =>
+        FindNamed(name)
+        ?? (
+            name == IntelligentTiering && data.At(BucketPools.Of(data.Client.Map, bucket)).IsTiered
+                ? new StorageClass(name, 0)
+                : null
+        );
 
     /// <summary>The pool that the setting names for a class; null if it names none that exists.</summary>
     internal static PoolInfo? PoolOf(ClusterMap? map, string name)
@@ -82,4 +100,9 @@ internal sealed class StorageClasses(Pool data)
         )
             .Split(',')
             .Select(pair => pair.Split('=', StringSplitOptions.TrimEntries));
+
+    private StorageClass? FindNamed(string? name) =>
+        name is null or Standard ? default(StorageClass)
+        : PoolOf(data.Client.Map, name) is { } pool ? new StorageClass(name, pool.Id)
+        : null;
 }

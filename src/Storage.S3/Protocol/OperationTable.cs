@@ -3,6 +3,7 @@ using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Objects;
+using Storage.S3.Settings;
 using static Storage.S3.Protocol.S3Action;
 using static Storage.S3.Protocol.S3Scope;
 
@@ -332,6 +333,39 @@ internal static class OperationTable
             "inventory id",
             [On("PutInventoryConfiguration")],
             Inventories
+        ),
+        Row(
+            ListBucketIntelligentTieringConfigurations,
+            "GET",
+            Bucket,
+            "intelligent-tiering",
+            [On("GetIntelligentTieringConfiguration")],
+            Archives
+        ),
+        Row(
+            GetBucketIntelligentTieringConfiguration,
+            "GET",
+            Bucket,
+            "intelligent-tiering id",
+            [On("GetIntelligentTieringConfiguration")],
+            Archives
+        ),
+        Row(
+            PutBucketIntelligentTieringConfiguration,
+            "PUT",
+            Bucket,
+            "intelligent-tiering id",
+            [On("PutIntelligentTieringConfiguration")],
+            Archives,
+            headers: s_body
+        ),
+        Row(
+            DeleteBucketIntelligentTieringConfiguration,
+            "DELETE",
+            Bucket,
+            "intelligent-tiering id",
+            [On("PutIntelligentTieringConfiguration")],
+            Archives
         ),
         Row(GetBucketLogging, "GET", Bucket, "logging", [On("GetBucketLogging")], Logging),
         Row(PutBucketLogging, "PUT", Bucket, "logging", [On("PutBucketLogging")], Logging, headers: s_body),
@@ -672,6 +706,9 @@ internal static class OperationTable
 
     private static Task Setting(OperationHandlers h, S3Call call, BucketRecord bucket, string key) =>
         h.Settings.HandleAsync(call, bucket);
+
+    private static Task Archives(OperationHandlers h, S3Call call, BucketRecord bucket, string key) =>
+        ArchiveRequests.AnswerAsync(call);
 
     private static Task Unset(OperationHandlers h, S3Call call, BucketRecord bucket, string key) =>
         h.Settings.AnswerUnsetAsync(call);

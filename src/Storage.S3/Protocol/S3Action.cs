@@ -62,6 +62,10 @@ internal enum S3Action
     GetBucketInventoryConfiguration,
     PutBucketInventoryConfiguration,
     DeleteBucketInventoryConfiguration,
+    ListBucketIntelligentTieringConfigurations,
+    GetBucketIntelligentTieringConfiguration,
+    PutBucketIntelligentTieringConfiguration,
+    DeleteBucketIntelligentTieringConfiguration,
 
     GetObject,
     HeadObject,

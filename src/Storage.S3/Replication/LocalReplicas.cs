@@ -203,7 +203,7 @@ internal sealed class LocalReplicas(
             Segment from = origin.Entry.Segments[i];
             ObjectCopies.Copy copy = await copies.CopyAsync(
                 target,
-                (noted[i], protection?.Secret),
+                (noted[i], protection?.Secret, IsStream: true),
                 origin,
                 (offset, from.Size),
                 null,

@@ -36,7 +36,7 @@ internal sealed class SettingRequests(BucketStore buckets, StorageClasses classe
         XElement document = S3Xml.Parse(await call.Body.ReadAllAsync(LargestDocument, call.Cancellation));
         if (setting.Name == LifecycleRule.Setting)
         {
-            LifecycleRule.ExpectClasses(document, classes);
+            LifecycleRule.ExpectClasses(document, classes, bucket);
         }
 
         await buckets.ChangeAsync(

@@ -43,7 +43,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     private static readonly S3Options s_options = new() { MemoryBytes = 32 << 20 };
 
     private readonly OwnerRequests _requests = NewRequests(client, time, logger);
-    private readonly Pool _index = Pool.OfIndex(client, s_options);
+    private readonly Pool _index = Pool.OfIndex(client, s_options).For(DataUsage.Background);
 
     /// <summary>The users of S3.</summary>
     public UserStore Users { get; } = new(client, s_options, time);
@@ -51,14 +51,16 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     /// <summary>The pool of users and indexes; null if the cluster has no S3.</summary>
     public long? IndexPool => client.Map?.FindPool(s_options.IndexPool)?.Id;
 
-    /// <summary>All pools in which a bucket may have something.</summary>
+    /// <summary>All pools of the map whose PGs may have something of a bucket; hidden tiers too.</summary>
     public IEnumerable<PoolInfo> Pools =>
-        client.Map!.Pools.Where(pool =>
-            pool.Application == "object"
-            || pool.Name == s_options.IndexPool
-            || pool.Name == s_options.DataPool
-            || StorageClasses.Pairs(client.Map).Any(pair => pair[^1] == pool.Name)
-        );
+        client.Map is { } map
+            ? map
+                .Pools.Where(pool =>
+                    pool.TierOf == 0
+                    && (ProtectedPools.IsOfS3(pool) || StorageClasses.Pairs(map).Any(pair => pair[^1] == pool.Name))
+                )
+                .SelectMany(map.TiersOf)
+            : [];
 
     /// <summary>Lists buckets in the order of their names. It lists the names in the index pool for that.</summary>
     /// <param name="cancellation">Gives up.</param>
