@@ -1,0 +1,156 @@
+using Storage.Cluster;
+using Storage.ObjectStore;
+
+namespace Storage.Osd;
+
+/// <summary>
+/// Knows some of the coldest objects of the faster tiers, and moves them down while their disks are above the target.
+/// Cold objects have no counters, so they are found by samples: a PG lists its objects by hash, which is a random order.
+/// Each demotion and each offer of a hot object pays for 16 more samples; nothing is read without one of these. All
+/// pools of the OSD compete in one list.
+/// </summary>
+internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter meter, LedGroups groups, TierRoom room)
+    : ReadingWork(state, work),
+        IMoveSource
+{
+    private const int MostKnown = 64;
+    private const int SamplesPerUse = 16;
+    private const uint MinutesBetweenVainSearches = 10;
+    private const uint RestAfterFailure = 60;
+
+    private List<Resident> _coldest = [];
+    private LedGroup? _sampled;
+    private int _nextGroup;
+    private int _samplesOwed;
+    private uint _searchedAt = uint.MaxValue / 2;
+
+    private sealed record Resident(LedGroup Group, ObjectId Id, long Bytes);
+
+    /// <summary>Whether a tier has lost its headroom, so that new objects start in a slower one.</summary>
+    public bool IsUrgent => groups.All.Exists(group => MayDemote(group) && room.LacksHeadroom(group.State));
+
+    /// <summary>Whether a hot object is to take the place of the coldest that is known.</summary>
+    public bool WouldGiveWay(float certainHeat, long bytes)
+    {
+        _samplesOwed = Math.Min(_samplesOwed + SamplesPerUse, MostKnown);
+        Sort();
+        return _coldest is [var coldest, ..] && HeatRules.Displaces(certainHeat, bytes, DensityOf(coldest));
+    }
+
+    public PlannedMove? Take()
+    {
+        if (_samplesOwed > SamplesPerUse || !groups.All.Exists(IsPressed))
+        {
+            return null;
+        }
+
+        Sort();
+        if (_coldest.Find(resident => IsPressed(resident.Group)) is not { } coldest)
+        {
+            // The disks may be full of what cannot move.
+            if (meter.Clock.Now - _searchedAt >= MinutesBetweenVainSearches)
+            {
+                (_samplesOwed, _searchedAt) = (MostKnown, meter.Clock.Now);
+            }
+
+            return null;
+        }
+
+        _coldest.Remove(coldest);
+        _samplesOwed += SamplesPerUse;
+        room.OnLeaving(coldest.Bytes);
+        var claim = new MoveClaim(MoveReason.Demotion, meter.HeatOf(coldest.Group.KeyOf(coldest.Id)));
+        return new PlannedMove(coldest.Group, coldest.Id, coldest.Bytes, TierChoice.Below(coldest.Group.State.Pool), claim);
+    }
+
+    public void OnEnded(PlannedMove move, MoveOutcome outcome)
+    {
+        if (outcome is not (MoveOutcome.Moved or MoveOutcome.NotThere))
+        {
+            meter.Rest(move.Group.KeyOf(move.Id), RestAfterFailure);
+        }
+    }
+
+    /// <summary>An object has left its PG.</summary>
+    public void OnGone(LedGroup group, ObjectId id) =>
+        _coldest.RemoveAll(resident => resident.Group == group && resident.Id == id);
+
+    protected override bool Prepare()
+    {
+        if (_samplesOwed == 0)
+        {
+            return false;
+        }
+
+        List<LedGroup> pressed = groups.All.FindAll(IsPressed),
+            wanted = pressed.Count > 0 ? pressed : groups.All.FindAll(MayDemote);
+        if (wanted.Count == 0)
+        {
+            _samplesOwed = 0;
+            return false;
+        }
+
+        if (_coldest.Count == MostKnown)
+        {
+            _coldest.RemoveAll(resident => !wanted.Contains(resident.Group));
+        }
+
+        _sampled = wanted[_nextGroup = (_nextGroup + 1) % wanted.Count];
+        return true;
+    }
+
+    protected override void Fetch(FetchWait wait)
+    {
+        if (_sampled!.IsReadable)
+        {
+            _sampled.FetchListing(_sampled.SampleCursor, IdsPerStep, wait);
+        }
+    }
+
+    protected override void Step()
+    {
+        (LedGroup group, int samples) = (_sampled!, 0);
+        if (group.IsReadable)
+        {
+            List<ObjectId> ids = group.List(group.SampleCursor, IdsPerStep, out ObjectId? next);
+            group.SampleCursor = next;
+            foreach (TieredObject found in ids.Select(group.Inspect).Where(one => one is { IsMovable: true, Wish: TierWish.Auto }))
+            {
+                samples++;
+                OnGone(group, found.Id);
+                _coldest.Add(new Resident(group, found.Id, found.Bytes));
+            }
+
+            Sort();
+        }
+
+        _samplesOwed = Math.Max(0, _samplesOwed - Math.Max(1, samples));
+    }
+
+    private static bool MayDemote(LedGroup group) => TierChoice.HasSlower(group.State.Pool) && group.MayMoveByHeat;
+
+    private bool IsPressed(LedGroup group) => MayDemote(group) && room.IsPressed(group.State);
+
+    private float DensityOf(Resident resident) =>
+        HeatRules.DensityOf(
+            meter.HeatOf(resident.Group.KeyOf(resident.Id)),
+            meter.Clock.CoverageSince(resident.Group.Since),
+            resident.Bytes
+        );
+
+    // By the heat of this moment. What has just moved goes last, and only from disks without headroom.
+    private void Sort() =>
+        _coldest =
+        [
+            .. _coldest
+                .Select(resident => (Resident: resident, IsResting: meter.IsResting(resident.Group.KeyOf(resident.Id))))
+                .Where(one =>
+                    MayDemote(one.Resident.Group)
+                    && TierChoice.WishOf(one.Resident.Group.State, one.Resident.Id.Name) == TierWish.Auto
+                    && (!one.IsResting || room.LacksHeadroom(one.Resident.Group.State))
+                )
+                .OrderBy(one => (one.IsResting, DensityOf(one.Resident)))
+                .Take(MostKnown)
+                .Select(one => one.Resident),
+        ];
+}

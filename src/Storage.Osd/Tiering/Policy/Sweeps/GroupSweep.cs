@@ -1,0 +1,125 @@
+using Storage.Cluster;
+using Storage.Messaging;
+
+namespace Storage.Osd;
+
+/// <summary>
+/// Says when a PG goes through all its objects, and keeps what it finds. A sweep is due in each new interval, when the
+/// tiers or the wishes change, and when the last one has left work undone. A settled PG is never swept again.
+/// </summary>
+internal sealed class GroupSweep
+{
+    private const int MostRefusalsInARow = 16;
+    private const uint LongestDrainBackoff = 16;
+    private const uint LongestBackoff = 24 * 60;
+    private const uint MinutesAfterMisplacement = 60;
+
+    // A sweep for wishes is followed by a pause of so many times its duration.
+    private const int PauseFactor = 4;
+
+    private Epoch? _tiersSwept;
+    private ulong _wishesSwept;
+    private uint _beganAt;
+    private uint _wishesFrom;
+    private uint? _againAt;
+    private uint _backoff;
+    private bool _waitsForMoves;
+
+    // Of the sweep that is under way.
+    private TierSweep _found;
+    private bool _isOpen;
+    private bool _hasMoved;
+    private bool _hasFailed;
+    private int _refusals;
+    private int _movesUnderWay;
+
+    /// <summary>What the last complete sweep has found; null if there was none.</summary>
+    public TierSweep? Last { get; private set; }
+
+    /// <summary>Whether a sweep has begun and not yet seen all objects.</summary>
+    public bool IsListing { get; private set; }
+
+    /// <summary>Where the listing goes on; null at its beginning.</summary>
+    public ObjectId? Cursor { get; private set; }
+
+    /// <summary>Whether the other tiers have refused so much that this sweep tries no more moves.</summary>
+    public bool HasGivenUp => _refusals >= MostRefusalsInARow;
+
+    /// <summary>Ends a sweep whose moves have ended, and begins one if that is due.</summary>
+    public void Advance(LedGroup group, HeatClock clock)
+    {
+        GroupState state = group.State;
+        if (_isOpen && !IsListing && _movesUnderWay == 0)
+        {
+            Close(state, clock);
+        }
+
+        Epoch tiers = state.Pool.Tiering!.Changed;
+        ulong wishes = state.Map.TierWishes.StampOf(state.Map.OwnerOf(state.Pool));
+        bool isDue =
+            (wishes != _wishesSwept && clock.HasReached(_wishesFrom))
+            || (_againAt is { } again && clock.HasReached(again))
+            || (_waitsForMoves && group.MayMove);
+        if (tiers != _tiersSwept || (isDue && !_isOpen))
+        {
+            _backoff = tiers != _tiersSwept || wishes != _wishesSwept ? 0 : _backoff;
+            (_tiersSwept, _wishesSwept, _beganAt, _againAt, _waitsForMoves) = (tiers, wishes, clock.Now, null, false);
+            (_isOpen, IsListing, Cursor, _hasMoved, _hasFailed, _refusals) = (true, true, null, false, false, 0);
+            _found = new TierSweep(state.Map.Epoch, 0, 0, 0, 0);
+        }
+    }
+
+    /// <summary>Counts what the listing has found.</summary>
+    public void Count(in TieredObject found) =>
+        _found = _found with
+        {
+            Objects = _found.Objects + (found.HasContent ? 1 : 0),
+            Unsettled = _found.Unsettled + (found.IsUnsettled ? 1 : 0),
+            Stubs = _found.Stubs + (found.Record.IsStub ? 1 : 0),
+            Records = _found.Records + 1,
+        };
+
+    /// <summary>The listing has come so far; null for its end.</summary>
+    public void OnListed(ObjectId? next)
+    {
+        (Cursor, IsListing) = (next, next is not null);
+        Last = IsListing ? Last : _found;
+    }
+
+    /// <summary>An object has to move, but moves are stopped.</summary>
+    public void OnMoveHeldBack() => _waitsForMoves = true;
+
+    public void OnMovePlanned() => _movesUnderWay++;
+
+    public void OnMoveEnded(MoveOutcome outcome)
+    {
+        _movesUnderWay--;
+        _hasMoved |= outcome == MoveOutcome.Moved;
+        _hasFailed |= outcome is not (MoveOutcome.Moved or MoveOutcome.NotThere);
+        _refusals =
+            outcome == MoveOutcome.Refused ? _refusals + 1
+            : outcome == MoveOutcome.Moved ? 0
+            : _refusals;
+    }
+
+    /// <summary>An object has come to lie where it does not belong, most likely because its tier was full.</summary>
+    public void OnMisplaced(HeatClock clock) => _againAt ??= clock.Now + Math.Max(_backoff, MinutesAfterMisplacement);
+
+    /// <summary>Records that have to be looked at were too many to be remembered.</summary>
+    public void OnOverflow(HeatClock clock) => _againAt = clock.Now;
+
+    private void Close(GroupState state, HeatClock clock)
+    {
+        _isOpen = false;
+        _wishesFrom = clock.Now + (Math.Min(clock.Now - _beganAt, LongestBackoff) * PauseFactor);
+        bool drains = !state.Pool.Tiering!.IsOpen(state.Pool.Id);
+        bool isLeft = drains && _found.Records > (state.Pool.DirectoryId == state.Pool.Id ? _found.Stubs : 0);
+        if (_waitsForMoves || !(isLeft || _hasFailed))
+        {
+            return;
+        }
+
+        _backoff = _hasMoved ? 0 : Math.Clamp(_backoff * 2, 1, drains ? LongestDrainBackoff : LongestBackoff);
+        _againAt = _againAt is { } due && clock.HasReached(due) ? due : clock.Now + _backoff;
+    }
+}

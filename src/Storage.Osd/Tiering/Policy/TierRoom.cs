@@ -1,0 +1,53 @@
+using Storage.Cluster;
+
+namespace Storage.Osd;
+
+/// <summary>How full the disks of a PG are, against the marks of <see cref="TierFill"/>. It goes by the disks and not by
+/// the pool, so pools that share the disks share the headroom.</summary>
+internal sealed class TierRoom(OsdSettings settings, DiskSpace space)
+{
+    // Other OSDs tell of their disks once a second, and other primaries move objects meanwhile too. Without counting
+    // the last moves twice, all of them together would go far beyond a mark of a small disk.
+    private const double HalfLifeSeconds = 0.5;
+    private const int Caution = 2;
+
+    private double _arriving;
+    private double _leaving;
+
+    public TierFill Marks { get; private set; } = TierFill.Usual;
+
+    public void ApplySettings() =>
+        Marks = new TierFill(settings.Ratio("mon_osd_nearfull_ratio", TierFill.Usual.NearFullRatio));
+
+    /// <summary>The used share of a PG's fullest disk, if an object were added.</summary>
+    public double FillWith(GroupState group, long bytes) => FillOf(group, bytes + (long)_arriving);
+
+    /// <summary>Whether objects have to leave one of a PG's disks.</summary>
+    public bool IsPressed(GroupState group) => FillOf(group, -(long)(_leaving * Caution)) > Marks.Target;
+
+    /// <summary>Whether a PG's disks have no headroom left for new objects.</summary>
+    public bool LacksHeadroom(GroupState group) => FillOf(group, 0) > Marks.Ceiling;
+
+    /// <summary>An object begins to arrive.</summary>
+    public void OnArriving(long bytes) => _arriving += bytes;
+
+    /// <summary>An object begins to leave.</summary>
+    public void OnLeaving(long bytes) => _leaving += bytes;
+
+    public void Tick(TimeSpan elapsed)
+    {
+        double decay = double.Exp2(-elapsed.TotalSeconds / HalfLifeSeconds);
+        (_arriving, _leaving) = (_arriving * decay, _leaving * decay);
+    }
+
+    private double FillOf(GroupState group, long added)
+    {
+        double fullest = 0;
+        foreach (OsdId osd in group.Acting)
+        {
+            fullest = Math.Max(fullest, space.FillOf(osd, added / (group.Layout?.DataShards ?? 1)));
+        }
+
+        return fullest;
+    }
+}
