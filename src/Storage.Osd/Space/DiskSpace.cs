@@ -26,6 +26,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
     private const double BackfillFullRatio = 0.90;
 
     private readonly Dictionary<OsdId, DiskRoom> _others = [];
+    private readonly Dictionary<OsdId, (long Used, long Total)> _uses = [];
     private double _fullRatio = state.Options.FullRatio;
     private double _backfillFullRatio = BackfillFullRatio;
     private bool _isFull;
@@ -42,6 +43,13 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
         osd == state.Id ? OwnRoom()
         : _others.TryGetValue(osd, out DiskRoom room) ? room
         : DiskRoom.Unlimited;
+
+    /// <summary>The used share of a disk, if some bytes were added or removed; 0 while it is not known.</summary>
+    public double FillOf(OsdId osd, long added)
+    {
+        (long used, long total) = osd == state.Id ? OwnUse() : _uses.GetValueOrDefault(osd);
+        return total > 0 ? ((double)used + added) / total : 0;
+    }
 
     public void Spend(OsdId osd, long bytes)
     {
@@ -99,6 +107,9 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
         writer.WriteInt64(room.Growth);
         writer.WriteInt64(room.Reserve);
         writer.WriteBoolean(room.TakesNotes);
+        (long used, long total) = OwnUse(); // older OSDs do not read on
+        writer.WriteInt64(used);
+        writer.WriteInt64(total);
     }
 
     /// <summary>Reads what another OSD's disk takes.</summary>
@@ -109,11 +120,18 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
             reader.Remaining == 0
                 ? new DiskRoom(growth, growth, true) // an older OSD has no reserve
                 : new DiskRoom(growth, reader.ReadInt64(), reader.ReadBoolean());
+        _uses[osd] = reader.Remaining > 0 ? (reader.ReadInt64(), reader.ReadInt64()) : default;
     }
 
     public void ApplySettings()
     {
         _fullRatio = settings.Ratio("mon_osd_full_ratio", state.Options.FullRatio);
         _backfillFullRatio = settings.Ratio("mon_osd_backfillfull_ratio", BackfillFullRatio);
+    }
+
+    private (long Used, long Total) OwnUse()
+    {
+        StoreUsage usage = state.Store.Usage;
+        return (usage.UsedBytes, usage.TotalBytes);
     }
 }

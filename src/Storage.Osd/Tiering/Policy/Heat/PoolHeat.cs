@@ -43,10 +43,10 @@ internal sealed class PoolHeat(uint began)
     /// <summary>The mean bytes of a request, where a sequential run is one request.</summary>
     public double BytesPerRequest => _runs > 0 ? _runBytes / _runs : 0;
 
-    /// <summary>Requests were served.</summary>
-    public void OnServed(int requests, long bytes)
+    /// <summary>A request was served.</summary>
+    public void OnServed(int bytes)
     {
-        Requests += requests;
+        Requests++;
         RequestBytes += bytes;
     }
 

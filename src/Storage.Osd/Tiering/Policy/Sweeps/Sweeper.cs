@@ -15,9 +15,6 @@ internal sealed class Sweeper(OsdState state, BackgroundWork work, HeatMeter met
 
     private readonly record struct TieredMove(LedGroup Group, TieredObject Found);
 
-    /// <summary>Called when a PG has seen its last object.</summary>
-    public Action Completed { get; set; } = static () => { };
-
     public PlannedMove? Take()
     {
         while (_moves.TryDequeue(out TieredMove next))
@@ -80,10 +77,6 @@ internal sealed class Sweeper(OsdState state, BackgroundWork work, HeatMeter met
         }
 
         group.Sweep.OnListed(next);
-        if (next is null)
-        {
-            Completed();
-        }
     }
 
     private static bool MayList(LedGroup group) => group.Sweep.IsListing && group.IsReadable;
