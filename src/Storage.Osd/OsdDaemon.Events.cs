@@ -22,6 +22,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
         _slots.ApplySettings();
         _space.ApplySettings();
         _storeSettings.Apply();
+        _tiers.Policy.ApplySettings();
         _mover.Start();
         if (IsUp)
         {
@@ -105,6 +106,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
             _scrubs.Tick();
         }
 
+        _tiers.Policy.Tick();
         _logs.Tick();
         _reports.Tick();
     }

@@ -87,15 +87,16 @@ public sealed partial class OsdDaemon
         _membership = new Membership(_state, Fail);
         _follower = new MapFollower(_state, _maps, _groups, _membership, _monitor, this);
         _operations = new OperationsUnderWay(_state, _groups);
-        _clients = new ClientGate(_state, _groups, _follower, _monitor, _work, _operations, _accepted);
         _deaths = new ProvenDeaths(_groups);
         _peers = new PeerTable(_state, transport, _groups, _monitor, _space, _deaths, this);
+        _tiers = new TierServices(_state, random, Fail);
+        var policy = new TierPolicy(_state, settings, _groups, _splits, _peers, _space, _work, _tiers, random);
+        _tiers.Policy = policy;
+        _clients = new ClientGate(_state, _groups, _follower, _monitor, _work, _operations, _accepted, policy);
         _inbound = new InboundPeers(_accepted);
         _boot = new BootRequests(_state, _membership, _monitor, _peers, _database);
-        _reports = new StatisticsReports(_state, _monitor, _groups, _space, _database, _operations);
+        _reports = new StatisticsReports(_state, _monitor, _groups, _space, _database, _operations, policy);
         _orders = new MonitorOrders(_state, _groups, _scrubs, _reports, _operations);
-        _tiers = new TierServices(_state, random, Fail);
-        _tiers.Policy = new TierPolicy(_tiers);
         _host = new GroupHost(
             _state,
             _maps,
@@ -114,7 +115,7 @@ public sealed partial class OsdDaemon
             _tiers
         );
         _inbox = new GroupInbox(_state, _groups, past, _follower, _host);
-        _messages = new PeerMessages(_state, _follower, _space, _boot, _orders, _inbox);
+        _messages = new PeerMessages(_state, _follower, _space, _boot, _orders, _inbox, policy.Requests);
     }
 
     /// <summary>Raised once when the daemon cannot go on: its disk failed. The process must end.</summary>

@@ -16,7 +16,8 @@ internal sealed partial class ClientGate(
     MonitorLink monitor,
     BackgroundWork work,
     OperationsUnderWay operations,
-    AcceptedConnections accepted
+    AcceptedConnections accepted,
+    TierPolicy tiers
 ) : IClientAnswers
 {
     private List<ClientOperation> _held = [];
@@ -72,7 +73,11 @@ internal sealed partial class ClientGate(
 
         ClientOperation operation = operations.Begin(session, connection, in request, message.Data);
         session.OnBegin(operation.HeldBytes);
-        work.AccountClient(message.Data.Length);
+        if (!operation.IsMover)
+        {
+            work.AccountClient(message.Data.Length); // a move has had its turn where it began
+        }
+
         Route(operation);
     }
 
@@ -168,7 +173,16 @@ internal sealed partial class ClientGate(
             state.Counters.Count(operation, data, took);
         }
 
-        work.OnClientAnswered(operation.Arrived);
+        if (!operation.IsMover)
+        {
+            work.OnClientAnswered(operation.Arrived);
+        }
+
+        if (result == ResultCode.Ok && state.IsRunning)
+        {
+            tiers.OnServed(operation, data);
+        }
+
         End(operation);
     }
 

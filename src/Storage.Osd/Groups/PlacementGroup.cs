@@ -214,6 +214,9 @@ internal sealed partial class PlacementGroup
     /// <summary>Scrubs that this OSD leads.</summary>
     public Scrubber Scrubber => _scrubber;
 
+    /// <summary>The objects' clones, and their records in a tiered pool.</summary>
+    public SnapshotClones Clones => _snapshots;
+
     public ReceiptBook Receipts => _receipts;
 
     /// <summary>What operators see.</summary>

@@ -13,7 +13,8 @@ internal sealed class PeerMessages(
     DiskSpace space,
     BootRequests boot,
     MonitorOrders orders,
-    GroupInbox inbox
+    GroupInbox inbox,
+    RequestCounter requests
 )
 {
     private const byte PingVersion = 2;
@@ -69,6 +70,10 @@ internal sealed class PeerMessages(
         if (message.Type is OsdMessageType.Ping or OsdMessageType.PingReply)
         {
             HandlePing(connection, in message, peer);
+        }
+        else if (message.Type == OsdMessageType.DirectReadNotes)
+        {
+            requests.HandleNotes(message.Body);
         }
         else if (OsdMessageType.IsOfGroup(message.Type))
         {

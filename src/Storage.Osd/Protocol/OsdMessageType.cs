@@ -117,11 +117,17 @@ public static class OsdMessageType
     public const MessageType LastOfScrub = (MessageType)0x399;
 
     /// <summary>OSD → OSD: sign of life; body: version u8, epoch u32, sent (ticks, i64), bytes until the sender is full
-    /// and until its reserve is gone (i64 each), whether it has room for metadata (bool).</summary>
+    /// and until its reserve is gone (i64 each), whether it has room for metadata (bool), used and total bytes of its
+    /// disk (i64 each).</summary>
     public const MessageType Ping = (MessageType)0x320;
 
     /// <summary>Answer; same body.</summary>
     public const MessageType PingReply = (MessageType)0x321;
+
+    /// <summary>Member → primary, from <see cref="Cluster.FormatLevel.Tiers"/> on: reads that the member has served
+    /// itself, for the objects' heat. Body: version u8, then for each read: pool i64, object, offset, length and the
+    /// object's size (i32 each), how many reads it stands for (u8). No answer.</summary>
+    public const MessageType DirectReadNotes = (MessageType)0x322;
 
     /// <summary>Primary → target: keep a slot for this PG's recovery or backfill; kind (u8), priority (i32). Sent again
     /// to renew.</summary>

@@ -13,7 +13,8 @@ internal sealed class StatisticsReports(
     HostedGroups groups,
     DiskSpace space,
     DatabaseRoom database,
-    OperationsUnderWay operations
+    OperationsUnderWay operations,
+    TierPolicy tiers
 )
 {
     private static readonly TimeSpan s_gathering = TimeSpan.FromMilliseconds(50);
@@ -91,6 +92,7 @@ internal sealed class StatisticsReports(
             Database = database.Space,
             Disks = state.Options.Disks(),
             Shards = ShardFigures(),
+            Tiers = tiers.Statistics(),
             RecoveryObjects = counters.RecoveryObjects,
         }.Encode(body);
         monitor.Send(MessageType.OsdStatistics, body.WrittenSpan);

@@ -58,7 +58,7 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
     /// <param name="name">The object.</param>
     /// <param name="from">The pool of the tier that has it.</param>
     /// <param name="to">The pool of another tier.</param>
-    /// <param name="heat">What the target's policy is to know of it.</param>
+    /// <param name="claim">What the target's policy is to know of it.</param>
     /// <param name="cancellation">Gives up, and leaves the rest to <see cref="SettleAsync"/>.</param>
     /// <exception cref="OperationCanceledException">Cancelled.</exception>
     public async Task<MoveResult> MoveAsync(
@@ -66,7 +66,7 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
         string name,
         long from,
         long to,
-        float heat = 0,
+        MoveClaim claim = default,
         CancellationToken cancellation = default
     )
     {
@@ -75,7 +75,7 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
             return new MoveResult(MoveOutcome.NotThere);
         }
 
-        var move = new Move(from, new ObjectPlace(to, NewGeneration()), heat);
+        var move = new Move(from, new ObjectPlace(to, NewGeneration()), claim);
         MoveOutcome outcome = await TryAsync(() => HandOverAsync(at, move));
 
         // Unless a client's write has confirmed the copy first, the records are known without asking.
@@ -208,7 +208,7 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
         )
         {
             Bytes = known.Size,
-            Heat = move.Heat,
+            Claim = move.Claim,
         };
         if (
             !known.Record.IsAtRest
@@ -318,7 +318,7 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
         return !settlement.IsDisputed;
     }
 
-    private sealed record Move(long From, ObjectPlace Target, float Heat)
+    private sealed record Move(long From, ObjectPlace Target, MoveClaim Claim)
     {
         public ObjectPlace Source { get; set; }
 

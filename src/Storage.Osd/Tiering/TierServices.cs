@@ -35,14 +35,14 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
     /// <param name="from">The tier that has it.</param>
     /// <param name="id">The object.</param>
     /// <param name="to">The pool of another tier.</param>
-    /// <param name="heat">Comes to <see cref="TierPolicy.Admits"/> there.</param>
+    /// <param name="claim">Comes to <see cref="TierPolicy.Admits"/> there.</param>
     /// <param name="done">Called later, unless the daemon has ended.</param>
-    public void Move(PoolInfo from, ObjectId id, long to, float heat, Action<MoveResult> done) =>
+    public void Move(PoolInfo from, ObjectId id, long to, MoveClaim claim, Action<MoveResult> done) =>
         Start(
             from,
             id,
             s_limit,
-            (mover, stop) => mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, heat, stop),
+            (mover, stop) => mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, claim, stop),
             done
         );
 
@@ -60,7 +60,7 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
             async (mover, stop) =>
                 isNew
                     ? new MoveResult(await mover.PlaceAsync(from.OwnerId, id.Name, to, stop))
-                    : await mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, TierPolicy.Urgent, stop),
+                    : await mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, new MoveClaim(MoveReason.Urgent), stop),
             result => done(result.Outcome is MoveOutcome.Refused or MoveOutcome.Failed)
         );
 

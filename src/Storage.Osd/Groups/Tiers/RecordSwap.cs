@@ -6,7 +6,7 @@ namespace Storage.Osd;
 /// <summary>
 /// The one write of which moves are made: it replaces a tier's record of an object, if that is as expected. Where the
 /// generation changes, the object's data and clones go with the old one.
-/// <code>expected, next, planned u32, if version u64, only if empty bool, bytes i64, heat f32</code>
+/// <code>expected, next, planned u32, if version u64, only if empty bool, bytes i64, reason u8, heat f32 twice</code>
 /// </summary>
 /// <param name="Expected">The record that must be there.</param>
 /// <param name="Next">The record to write; the default removes everything.</param>
@@ -26,7 +26,7 @@ internal readonly record struct RecordSwap(TierRecord Expected, TierRecord Next)
 
     /// <summary>For a copy that begins to arrive: what <see cref="TierPolicy"/> at the source says of the
     /// object.</summary>
-    public float Heat { get; init; }
+    public MoveClaim Claim { get; init; }
 
     /// <summary>Whether a copy begins to arrive.</summary>
     public bool Begins => Next.IsArriving && Next.Generation != Expected.Generation;
@@ -40,14 +40,14 @@ internal readonly record struct RecordSwap(TierRecord Expected, TierRecord Next)
         writer.WriteUInt64(IfVersion);
         writer.WriteBoolean(OnlyIfEmpty);
         writer.WriteInt64(Bytes);
-        writer.WriteInt32(BitConverter.SingleToInt32Bits(Heat));
+        Claim.Encode(writer);
         return writer.ToArray();
     }
 
     /// <summary>Null if the bytes are no swap.</summary>
     public static RecordSwap? Decode(ReadOnlySpan<byte> packed)
     {
-        if (packed.Length != (2 * TierRecord.PackedLength) + 25)
+        if (packed.Length != (2 * TierRecord.PackedLength) + 21 + MoveClaim.PackedLength)
         {
             return null;
         }
@@ -59,7 +59,7 @@ internal readonly record struct RecordSwap(TierRecord Expected, TierRecord Next)
             IfVersion = reader.ReadUInt64(),
             OnlyIfEmpty = reader.ReadByte() != 0,
             Bytes = reader.ReadInt64(),
-            Heat = BitConverter.Int32BitsToSingle(reader.ReadInt32()),
+            Claim = MoveClaim.Decode(ref reader),
         };
     }
 }

@@ -52,7 +52,11 @@ internal sealed class LedGroup(PlacementGroup group, PendingSplits splits, uint 
 
     /// <summary>Whether objects may leave because of a wish or a drain. Recovery goes first.</summary>
     public bool MayMove =>
-        IsReadable && State.CanWrite && !State.HasMissing && !State.Pool.Tiering!.IsPaused && (State.Map.Flags & StopsMoves) == 0;
+        IsReadable
+        && State.CanWrite
+        && !State.HasMissing
+        && !State.Pool.Tiering!.IsPaused
+        && (State.Map.Flags & StopsMoves) == 0;
 
     /// <summary>Whether objects may leave because of their heat.</summary>
     public bool MayMoveByHeat => MayMove && State.Acting.Length >= State.Pool.Size;

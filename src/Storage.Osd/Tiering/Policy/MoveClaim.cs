@@ -1,3 +1,5 @@
+using Storage.Wire;
+
 namespace Storage.Osd;
 
 /// <summary>Why an object is to come into a tier.</summary>
@@ -23,4 +25,23 @@ public enum MoveReason : byte
 /// <param name="Reason">Why the object moves.</param>
 /// <param name="Heat">Its decaying count of requests, with which the target goes on.</param>
 /// <param name="CertainHeat">The part of that count which is not due to chance.</param>
-public readonly record struct MoveClaim(MoveReason Reason, float Heat = 0, float CertainHeat = 0);
+public readonly record struct MoveClaim(MoveReason Reason, float Heat = 0, float CertainHeat = 0)
+{
+    internal const int PackedLength = 9;
+
+    private const float MostHeat = 1e12f;
+
+    internal void Encode(WireWriter writer)
+    {
+        writer.WriteByte((byte)Reason);
+        writer.WriteInt32(BitConverter.SingleToInt32Bits(Heat));
+        writer.WriteInt32(BitConverter.SingleToInt32Bits(CertainHeat));
+    }
+
+    internal static MoveClaim Decode(ref WireReader reader) =>
+        new((MoveReason)reader.ReadByte(), ReadHeat(ref reader), ReadHeat(ref reader));
+
+    // What is no count must not get into a pool's sums.
+    private static float ReadHeat(ref WireReader reader) =>
+        BitConverter.Int32BitsToSingle(reader.ReadInt32()) is > 0 and var heat ? Math.Min(heat, MostHeat) : 0;
+}

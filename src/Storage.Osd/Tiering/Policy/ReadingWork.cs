@@ -2,7 +2,8 @@ using Storage.ObjectStore;
 
 namespace Storage.Osd;
 
-/// <summary>Background work that reads metadata in small steps. A step waits for its turn and for its fetches.</summary>
+/// <summary>Background work that reads metadata in small steps. A step waits for its turn and for its
+/// fetches.</summary>
 /// <param name="state">The daemon's.</param>
 /// <param name="work">Gives turns.</param>
 internal abstract class ReadingWork(OsdState state, BackgroundWork work) : WorkItem

@@ -78,7 +78,11 @@ internal sealed class RequestCounter(
         while (reader.Remaining > 0)
         {
             (long poolId, ObjectId id) = (reader.ReadInt64(), ObjectId.Decode(ref reader));
-            var access = new DataAccess(Whole(reader.ReadInt32()), Whole(reader.ReadInt32()), Whole(reader.ReadInt32()));
+            var access = new DataAccess(
+                Whole(reader.ReadInt32()),
+                Whole(reader.ReadInt32()),
+                Whole(reader.ReadInt32())
+            );
             int weight = Math.Max(1, (int)reader.ReadByte());
             if (state.Map?.FindPool(poolId) is { } pool && GroupOf(pool, id) is { IsPrimary: true })
             {

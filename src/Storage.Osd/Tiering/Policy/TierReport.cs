@@ -71,7 +71,10 @@ internal sealed class TierReport(
     {
         TierSweep last = group.Sweep.Last!.Value;
         return group.State.Pool.Tiering!.IsOpen(group.State.Pool.Id)
-            ? last with { Unsettled = Math.Min(last.Unsettled, unsettled.GetValueOrDefault(group)) }
+            ? last with
+            {
+                Unsettled = Math.Min(last.Unsettled, unsettled.GetValueOrDefault(group)),
+            }
             : last;
     }
 

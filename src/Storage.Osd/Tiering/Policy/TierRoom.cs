@@ -2,8 +2,8 @@ using Storage.Cluster;
 
 namespace Storage.Osd;
 
-/// <summary>How full the disks of a PG are, against the marks of <see cref="TierFill"/>. It goes by the disks and not by
-/// the pool, so pools that share the disks share the headroom.</summary>
+/// <summary>How full the disks of a PG are, against the marks of <see cref="TierFill"/>. It goes by the disks and not
+/// by the pool, so pools that share the disks share the headroom.</summary>
 internal sealed class TierRoom(OsdSettings settings, DiskSpace space)
 {
     // Other OSDs tell of their disks once a second, and other primaries move objects meanwhile too. Without counting

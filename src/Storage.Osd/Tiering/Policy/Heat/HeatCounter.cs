@@ -69,7 +69,8 @@ internal struct HeatCounter
     }
 
     /// <summary>Notes where a request lies, and says whether it goes on with a sequential run. A disk serves a run
-    /// with one seek, so only its first request counts. A request for the same bytes as the last one is no run.</summary>
+    /// with one seek, so only its first request counts. A request for the same bytes as the last one is no
+    /// run.</summary>
     /// <param name="offset">The request's first byte, 0 and up.</param>
     /// <param name="length">Its bytes; 0 if it has no data.</param>
     /// <param name="gap">Bytes that a run may seem to skip, because not all of its requests are seen here.</param>

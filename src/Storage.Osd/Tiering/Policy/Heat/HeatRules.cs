@@ -31,7 +31,8 @@ internal static class HeatRules
     /// <param name="bytes">The object's size.</param>
     /// <param name="pool">Its pool.</param>
     public static bool PaysForMove(float steady, int bytes, PoolHeat pool) =>
-        steady >= LeastRequests && steady >= LeastRequests + (TransfersPerMove * bytes / (SeekBytes + pool.BytesPerRequest));
+        steady >= LeastRequests
+        && steady >= LeastRequests + (TransfersPerMove * bytes / (SeekBytes + pool.BytesPerRequest));
 
     /// <summary>The part of an object's heat that is not due to chance.</summary>
     /// <param name="counter">The object's.</param>

@@ -56,7 +56,9 @@ internal sealed class HeatSurvey(HeatMeter meter, Func<ulong, bool> isLed)
     }
 
     private static int LevelOf(float half, float coverage, int bytes) =>
-        half < LeastHeat / 2 ? 0 : Math.Clamp((int)(2 * (float.Log2(half / coverage / bytes) + 40)), 1, HeatBucket.Levels - 1);
+        half < LeastHeat / 2
+            ? 0
+            : Math.Clamp((int)(2 * (float.Log2(half / coverage / bytes) + 40)), 1, HeatBucket.Levels - 1);
 
     private void Add(ref HeatCounter counter)
     {

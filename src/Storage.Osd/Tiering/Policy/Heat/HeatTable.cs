@@ -4,8 +4,8 @@ namespace Storage.Osd;
 
 /// <summary>
 /// The heat counters of one OSD, for all its pools. The table grows with the objects in use up to a fixed size; from
-/// then on a new object takes the counter of the coldest among eight. Objects are known by their hash alone, so the rare
-/// two with one hash share their heat.
+/// then on a new object takes the counter of the coldest among eight. Objects are known by their hash alone, so the
+/// rare two with one hash share their heat.
 /// </summary>
 /// <param name="mostCounters">A power of two, at least 64. A counter takes 40 bytes.</param>
 internal sealed class HeatTable(int mostCounters)

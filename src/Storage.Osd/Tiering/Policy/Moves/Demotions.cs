@@ -5,9 +5,9 @@ namespace Storage.Osd;
 
 /// <summary>
 /// Knows some of the coldest objects of the faster tiers, and moves them down while their disks are above the target.
-/// Cold objects have no counters, so they are found by samples: a PG lists its objects by hash, which is a random order.
-/// Each demotion and each offer of a hot object pays for 16 more samples; nothing is read without one of these. All
-/// pools of the OSD compete in one list.
+/// Cold objects have no counters, so they are found by samples: a PG lists its objects by hash, which is a random
+/// order. Each demotion and each offer of a hot object pays for 16 more samples; nothing is read without one of these.
+/// All pools of the OSD compete in one list.
 /// </summary>
 internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter meter, LedGroups groups, TierRoom room)
     : ReadingWork(state, work),
@@ -60,7 +60,13 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
         _samplesOwed += SamplesPerUse;
         room.OnLeaving(coldest.Bytes);
         var claim = new MoveClaim(MoveReason.Demotion, meter.HeatOf(coldest.Group.KeyOf(coldest.Id)));
-        return new PlannedMove(coldest.Group, coldest.Id, coldest.Bytes, TierChoice.Below(coldest.Group.State.Pool), claim);
+        return new PlannedMove(
+            coldest.Group,
+            coldest.Id,
+            coldest.Bytes,
+            TierChoice.Below(coldest.Group.State.Pool),
+            claim
+        );
     }
 
     public void OnEnded(PlannedMove move, MoveOutcome outcome)
@@ -114,7 +120,10 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
         {
             List<ObjectId> ids = group.List(group.SampleCursor, IdsPerStep, out ObjectId? next);
             group.SampleCursor = next;
-            foreach (TieredObject found in ids.Select(group.Inspect).Where(one => one is { IsMovable: true, Wish: TierWish.Auto }))
+            foreach (
+                TieredObject found in ids.Select(group.Inspect)
+                    .Where(one => one is { IsMovable: true, Wish: TierWish.Auto })
+            )
             {
                 samples++;
                 OnGone(group, found.Id);
@@ -140,8 +149,7 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
 
     // By the heat of this moment. What has just moved goes last, and only from disks without headroom.
     private void Sort() =>
-        _coldest =
-        [
+        _coldest = [
             .. _coldest
                 .Select(resident => (Resident: resident, IsResting: meter.IsResting(resident.Group.KeyOf(resident.Id))))
                 .Where(one =>

@@ -148,5 +148,6 @@ internal sealed class MoveCounts
     public void OnMoved(bool isUp, long bytes) =>
         (Promoted, Demoted) = isUp ? (Add(Promoted, 1, bytes), Demoted) : (Promoted, Add(Demoted, 1, bytes));
 
-    private static TierMoves Add(TierMoves sum, int objects, long bytes) => new(sum.Objects + objects, sum.Bytes + bytes);
+    private static TierMoves Add(TierMoves sum, int objects, long bytes) =>
+        new(sum.Objects + objects, sum.Bytes + bytes);
 }

@@ -86,8 +86,14 @@ internal sealed class Promotions(OsdState state, HeatMeter meter, LedGroups grou
         {
             int refusals = _bars.GetValueOrDefault(pool).Refusals + 1;
             uint minutes =
-                refusals < RefusalsInARow ? 0 : ShortestBarMinutes << Math.Min(refusals - RefusalsInARow, MostDoublings);
-            _bars[pool] = new Bar(refusals, move.Claim.CertainHeat / move.Bytes * BarAboveRefused, meter.Clock.Now + minutes);
+                refusals < RefusalsInARow
+                    ? 0
+                    : ShortestBarMinutes << Math.Min(refusals - RefusalsInARow, MostDoublings);
+            _bars[pool] = new Bar(
+                refusals,
+                move.Claim.CertainHeat / move.Bytes * BarAboveRefused,
+                meter.Clock.Now + minutes
+            );
         }
     }
 
@@ -116,7 +122,10 @@ internal sealed class Promotions(OsdState state, HeatMeter meter, LedGroups grou
         }
 
         float certain = HeatRules.CertainHeat(in counter, sums, now);
-        return _bars.TryGetValue(pool.Id, out Bar bar) && !meter.Clock.HasReached(bar.Until) && certain / counter.Bytes <= bar.Density
+        return
+            _bars.TryGetValue(pool.Id, out Bar bar)
+            && !meter.Clock.HasReached(bar.Until)
+            && certain / counter.Bytes <= bar.Density
             ? null
             : (group, counter.Bytes, new MoveClaim(MoveReason.Promotion, counter.SteadyAt(now), certain));
     }

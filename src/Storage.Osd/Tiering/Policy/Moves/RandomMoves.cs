@@ -45,7 +45,9 @@ internal sealed class RandomMoves(OsdState state, LedGroups groups, TierServices
         if (ids.Count > 0 && targets.Length > 0)
         {
             _moving.Add(group);
-            tiers.Move(pool, ids[random.Next(ids.Count)], targets[random.Next(targets.Length)], default, _ => _moving.Remove(group));
+            tiers.Move(pool, ids[random.Next(ids.Count)], targets[random.Next(targets.Length)], default, _ =>
+                _moving.Remove(group)
+            );
         }
     }
 }

@@ -4,9 +4,9 @@ using Storage.ObjectStore;
 namespace Storage.Osd;
 
 /// <summary>
-/// Settles what moves and removals leave behind. A mover may die on another OSD, and no new interval here tells of that.
-/// So each record that a mover has changed is looked at again. Settling calls a move off, so a record is settled only
-/// when it has stood still for longer than a move may take. What a removed object leaves is settled at once.
+/// Settles what moves and removals leave behind. A mover may die on another OSD, and no new interval here tells of
+/// that. So each record that a mover has changed is looked at again. Settling calls a move off, so a record is settled
+/// only when it has stood still for longer than a move may take. What a removed object leaves is settled at once.
 /// </summary>
 internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock clock, TierServices tiers)
     : ReadingWork(state, work)
@@ -34,7 +34,8 @@ internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock
     /// <summary>Whether sweeps should wait before they find more.</summary>
     public bool IsBehind => _unsettled.Count >= MostRemembered / 2;
 
-    private TimeSpan Grace => TimeSpan.FromSeconds(Math.Max(ShortestGraceSeconds, GraceSeconds * Math.Min(1, clock.Scale)));
+    private TimeSpan Grace =>
+        TimeSpan.FromSeconds(Math.Max(ShortestGraceSeconds, GraceSeconds * Math.Min(1, clock.Scale)));
 
     /// <summary>The records of each PG that are known to be unsettled.</summary>
     public Dictionary<LedGroup, int> CountUnsettled() => _unsettled.CountBy(one => one.Group).ToDictionary();
@@ -118,7 +119,6 @@ internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock
         TieredObject found = group.Inspect(id);
         if (found.IsUnsettled && found.Record == seen && !tiers.IsBusy(group.State.Pool, id))
         {
-            _state.RarePaths.Reached(RarePath.StalledMoveSettled);
             OnEmptied(group, id);
         }
         else if (found.IsUnsettled)

@@ -21,7 +21,8 @@ internal sealed class Sweeper(OsdState state, BackgroundWork work, HeatMeter met
         {
             // The tiers or the wishes may have changed since the listing.
             (LedGroup group, TieredObject found) = next;
-            TierWish wish = !group.IsCurrent || found.IsMetadata ? found.Wish : TierChoice.WishOf(group.State, found.Id.Name);
+            TierWish wish =
+                !group.IsCurrent || found.IsMetadata ? found.Wish : TierChoice.WishOf(group.State, found.Id.Name);
             long[] targets = group.IsCurrent ? TierChoice.TargetsOf(group.State.Pool, wish) : [];
             if (targets.Length > 0 && group.MayMove && !group.Sweep.HasGivenUp)
             {
