@@ -254,8 +254,12 @@ public interface IStoreCompletion
 /// <summary>Told the outcome of reads.</summary>
 public interface IReadCompletion
 {
-    /// <summary>Whether the cache of data that was read before is passed by: a scrub is about the disk.</summary>
+    /// <summary>Whether all caches of data are passed by: a scrub is about the disk.</summary>
     bool WantsDisk => false;
+
+    /// <summary>Whether the read counts towards admitting its blocks to the read cache; false for background
+    /// work.</summary>
+    bool LeavesHeat => true;
 
     /// <summary>A read ended.</summary>
     /// <param name="token">The token it was started with.</param>

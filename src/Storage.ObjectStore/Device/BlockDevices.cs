@@ -7,6 +7,8 @@ namespace Storage.ObjectStore.Device;
 /// <summary>Opens the block device that suits a loop.</summary>
 public static partial class BlockDevices
 {
+    private const long LargestReadCache = 4L << 40;
+
     /// <summary>Opens a file or device: on the loop's own io_uring if it has one, else with positioned I/O on
     /// threads.</summary>
     /// <param name="loop">The loop it completes on.</param>
@@ -15,6 +17,34 @@ public static partial class BlockDevices
     /// <exception cref="IoException">It cannot be opened, or another process has it open.</exception>
     public static IBlockDevice Open(IEventLoop loop, string path) =>
         loop is ReactorLoop reactor ? new ReactorBlockDevice(reactor, path) : new ThreadBlockDevice(loop, path);
+
+    /// <summary>Makes the device of a read cache: a sparse file without a name, in the file system of the store's
+    /// database. Its space is free again when the process ends, however it ends.</summary>
+    /// <param name="loop">The loop it completes on.</param>
+    /// <param name="databasePath">The database's directory.</param>
+    /// <param name="mostBytes">Its greatest length. It is never longer than the file system, or than 4 TiB.</param>
+    /// <returns>The device.</returns>
+    /// <exception cref="IOException">The file system refuses.</exception>
+    public static IBlockDevice CreateReadCache(ReactorLoop loop, string databasePath, long mostBytes = long.MaxValue)
+    {
+        string path = Path.Combine(databasePath, "read-cache");
+        ReactorFile file = ReactorFile.Open(
+            loop,
+            path,
+            FileAccessFlags.Write | FileAccessFlags.Direct | FileAccessFlags.Create
+        );
+        try
+        {
+            File.Delete(path);
+            file.SetLength(Math.Min(Math.Min(mostBytes, LargestReadCache), new DriveInfo(databasePath).TotalSize));
+            return new ReactorBlockDevice(loop, file);
+        }
+        catch
+        {
+            file.Dispose();
+            throw;
+        }
+    }
 
     /// <summary>True if a path leads to a raw device and not to a file.</summary>
     /// <param name="path">The path; links are followed.</param>

@@ -14,12 +14,15 @@ public sealed class ReactorBlockDevice : IBlockDevice
     /// <param name="path">The path.</param>
     /// <exception cref="IoException">It cannot be opened, or another process has it open.</exception>
     public ReactorBlockDevice(ReactorLoop loop, string path)
-    {
-        _file = ReactorFile.Open(
+        : this(
             loop,
-            path,
-            FileAccessFlags.Write | FileAccessFlags.Direct | FileAccessFlags.Exclusive
-        );
+            ReactorFile.Open(loop, path, FileAccessFlags.Write | FileAccessFlags.Direct | FileAccessFlags.Exclusive)
+        ) { }
+
+    /// <summary>Takes a file over that is open for direct I/O.</summary>
+    internal ReactorBlockDevice(ReactorLoop loop, ReactorFile file)
+    {
+        _file = file;
         Length = _file.Length;
         _discards = FileLock.IsDevice(_file.Descriptor) ? new DiscardThread(loop, _file.Descriptor) : null;
     }

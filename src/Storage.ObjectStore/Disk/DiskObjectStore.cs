@@ -20,7 +20,7 @@ namespace Storage.ObjectStore.Disk;
 /// replaying the journal over it is safe any number of times. Each of these duties has a class of its own;
 /// <see cref="StoreParts"/> lists them.
 /// </remarks>
-public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTarget, IDisposable
+public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTarget, IReadCachingStore, IDisposable
 {
     /// <summary>Name of the block file (or of a link to a raw device) in the store's directory.</summary>
     public const string BlockFileName = "block";
@@ -298,6 +298,16 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     {
         get => _parts.Memory.TargetBytes;
         set => _parts.Memory.TargetBytes = value;
+    }
+
+    /// <inheritdoc/>
+    public ReadCacheFigures? ReadCache => _parts.ReadCache?.Figures;
+
+    /// <inheritdoc/>
+    public void LimitReadCache(long bytes)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(bytes);
+        _parts.ReadCache?.Space.LimitBytes = bytes;
     }
 
     /// <summary>Bytes that data read before takes in memory.</summary>

@@ -19,6 +19,13 @@ public sealed record DiskStoreOptions
     /// The store disposes the device.</summary>
     public Func<IBlockDevice>? OpenJournal { get; init; }
 
+    /// <summary>Opens the device of the read cache, as <see cref="BlockDevices.CreateReadCache"/> does; null, or a null
+    /// result, for no cache. The store ignores what the device holds, and disposes it.</summary>
+    public Func<IBlockDevice?>? OpenReadCache { get; init; }
+
+    /// <summary>How many times a day the read cache may be written in full.</summary>
+    internal double ReadCacheWritesPerDay { get; init; } = 1;
+
     /// <summary>Make the store although the disk holds something else; used by mkfs only.</summary>
     public bool Overwrite { get; init; }
 

@@ -33,10 +33,9 @@ internal sealed class StoreParts : IDisposable
         Action<Exception> failed
     )
     {
-        (Device, Database, Super, Pool) = (device, database, super, options.Pool);
+        (Database, Super, Pool) = (database, super, options.Pool);
         (Options, _failed) = (options, failed);
         _journalDevice = journalDevice;
-        device = new MeteredBlockDevice(loop, device, Speed); // background work takes Device, and is not counted
         var periods = new ReadPeriods();
         Health = new StoreHealth(OnFailed);
         _databaseThread = new DatabaseThread(options.InlineCheckpoints);
@@ -48,6 +47,12 @@ internal sealed class StoreParts : IDisposable
         Memory = new MemoryBudget(loop, database, Cache, Records, Room, _dirty, Health, options, super.RingLength, () =>
             Objects!
         );
+
+        ReadCache = options.OpenReadCache?.Invoke() is { } flash
+            ? new ReadCache(loop, device, Speed, flash, Room, Memory, Health, options)
+            : null;
+        Device = ReadCache?.Device ?? device;
+        device = new MeteredBlockDevice(loop, Device, Speed); // background work takes Device, and is not counted
 
         // Space.
         SpaceParts = new SpaceParts(fetchThreads, database, super.DataUnits, options, () => Memory.TargetBytes, Health);
@@ -125,6 +130,7 @@ internal sealed class StoreParts : IDisposable
             super,
             Pool,
             Cache,
+            ReadCache,
             _packer,
             unpacker,
             periods,
@@ -232,6 +238,8 @@ internal sealed class StoreParts : IDisposable
 
     public DataCache Cache { get; }
 
+    public ReadCache? ReadCache { get; }
+
     public RecordCache Records { get; }
 
     public PoolCompressions Compressions { get; } = new();
@@ -308,6 +316,7 @@ internal sealed class StoreParts : IDisposable
 
         Fetcher.OnMounted();
         Checkpointer.OnMounted();
+        ReadCache?.Space.Watch();
     }
 
     /// <inheritdoc cref="DiskObjectStore.CloseAsync"/>
@@ -362,6 +371,7 @@ internal sealed class StoreParts : IDisposable
         Database.Dispose();
         Device.Dispose();
         _journalDevice?.Dispose();
+        ReadCache?.Dispose();
         Cache.Dispose();
         Records.Dispose();
         _packer.Dispose();

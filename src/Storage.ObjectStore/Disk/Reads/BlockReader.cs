@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using Storage.Cluster;
 using Storage.Coding;
 using Storage.ObjectStore.Compression;
 using Storage.ObjectStore.Device;
@@ -17,6 +18,7 @@ internal sealed class BlockReader
     private readonly Superblock _super;
     private readonly BufferPool _buffers;
     private readonly DataCache _cache;
+    private readonly ReadCache? _readCache;
     private readonly Packer _packer;
     private readonly BlobUnpacker _unpacker;
     private readonly ReadPeriods _reads;
@@ -31,6 +33,7 @@ internal sealed class BlockReader
     /// <param name="super">Says where a unit is.</param>
     /// <param name="buffers">Memory for what is read.</param>
     /// <param name="cache">Blocks read before.</param>
+    /// <param name="readCache">Hot blocks on a faster device; null for none.</param>
     /// <param name="packer">Decompresses what is little.</param>
     /// <param name="unpacker">For blocks that are partly in memory.</param>
     /// <param name="reads">Counts the reads under way.</param>
@@ -43,6 +46,7 @@ internal sealed class BlockReader
         Superblock super,
         BufferPool buffers,
         DataCache cache,
+        ReadCache? readCache,
         Packer packer,
         BlobUnpacker unpacker,
         ReadPeriods reads,
@@ -53,22 +57,29 @@ internal sealed class BlockReader
     {
         (_loop, _device, _super, _buffers, _cache) = (loop, device, super, buffers, cache);
         (_packer, _unpacker, _reads, _health) = (packer, unpacker, reads, health);
-        (_isInline, _periodOver) = (isInline, periodOver);
+        (_readCache, _isInline, _periodOver) = (readCache, isInline, periodOver);
     }
 
     /// <summary>Begins a read; the caller adds each block of it and lets it go.</summary>
+    /// <param name="id">The object.</param>
+    /// <param name="size">Its length in bytes.</param>
     /// <param name="offset">First byte of the object.</param>
     /// <param name="length">Bytes, all within the object.</param>
     /// <param name="completion">Gets them.</param>
     /// <param name="token">Handed back to it.</param>
     /// <returns>The read.</returns>
-    public Operation Begin(long offset, int length, IReadCompletion completion, ulong token)
+    public Operation Begin(ObjectId id, long size, long offset, int length, IReadCompletion completion, ulong token)
     {
         Operation operation = _pool.TryPop(out Operation? pooled) ? pooled : new Operation(this);
         int within = (int)(offset % BlockSize);
         int blocks = (within + length + BlockSize - 1) / BlockSize;
         operation.Begin(_buffers.Rent(blocks * BlockSize), within, length, completion, token, _reads.Begin());
         operation.MayCache = blocks <= LargestCachedRead && _cache.Budget > 0 && !completion.WantsDisk;
+        operation.ReadCache = completion.WantsDisk ? null : _readCache;
+        operation.LeavesHeat =
+            operation.ReadCache is { } readCache
+            && completion.LeavesHeat
+            && !readCache.Scans.IsScan(id, offset, length, size);
         return operation;
     }
 
@@ -89,6 +100,7 @@ internal sealed class BlockReader
         private readonly List<(int Block, Chunk Chunk, int Index, long Unit, uint Checksum)> _expected = [];
         private readonly DiskPatches _patches = new(reader._device, reader._super, reader._buffers, reader._unpacker);
         private readonly List<(int Block, long Unit, int Count)> _reads = [];
+        private readonly List<uint> _checksums = []; // of the blocks of those reads, if there is a read cache
         private readonly List<BlobRead> _blobs = [];
         private PageBuffer? _buffer;
         private IReadCompletion? _completion;
@@ -127,6 +139,12 @@ internal sealed class BlockReader
         /// <summary>Whether blocks read go to the cache.</summary>
         public bool MayCache { get; set; }
 
+        /// <summary>Is asked in place of the disk; null for none.</summary>
+        public ReadCache? ReadCache { get; set; }
+
+        /// <summary>Whether the read counts towards admitting its blocks to that cache.</summary>
+        public bool LeavesHeat { get; set; }
+
         private Span<byte> Block(int block) => _buffer!.Span.Slice(block * BlockSize, BlockSize);
 
         /// <summary>Adds a block that lies in a unit of its own.</summary>
@@ -140,6 +158,11 @@ internal sealed class BlockReader
             }
 
             _expected.Add((block, chunk, index, unit, chunk.Checksums[index]));
+            if (ReadCache is not null)
+            {
+                _checksums.Add(chunk.Checksums[index]);
+            }
+
             if (_reads.Count > 0)
             {
                 (int first, long start, int count) = _reads[^1];
@@ -195,30 +218,21 @@ internal sealed class BlockReader
 
         public void Go()
         {
+            ReadOnlySpan<uint> checksums = CollectionsMarshal.AsSpan(_checksums);
             foreach ((int block, long unit, int count) in _reads)
             {
-                _pending++;
-                _wanted += count * BlockSize;
-                reader._device.Read(
-                    reader._super.UnitOffset(unit),
-                    _buffer!.Slice(block * BlockSize, count * BlockSize),
-                    this
-                );
+                Start(unit, _buffer!.Slice(block * BlockSize, count * BlockSize), checksums);
+                checksums = checksums[Math.Min(count, checksums.Length)..];
             }
 
             _reads.Clear();
+            _checksums.Clear();
             foreach (ref BlobRead read in CollectionsMarshal.AsSpan(_blobs))
             {
                 read.WasCached = MayCache && reader._cache.TryCopy(read.Blob, read.Page.Span);
                 if (!read.WasCached)
                 {
-                    _pending++;
-                    _wanted += read.Blob.Units * BlockSize;
-                    reader._device.Read(
-                        reader._super.UnitOffset(read.Blob.Unit),
-                        read.Page.Slice(0, read.Blob.Units * BlockSize),
-                        this
-                    );
+                    Start(read.Blob.Unit, read.Page.Slice(0, read.Blob.Units * BlockSize), read.Blob.Checksums);
                 }
             }
 
@@ -242,6 +256,21 @@ internal sealed class BlockReader
             if (--_pending == 0)
             {
                 End();
+            }
+        }
+
+        private void Start(long unit, BufferSegment destination, ReadOnlySpan<uint> checksums)
+        {
+            long offset = reader._super.UnitOffset(unit);
+            _wanted += destination.Length;
+            if (ReadCache is null)
+            {
+                _pending++;
+                reader._device.Read(offset, destination, this);
+            }
+            else
+            {
+                _pending += ReadCache.Read(offset, destination, checksums, LeavesHeat, this);
             }
         }
 

@@ -20,6 +20,14 @@ internal sealed class MetadataRoom(IEventLoop loop, string databasePath, Databas
     /// <summary>As of the last measurement. Any thread.</summary>
     public MetadataFigures Figures => _figures;
 
+    /// <summary>What the read cache takes of the file system. It counts as room, because the cache gives it back as the
+    /// database grows. Any thread.</summary>
+    public long LentBytes
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Replaces the file system's answer; null to ask it. For tests.</summary>
     public Func<long>? Source { get; set; }
 
@@ -29,7 +37,7 @@ internal sealed class MetadataRoom(IEventLoop loop, string databasePath, Databas
     {
         var drive = new DriveInfo(databasePath);
         long used = new DirectoryInfo(databasePath).EnumerateFiles().Sum(LengthOf);
-        long room = Source?.Invoke() ?? Math.Max(0, drive.AvailableFreeSpace - used);
+        long room = Source?.Invoke() ?? Math.Max(0, drive.AvailableFreeSpace + LentBytes - used);
         _figures = new MetadataFigures(drive.TotalSize, used, room);
     }
 
