@@ -6,7 +6,7 @@ using Storage.Reactor;
 
 namespace Storage.ObjectStore.Bench;
 
-/// <summary>The two steps of <c>bench/slow-disk</c>, which puts a slow disk under the store between them.</summary>
+/// <summary>The steps of <c>bench/slow-disk</c>, which puts a slow disk under the store after the first.</summary>
 internal static class SlowDiskBench
 {
     private const long JournalBytes = 256 << 20; // as an OSD's
@@ -39,6 +39,9 @@ internal static class SlowDiskBench
                 return 0;
             case ["measure", var folder, var text] when int.TryParse(text, CultureInfo.InvariantCulture, out int time):
                 loop.Run(() => MeasureAsync(loop, folder, TimeSpan.FromSeconds(time)));
+                return 0;
+            case ["reads", var folder, var text] when int.TryParse(text, CultureInfo.InvariantCulture, out int time):
+                loop.Run(() => ReadCacheBench.RunAsync(loop, folder, s_objects, TimeSpan.FromSeconds(time)));
                 return 0;
             default:
                 Console.Error.WriteLine("use bench/slow-disk");

@@ -51,6 +51,22 @@ public sealed class OsdProcess(
         }
     }
 
+    // A journal of its own means a fast device, and the database lies on that device too.
+    private IBlockDevice? OpenReadCache()
+    {
+        try
+        {
+            return File.Exists(Path.Combine(folder, DiskObjectStore.JournalFileName))
+                ? BlockDevices.CreateReadCache(_thread!.Loop, Path.Combine(folder, DiskObjectStore.DatabaseName))
+                : null;
+        }
+        catch (IOException error)
+        {
+            context.Warn($"{context.Name} runs without a read cache until it is started again: {error.Message}");
+            return null;
+        }
+    }
+
     /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
@@ -81,7 +97,7 @@ public sealed class OsdProcess(
                     folder,
                     points,
                     device => _indicator = new OsdDiskIndicator(_thread.Loop, device),
-                    new DiskStoreOptions { RecountProgress = LogRecount }
+                    new DiskStoreOptions { RecountProgress = LogRecount, OpenReadCache = OpenReadCache }
                 );
                 context.Web = WebPort.Open(context, options.ListenAddress, bind);
                 OsdIdentity identity = OsdDaemon.ReadIdentity(_store)

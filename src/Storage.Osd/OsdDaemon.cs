@@ -72,6 +72,7 @@ public sealed partial class OsdDaemon
         _state = new OsdState(loop, store, options, logger, _maps);
         var settings = new OsdSettings(_state);
         var past = new GroupPast(_state, _maps);
+        ReadCacheMetrics.AddTo(_state.Counters.All, store);
         _work = new BackgroundWork(_state, settings);
         _splits = new PendingSplits(store);
         _mover = new SplitMover(_state, _splits, _work);

@@ -54,6 +54,7 @@ public sealed class HealthTests
             { "OSD_DATABASE_LOW", "osd.1 on host host1 has 2.0 GiB left for its database, which takes 100 MiB of" },
             { "OSD_DATABASE_FULL", "it steps aside when the other copies can go on" },
             { "OSD_DISK_FAILING", "/dev/sdb on host host1 (Disk 20, serial Z1), under osd.1: 8 bad sectors" },
+            { "OSD_READ_CACHE_FAILING", "osd.1 on host host1 reads from its data disk instead" },
             { "OSD_READ_ERRORS", "osd.1 met 5 checksum or disk errors, 2 repaired" },
             { "OSD_TOO_MANY_REPAIRS", "osd.1: 12 objects were repaired" },
             { "SLOW_OPS", "osd.1: 3 slow, the oldest a write of x: waits for osd.2" },
@@ -401,11 +402,15 @@ public sealed class HealthTests
             case "OSD_DATABASE_LOW":
             case "OSD_DATABASE_FULL":
             case "OSD_DISK_FAILING":
+            case "OSD_READ_CACHE_FAILING":
                 DatabaseState room = code == "OSD_DATABASE_FULL" ? DatabaseState.Exhausted : DatabaseState.Low;
                 _core.Leader.HandleStatistics(
                     new OsdStatistics(new OsdId(1), _core.Map.Epoch, 100, 10, 0, 0, 0, 0, 0, 0, 0, [])
                     {
-                        Database = new DatabaseSpace(20L << 30, 100 << 20, 2L << 30, room),
+                        Database = new DatabaseSpace(20L << 30, 100 << 20, 2L << 30, room)
+                        {
+                            IsReadCacheFailing = code == "OSD_READ_CACHE_FAILING",
+                        },
                         Disks =
                         [
                             new("/dev/sdb", DiskCondition.Failing, "8 bad sectors")

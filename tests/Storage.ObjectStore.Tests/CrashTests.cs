@@ -28,12 +28,14 @@ public sealed class CrashTests
     [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, true)]
     [InlineData(14, WriteBackPlace.NewSpace, PoolCompression.None, false, true)]
     [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, true)]
+    [InlineData(13, WriteBackPlace.InPlace, PoolCompression.None, false, true, true)]
     public void EveryCrashPointMountsToATransactionBoundaryAtOrAfterTheLastAcknowledged(
         int seed,
         WriteBackPlace place,
         PoolCompression compression,
         bool paced = false,
-        bool separateJournal = false
+        bool separateJournal = false,
+        bool readCache = false
     )
     {
         var random = new Random(seed);
@@ -48,6 +50,8 @@ public sealed class CrashTests
         )
         {
             Compression = compression,
+            FlashBytes = readCache ? 4 * CacheLine.Bytes : 0,
+            FlashFaults = 0.02,
         };
         var memory = new MemoryObjectStore(
             kit.Loop,
@@ -87,12 +91,15 @@ public sealed class CrashTests
         };
         bool sawCompressed = false;
         long checkpoints = disk.Checkpoints;
+        var reads = new ComparedReads(kit, memory, seed);
         for (int step = 1; step <= 25; step++)
         {
             Transaction transaction = generator.Next(memory);
             memory.Submit(transaction, null, 0);
             disk.Submit(transaction, log, (ulong)step);
             transaction.Clear();
+            reads.Start(disk, readCache ? 30 : 0);
+            reads.AssertEqual();
             states.Add(StoreCompare.Describe(kit, memory));
             for (int pass = random.Next(12); pass > 0; pass--)
             {
@@ -114,6 +121,8 @@ public sealed class CrashTests
 
         Assert.True(databases.Count > 1);
         Assert.Equal(compression != PoolCompression.None, sawCompressed);
+        Assert.Equal(readCache, disk.ReadCache is { Hits: > 0, Errors: > 0 });
+        reads.Start(disk, readCache ? 30 : 0); // in flight when the store ends
         List<DeviceOperation> writes = kit.Device!.Log.ToList();
         disk.Abandon();
         kit.Settle();

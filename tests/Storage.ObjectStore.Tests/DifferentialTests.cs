@@ -22,7 +22,14 @@ public sealed class DifferentialTests
     [InlineData(9, PoolCompression.Lz4)]
     [InlineData(10, PoolCompression.Lz4)]
     [InlineData(11, PoolCompression.Zstd)]
-    public void MemoryAndDiskStoreAgreeAcrossRemountsAndCrashes(int seed, PoolCompression compression)
+    [InlineData(16, PoolCompression.None, 0.0)]
+    [InlineData(14, PoolCompression.Lz4, 0.0)]
+    [InlineData(22, PoolCompression.Zstd, 0.02)]
+    public void MemoryAndDiskStoreAgreeAcrossRemountsAndCrashes(
+        int seed,
+        PoolCompression compression,
+        double? readCacheFaults = null
+    )
     {
         var random = new Random(seed);
         var options = new DiskStoreOptions
@@ -34,7 +41,7 @@ public sealed class DifferentialTests
             DataCacheBytes = seed % 2 * (8 << 20),
             Defragmentation = seed % 3 == 2 ? DefragmentationMode.Eager : DefragmentationMode.WhereItPays,
         };
-        using var kit = new StoreKit(options, place: (WriteBackPlace)(seed % 3)) { Compression = compression };
+        using var kit = new StoreKit(options, place: (WriteBackPlace)(seed % 3)) { Compression = compression, FlashBytes = readCacheFaults is null ? 0 : 6 * CacheLine.Bytes, FlashFaults = readCacheFaults ?? 0 };
         var memory = new MemoryObjectStore(
             kit.Loop,
             new Random(1),
@@ -44,7 +51,7 @@ public sealed class DifferentialTests
         DiskObjectStore disk = kit.Open();
         var generator = new TransactionGenerator(random, kit.Pool)
         {
-            Overwrites = seed % 2 * 30,
+            Overwrites = readCacheFaults is null ? seed % 2 * 30 : 40,
             Compressible = compression != PoolCompression.None,
         };
         bool sawCompressed = false;
@@ -55,7 +62,9 @@ public sealed class DifferentialTests
         disk.Submit(setup, null, 0);
         ulong token = 0;
         var log = new CommitLog();
-        for (int step = 0; step < 300; step++)
+        var reads = new ComparedReads(kit, memory, seed);
+        (bool sawHits, bool sawErrors) = (false, false);
+        for (int step = 0; step < (readCacheFaults is null ? 300 : 120); step++)
         {
             Transaction transaction = generator.Next(memory);
             memory.Submit(transaction, null, 0);
@@ -66,6 +75,14 @@ public sealed class DifferentialTests
                 $"seed={seed} step={step}: {disk.UnitsInNoBook} units are in no collection's book"
             );
             sawCompressed |= disk.Compression.Count > 0;
+            if (disk.ReadCache is not null)
+            {
+                reads.Start(disk, 12);
+                reads.AssertEqual();
+                sawHits |= disk.ReadCache.Value.Hits > 20;
+                sawErrors |= disk.ReadCache.Value.Errors > 0;
+            }
+
             int what = random.Next(60);
             if (what < 8)
             {
@@ -106,6 +123,9 @@ public sealed class DifferentialTests
 
         kit.Settle();
         Assert.Null(disk.Failure);
+
+        // A stale copy would be caught by its checksum here, and be counted as an error of a sound device.
+        Assert.Equal((readCacheFaults is not null, readCacheFaults > 0), (sawHits, sawErrors));
         Assert.Equal(compression != PoolCompression.None, sawCompressed);
         Assert.Equal(Enumerable.Range(1, (int)token).Select(i => (ulong)i), log.Committed);
         kit.Close(disk);

@@ -44,6 +44,7 @@ internal sealed class StoreKit : IDisposable
             RecordCacheBytes = 64 << 10,
             RecordSlabBytes = 4096,
             RecountBytes = 1000,
+            ReadCacheWritesPerDay = 1e6,
         };
         Directory = Path.Combine(Path.GetTempPath(), "store-" + Guid.NewGuid().ToString("N"));
         System.IO.Directory.CreateDirectory(Directory);
@@ -82,12 +83,23 @@ internal sealed class StoreKit : IDisposable
     /// <summary>See <see cref="RecordingBlockDevice.AccessTime"/>; for the data device.</summary>
     public TimeSpan AccessTime { get; init; }
 
+    /// <summary>The size of the read cache's device; 0 for no such cache.</summary>
+    public long FlashBytes { get; init; }
+
+    /// <summary>The share of that device's operations that fail, and the share that flip a bit.</summary>
+    public double FlashFaults { get; init; }
+
+    /// <summary>The read cache's device of the store that was opened last.</summary>
+    public MemoryFlash? Flash { get; private set; }
+
     public DiskObjectStore Open(bool record = false, Func<DiskStoreOptions, DiskStoreOptions>? change = null)
     {
         Device = new RecordingBlockDevice(Loop, Image, record) { AccessTime = AccessTime };
+        Flash = FlashBytes > 0 ? new MemoryFlash(Loop, FlashBytes) { Failing = FlashFaults, Flipping = FlashFaults } : null;
         DiskStoreOptions options = (change?.Invoke(Options) ?? Options) with
         {
             OpenJournal = () => new RecordingBlockDevice(Loop, JournalImage, record) { Log = Device.Log },
+            OpenReadCache = () => Flash,
         };
         DiskObjectStore store = Loop.Run(
             () => DiskObjectStore.OpenAsync(Loop, Device, Path.Combine(Directory, "db"), options),

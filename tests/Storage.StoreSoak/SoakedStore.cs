@@ -94,6 +94,10 @@ internal sealed class SoakedStore(
                 Defragmentation =
                     place == WriteBackPlace.Adaptive ? DefragmentationMode.WhereItPays : DefragmentationMode.Eager,
                 OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),
+                OpenReadCache = () =>
+                    File.Exists(Path.Combine(folder, DiskObjectStore.JournalFileName))
+                        ? BlockDevices.CreateReadCache(loop, Path.Combine(folder, DiskObjectStore.DatabaseName), 64 << 20)
+                        : null,
             }
         );
         store.Failed += error => throw new IOException("the store failed", error);

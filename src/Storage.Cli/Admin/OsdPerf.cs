@@ -10,6 +10,9 @@ namespace Storage.Cli.Admin;
 /// <summary><c>osd perf</c>: what OSDs have measured since they started.</summary>
 internal static class OsdPerf
 {
+    private const string ReadCache = "read_cache_"; // what the names of its counters begin with
+    private static readonly string[] s_readCacheSums = ["hits", "misses", "read_bytes", "written_bytes", "errors"];
+
     public static Verb Build()
     {
         var osds = new Argument<string[]>("OSD")
@@ -24,7 +27,7 @@ internal static class OsdPerf
         };
         return new Verb(
             "perf",
-            "How long clients' operations and disk commits take on each OSD; counters too with --json.",
+            "How long clients' operations and disk commits take on each OSD, and its read cache; more with --json.",
             "storage osd perf",
             "storage osd perf osd.3 --json"
         )
@@ -92,10 +95,39 @@ internal static class OsdPerf
         }
 
         console.Write(table);
+        PrintReadCaches(reply, console);
         foreach (string failure in reply.Failures)
         {
             console.WriteLine(failure);
         }
+    }
+
+    private static void PrintReadCaches(OsdMetricsReply reply, IAnsiConsole console)
+    {
+        OsdMetrics[] cached = [.. reply.Osds.Where(osd => osd.Metrics.Counters.ContainsKey(ReadCache + "hits"))];
+        if (cached.Length == 0)
+        {
+            return;
+        }
+
+        Table table = Terminal.Table("OSD", ">READ CACHE", ">OF", ">HITS", ">MISSES", ">SERVED", ">WRITTEN", ">ERRORS");
+        foreach (OsdMetrics osd in cached.OrderBy(osd => osd.Osd))
+        {
+            long Figure(string name) => osd.Metrics.Counters.GetValueOrDefault(ReadCache + name);
+            table.Row(
+                $"osd.{osd.Osd}",
+                Amount.Bytes(Figure("held_bytes")),
+                Amount.Bytes(Figure("capacity_bytes")),
+                Figure("hits"),
+                Figure("misses"),
+                Amount.Bytes(Figure("read_bytes")),
+                Amount.Bytes(Figure("written_bytes")),
+                Figure("errors")
+            );
+        }
+
+        console.WriteLine();
+        console.Write(table);
     }
 
     /// <summary>The end of the bucket in which a share of all is reached.</summary>
@@ -131,6 +163,19 @@ internal static class OsdPerf
                 foreach (LatencyBucket bucket in latency.Buckets)
                 {
                     bucket.Count -= old.Buckets.FirstOrDefault(same => same.UpToUs == bucket.UpToUs)?.Count ?? 0;
+                }
+            }
+        }
+
+        foreach (OsdMetrics osd in now.Osds)
+        {
+            DaemonMetrics? old = before.Osds.FirstOrDefault(same => same.Osd == osd.Osd)?.Metrics;
+            foreach (string name in s_readCacheSums.Select(sum => ReadCache + sum))
+            {
+                long earlier = old?.Counters.GetValueOrDefault(name) ?? 0;
+                if (osd.Metrics.Counters.TryGetValue(name, out long sum) && earlier <= sum)
+                {
+                    osd.Metrics.Counters[name] = sum - earlier;
                 }
             }
         }

@@ -22,13 +22,19 @@ public enum DatabaseState : byte
 /// <param name="State">What that means.</param>
 public sealed record DatabaseSpace(long TotalBytes, long UsedBytes, long RoomBytes, DatabaseState State)
 {
+    /// <summary>True while the read cache in that file system is off because of errors.</summary>
+    public bool IsReadCacheFailing { get; init; }
+
     internal static DatabaseSpace Decode(ref WireReader reader) =>
         new(
             reader.ReadSize(),
             reader.ReadSize(),
             reader.ReadSize(),
             (DatabaseState)Math.Min(reader.ReadByte(), (byte)DatabaseState.Exhausted)
-        );
+        )
+        {
+            IsReadCacheFailing = reader.ReadBoolean(),
+        };
 
     internal void Encode(WireWriter writer)
     {
@@ -36,5 +42,6 @@ public sealed record DatabaseSpace(long TotalBytes, long UsedBytes, long RoomByt
         writer.WriteInt64(UsedBytes);
         writer.WriteInt64(RoomBytes);
         writer.WriteByte((byte)State);
+        writer.WriteBoolean(IsReadCacheFailing);
     }
 }

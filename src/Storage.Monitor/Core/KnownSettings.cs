@@ -112,6 +112,17 @@ public static class KnownSettings
             "recovery"
         ),
         new("osd_memory_target", "memory of an OSD, caches included", "1GiB", "bytes", "at least 256MiB", JudgeMemory),
+        new(
+            "osd_read_cache_limit",
+            "the most that an OSD's read cache takes of its fast device",
+            "auto",
+            "bytes",
+            "auto, or 0 (off) and up",
+            (key, value) =>
+                value == "auto" || ParseBytes(value) is not null
+                    ? null
+                    : $"{key} is auto or a number of bytes, also as 512MiB or 200GiB, not '{value}'"
+        ),
         Setting.Number(
             "s3_lifecycle_day",
             "what lifecycle rules take for a day; shorter for tests",
@@ -231,7 +242,12 @@ public static class KnownSettings
             : $"{key} names storage classes with their pools, as STANDARD=cold,GLACIER=archive, not '{value}'";
     }
 
-    private static string? JudgeMemory(string key, string value)
+    private static string? JudgeMemory(string key, string value) =>
+        ParseBytes(value) >= 256L << 20
+            ? null
+            : $"{key} is a number of bytes, also as 512MiB or 2GiB, and at least 256MiB, not '{value}'";
+
+    private static long? ParseBytes(string value)
     {
         int shift =
             value.EndsWith("MiB", StringComparison.Ordinal) ? 20
@@ -245,8 +261,7 @@ public static class KnownSettings
                 out long number
             )
             && number <= long.MaxValue >> shift
-            && number << shift >= 256L << 20
-            ? null
-            : $"{key} is a number of bytes, also as 512MiB or 2GiB, and at least 256MiB, not '{value}'";
+            ? number << shift
+            : null;
     }
 }

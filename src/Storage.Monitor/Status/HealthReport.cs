@@ -39,6 +39,7 @@ public static class HealthReport
         "OSD_FULL",
         "OSD_NEARFULL",
         "OSD_OUT",
+        "OSD_READ_CACHE_FAILING",
         "OSD_READ_ERRORS",
         "OSD_SCRUB_ERRORS",
         "OSD_TOO_MANY_REPAIRS",

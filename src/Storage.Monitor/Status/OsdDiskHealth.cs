@@ -4,7 +4,8 @@ using Storage.Messaging;
 
 namespace Storage.Monitor.Status;
 
-/// <summary>The health checks of what lies under OSDs: their databases' room, and their disks' SMART data.</summary>
+/// <summary>The health checks of what lies under OSDs: their databases' room, their read caches, and their disks'
+/// SMART data.</summary>
 internal static class OsdDiskHealth
 {
     private const string MakeRoom =
@@ -26,6 +27,19 @@ internal static class OsdDiskHealth
         string OnHost(OsdId osd) => hostOf(osd) is { } host ? $" on host {host}" : "";
         JudgeDatabases(findings, map, reports, OnHost);
         JudgeDisks(findings, reports, OnHost);
+        OsdStatistics[] failing =
+        [
+            .. reports.Where(one => one.Database is { IsReadCacheFailing: true } && map.IsUp(one.Osd)),
+        ];
+        HealthReport.Add(
+            findings,
+            "OSD_READ_CACHE_FAILING",
+            HealthLevel.Warn,
+            $"{HealthReport.Plural(failing.Length, "osd")} without the read cache, after errors of the fast device",
+            [.. failing.Select(one => $"{one.Osd}{OnHost(one.Osd)} reads from its data disk instead; nothing is lost")],
+            "the fast device also holds journals and databases: replace it while it still works ('storage osd "
+                + "replace-fast --device /dev/NEW' on that node)"
+        );
     }
 
     /// <summary>True if an OSD is down and its last report says that its database is exhausted.</summary>

@@ -116,7 +116,9 @@ internal sealed partial class PlacementGroup
             diskReads,
             _receipts
         );
-        _recoveries = new RecoveryOperations(host, _state, _store, _faults, _findings, this, _reads);
+
+        // A repair looks for the damaged blocks of the disk, which a cache would hide.
+        _recoveries = new RecoveryOperations(host, _state, _store, _faults, _findings, this, diskReads);
         _sender = _recoveries.Sender;
         _receiver = _recoveries.Receiver;
         _recovery = new Recovery(host, _state, _recoveries, this);

@@ -5,10 +5,11 @@ using Storage.ObjectStore;
 
 namespace Storage.Osd;
 
-/// <summary>Tells the store what the cluster map says of memory and compression.</summary>
+/// <summary>Tells the store what the cluster map says of memory, the read cache and compression.</summary>
 internal sealed partial class StoreSettings(OsdState state, OsdSettings settings)
 {
     private const string MemoryTarget = "osd_memory_target"; // bytes, also as 512MiB or 2GiB
+    private const string ReadCacheLimit = "osd_read_cache_limit"; // bytes in the same forms, or auto
     private const long DefaultMemoryTarget = 1L << 30;
     private const long LeastMemoryTarget = 256L << 20;
 
@@ -20,6 +21,12 @@ internal sealed partial class StoreSettings(OsdState state, OsdSettings settings
         if (state.Store is IMemoryTarget memory)
         {
             ApplyMemoryTarget(memory);
+        }
+
+        if (state.Store is IReadCachingStore caching)
+        {
+            bool isLimited = TryParseBytes(settings.Text(ReadCacheLimit) ?? "", out long bytes);
+            caching.LimitReadCache(isLimited ? bytes : long.MaxValue);
         }
 
         if (state.Store is ICompressingStore compressing)

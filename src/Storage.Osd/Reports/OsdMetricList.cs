@@ -49,5 +49,6 @@ internal static class OsdMetricList
             .Add(counted.EncodedRows, ("method", "encode"));
         page.Counter("storage_osd_undone_writes_total", "Unacknowledged writes to shards that were rolled back")
             .Add(counted.UndoneWrites);
+        ReadCacheMetrics.Write(page, state.Store);
     }
 }

@@ -32,7 +32,10 @@ internal sealed partial class DatabaseRoom(OsdState state)
                 usage.MetadataUsedBytes,
                 usage.MetadataRoomBytes,
                 _state
-            );
+            )
+            {
+                IsReadCacheFailing = state.Store is IReadCachingStore { ReadCache.IsSuspended: true },
+            };
         }
     }
 

@@ -12,7 +12,7 @@ public sealed class MetricSet
     private readonly List<(string Name, Func<long> Read)> _counters = [];
     private readonly List<(string Name, LatencyBuckets Buckets)> _latencies = [];
 
-    /// <summary>Adds a number that only grows while the daemon lives.</summary>
+    /// <summary>Adds a number: a count since the daemon's start, or a present size.</summary>
     /// <param name="name">Lower case, words joined by '_', the unit last.</param>
     /// <param name="read">Gives its present value.</param>
     public void Add(string name, Func<long> read) => _counters.Add((name, read));

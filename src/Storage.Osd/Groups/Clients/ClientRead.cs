@@ -30,6 +30,8 @@ internal sealed class ClientRead : IReadOwner
     /// <summary>In an erasure-coded PG: the pieces that wait for their turn, until all steps are known.</summary>
     public QueuedReads? Queued;
 
+    public bool LeavesHeat => (Operation.Flags & (OperationFlags.Background | OperationFlags.Stream)) == 0;
+
     public void OnRead(int index, ReadStatus status, BufferSegment data) =>
         Owner.FinishPiece(this, index, status, data);
 }

@@ -20,6 +20,8 @@ internal sealed class ContentRead : IGatherOwner, IReadOwner
     private long _offset;
     private int _shard;
 
+    public bool LeavesHeat => _owner.LeavesHeat;
+
     /// <summary>The read ends with <see cref="IReadOwner.OnRead"/>, perhaps within the call that starts it.</summary>
     public static ContentRead For(Spares<ContentRead> spares, IReadOwner owner, int index)
     {
@@ -32,6 +34,7 @@ internal sealed class ContentRead : IGatherOwner, IReadOwner
     public void ReadContent(ShardReader reader, ObjectId id, long offset, int length)
     {
         ShardGather gather = reader.Begin(this, id, isUrgent: true);
+        gather.LeavesHeat = LeavesHeat;
         StripeLayout layout = gather.Layout;
         (int first, int end) = ((int)(offset / BlockBytes), StripeLayout.BlocksOf(offset + length));
         if (first / layout.UnitBlocks == (end - 1) / layout.UnitBlocks)

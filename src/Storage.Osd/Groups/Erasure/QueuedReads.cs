@@ -23,6 +23,8 @@ internal sealed class QueuedReads(Spares<ContentRead> spares, GroupStore store, 
     private bool _isStarting;
     private bool _hasFailed;
 
+    public bool LeavesHeat => owner.LeavesHeat;
+
     public void Add(int index, long offset, int length) => _waiting.Enqueue((index, offset, length));
 
     /// <summary>All steps have been added.</summary>

@@ -81,6 +81,9 @@ internal sealed class ShardGather : ILinked<ShardGather>
     /// <summary>A client waits, so slow sources are not waited for.</summary>
     public bool IsUrgent { get; set; }
 
+    /// <inheritdoc cref="IReadOwner.LeavesHeat"/>
+    public bool LeavesHeat { get; set; }
+
     /// <summary>By shard.</summary>
     public RowRange[] Wanted { get; } = new RowRange[StripeLayout.MostShards];
 
@@ -118,6 +121,7 @@ internal sealed class ShardGather : ILinked<ShardGather>
         (Layout, Owner, Object, Version, _mapLength) = (layout, owner, id, version, map.Packed.Length);
         _map = _map.Length < _mapLength ? new byte[_mapLength] : _map;
         map.Packed.CopyTo(_map);
+        LeavesHeat = false;
     }
 
     /// <summary>Begins to gather the same version from the same sources as another gather.</summary>

@@ -208,6 +208,7 @@ internal sealed class ShardReader(
             body.WriteByte((byte)shard);
             body.WriteInt32(piece.Request);
             body.WriteBoolean(gather.IsUrgent);
+            body.WriteBoolean(gather.LeavesHeat);
             host.Send(osd, OsdMessageType.ShardRead, body);
         }
         else if (server.Judge(gather.Object, gather.Version, ref shard) is not ShardAnswer.Rows and var refusal)
@@ -217,7 +218,7 @@ internal sealed class ShardReader(
         else
         {
             piece.DueAt = TimeSpan.MaxValue;
-            reads.Start(this, piece.Request, gather.Object, piece.Rows.Offset, piece.Rows.Bytes);
+            reads.Start(this, piece.Request, gather.Object, piece.Rows.Offset, piece.Rows.Bytes, gather.LeavesHeat);
         }
     }
 

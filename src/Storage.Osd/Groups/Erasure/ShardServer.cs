@@ -88,7 +88,8 @@ internal sealed class ShardServer(IPlacementGroupHost host, GroupState state, Gr
     {
         (ObjectId id, RowRange rows) = ReadSubject(ref reader);
         (PgVersion version, int shard, int number) = (reader.ReadPgVersion(), reader.ReadByte(), reader.ReadInt32());
-        if (reader.ReadBoolean())
+        (bool isUrgent, bool leavesHeat) = (reader.ReadBoolean(), reader.ReadBoolean());
+        if (isUrgent)
         {
             host.AccountClient(rows.Bytes);
         }
@@ -101,7 +102,7 @@ internal sealed class ShardServer(IPlacementGroupHost host, GroupState state, Gr
 
         Request request = host.Pools.Shards.Requests.Take() ?? new Request();
         (request.Server, request.From, request.Interval) = (this, from, state.Interval);
-        reads.Start(request, number, id, rows.Offset, rows.Bytes);
+        reads.Start(request, number, id, rows.Offset, rows.Bytes, leavesHeat);
     }
 
     /// <summary>The primary has heard that an object cannot be read here, and is about to send it.</summary>
