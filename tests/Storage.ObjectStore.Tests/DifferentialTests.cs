@@ -41,7 +41,12 @@ public sealed class DifferentialTests
             DataCacheBytes = seed % 2 * (8 << 20),
             Defragmentation = seed % 3 == 2 ? DefragmentationMode.Eager : DefragmentationMode.WhereItPays,
         };
-        using var kit = new StoreKit(options, place: (WriteBackPlace)(seed % 3)) { Compression = compression, FlashBytes = readCacheFaults is null ? 0 : 6 * CacheLine.Bytes, FlashFaults = readCacheFaults ?? 0 };
+        using var kit = new StoreKit(options, place: (WriteBackPlace)(seed % 3))
+        {
+            Compression = compression,
+            FlashBytes = readCacheFaults is null ? 0 : 6 * CacheLine.Bytes,
+            FlashFaults = readCacheFaults ?? 0,
+        };
         var memory = new MemoryObjectStore(
             kit.Loop,
             new Random(1),

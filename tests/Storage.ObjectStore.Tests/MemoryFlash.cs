@@ -44,8 +44,7 @@ internal sealed class MemoryFlash(IEventLoop loop, long length) : IBlockDevice
 
     public void Flush(BlockCompletion completion) => Assert.Fail("a cache that starts empty needs no flush");
 
-    public void Discard(long offset, long bytes, BlockCompletion completion) =>
-        Later(null, () =>
+    public void Discard(long offset, long bytes, BlockCompletion completion) => Later(null, () =>
         {
             for (long at = offset; at < offset + bytes && !RefusesDiscards; at += Block)
             {

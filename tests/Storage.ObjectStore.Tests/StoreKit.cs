@@ -95,7 +95,8 @@ internal sealed class StoreKit : IDisposable
     public DiskObjectStore Open(bool record = false, Func<DiskStoreOptions, DiskStoreOptions>? change = null)
     {
         Device = new RecordingBlockDevice(Loop, Image, record) { AccessTime = AccessTime };
-        Flash = FlashBytes > 0 ? new MemoryFlash(Loop, FlashBytes) { Failing = FlashFaults, Flipping = FlashFaults } : null;
+        Flash =
+            FlashBytes > 0 ? new MemoryFlash(Loop, FlashBytes) { Failing = FlashFaults, Flipping = FlashFaults } : null;
         DiskStoreOptions options = (change?.Invoke(Options) ?? Options) with
         {
             OpenJournal = () => new RecordingBlockDevice(Loop, JournalImage, record) { Log = Device.Log },

@@ -96,7 +96,11 @@ internal sealed class SoakedStore(
                 OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),
                 OpenReadCache = () =>
                     File.Exists(Path.Combine(folder, DiskObjectStore.JournalFileName))
-                        ? BlockDevices.CreateReadCache(loop, Path.Combine(folder, DiskObjectStore.DatabaseName), 64 << 20)
+                        ? BlockDevices.CreateReadCache(
+                            loop,
+                            Path.Combine(folder, DiskObjectStore.DatabaseName),
+                            64 << 20
+                        )
                         : null,
             }
         );

@@ -27,12 +27,7 @@ internal sealed partial class DatabaseRoom(OsdState state)
         get
         {
             StoreUsage usage = state.Store.Usage;
-            return new DatabaseSpace(
-                usage.MetadataTotalBytes,
-                usage.MetadataUsedBytes,
-                usage.MetadataRoomBytes,
-                _state
-            )
+            return new DatabaseSpace(usage.MetadataTotalBytes, usage.MetadataUsedBytes, usage.MetadataRoomBytes, _state)
             {
                 IsReadCacheFailing = state.Store is IReadCachingStore { ReadCache.IsSuspended: true },
             };
