@@ -16,7 +16,15 @@ public sealed class DamageBudgetTests
     [InlineData(4, 6, 5, "kill", 1)]
     [InlineData(2, 3, 2, "bit-flip", 1)]
     [InlineData(2, 3, 2, "kill", 0)]
-    public void BitsFlipOnNoMoreOsdsThanTheCodeSurvives(uint data, uint size, uint minSize, string other, int victims)
+    [InlineData(0, 3, 2, "kill", 1, "4+2")]
+    public void BitsFlipOnNoMoreOsdsThanTheCodeSurvives(
+        uint data,
+        uint size,
+        uint minSize,
+        string other,
+        int victims,
+        string? slowTier = null
+    )
     {
         StepFile[] steps =
         [
@@ -35,6 +43,12 @@ public sealed class DamageBudgetTests
             DataChunks = data,
             Size = size,
             MinSize = minSize,
+            Tiers =
+            {
+                slowTier is null
+                    ? []
+                    : (PoolTierInfo[])[new() { Redundancy = "3" }, new() { Redundancy = slowTier, MinSize = 5 }],
+            },
         };
         var budget = new DamageBudget(Scenario.From("test", "test.json", file), [pool]);
         for (int i = 0; i < 12; i++)

@@ -17,7 +17,10 @@ public sealed class RedundancyChangeTests
         Assert.Equal("hdd:3(drains) hdd-4+2:4+2", _cluster.Tiers);
         _cluster.Pass(4);
         Rpc.Admin.PoolInfo pool = _cluster.Listed();
-        Assert.Equal((1, "4+2", "erasure_2_per_host_hdd", "lz4"), (pool.Id, pool.Redundancy, pool.Rule, pool.Compression));
+        Assert.Equal(
+            (1, "4+2", "erasure_2_per_host_hdd", "lz4"),
+            (pool.Id, pool.Redundancy, pool.Rule, pool.Compression)
+        );
 
         Assert.Equal("", _cluster.Set("redundancy", "3"));
         _cluster.Pass(4);
@@ -33,15 +36,24 @@ public sealed class RedundancyChangeTests
         Epoch began = _cluster.Owner.Tiering!.Changed;
         Assert.Equal("", _cluster.Set("redundancy", "pause"));
         _cluster.Pass(1);
-        Assert.Equal("converts from 3 to 4+2 (paused): 4 KiB in 4 objects left to move", _cluster.Listed().TierActivity);
-        Assert.Contains("converts from 3 to 4+2", _cluster.Core.Leader.Progress.Items(_cluster.Core.Now).Single().Message);
+        Assert.Equal(
+            "converts from 3 to 4+2 (paused): 4 KiB in 4 objects left to move",
+            _cluster.Listed().TierActivity
+        );
+        Assert.Contains(
+            "converts from 3 to 4+2",
+            _cluster.Core.Leader.Progress.Items(_cluster.Core.Now).Single().Message
+        );
 
         Assert.Contains("redundancy 3'", _cluster.Set("redundancy", "2+1"));
         Assert.Equal("", _cluster.Set("redundancy", "4+2"));
         Assert.Equal((false, began), (_cluster.Owner.Tiering!.IsPaused, _cluster.Owner.Tiering.Changed));
 
         Assert.Equal("", _cluster.Set("redundancy", "3"));
-        Assert.Equal(("hdd:3 hdd-4+2:4+2(drains)", _cluster.Map.Epoch), (_cluster.Tiers, _cluster.Owner.Tiering.Changed));
+        Assert.Equal(
+            ("hdd:3 hdd-4+2:4+2(drains)", _cluster.Map.Epoch),
+            (_cluster.Tiers, _cluster.Owner.Tiering.Changed)
+        );
         _cluster.Pass(4);
         Assert.Equal(("hdd:3", 4), (_cluster.Tiers, _cluster.Owner.PgCount));
     }
@@ -69,7 +81,10 @@ public sealed class RedundancyChangeTests
         Assert.Equal(2 * 50_000UL, _cluster.Listed("b").AvailableBytes);
 
         Epoch epoch = _cluster.Map.Epoch;
-        Assert.Contains("needs 586 KiB for all drains and conversions, and has 342 KiB", _cluster.Set("redundancy", "3", "b"));
+        Assert.Contains(
+            "needs 586 KiB for all drains and conversions, and has 342 KiB",
+            _cluster.Set("redundancy", "3", "b")
+        );
         Assert.Equal(epoch, _cluster.Map.Epoch);
         Assert.DoesNotContain("TIER_DRAIN_NO_ROOM", _cluster.HealthCodes());
 

@@ -130,12 +130,18 @@ public sealed class TierDrainTests
 
         Assert.Equal(("hdd:2", 0, Slow), (_cluster.Tiers, _cluster.Owner.PgCount, _cluster.Owner.DirectoryId));
         Assert.Empty(_cluster.Map.PgTemp);
-        Assert.Equal(("2", 4u, 0), (_cluster.Listed().Redundancy, _cluster.Listed().PgNum, _cluster.Listed().Tiers.Count));
+        Assert.Equal(
+            ("2", 4u, 0),
+            (_cluster.Listed().Redundancy, _cluster.Listed().PgNum, _cluster.Listed().Tiers.Count)
+        );
         Assert.Equal(_cluster.Map.Encode(), ClusterMap.Decode(_cluster.Map.Encode()).Encode());
         Assert.Empty(_cluster.HealthCodes());
 
         Assert.Equal(("", ""), (_cluster.Set("size", "3"), _cluster.Set("pg_num", "8")));
-        Assert.Equal((3, 8, 0), (_cluster.Map.FindPool(Slow)!.Size, _cluster.Map.FindPool(Slow)!.PgCount, _cluster.Owner.PgCount));
+        Assert.Equal(
+            (3, 8, 0),
+            (_cluster.Map.FindPool(Slow)!.Size, _cluster.Map.FindPool(Slow)!.PgCount, _cluster.Owner.PgCount)
+        );
     }
 
     [Fact]

@@ -19,8 +19,20 @@ internal sealed class TierHarness
     public TierHarness(byte level = FormatLevel.Newest)
     {
         Core = new CoreHarness(Osds, 3, level: level);
-        Do("CrushEdit", new CrushEditRequest { SetClass = new() { DeviceClass = "ssd", Osds = { 0, 1, 2 } } });
-        Do("CrushEdit", new CrushEditRequest { SetClass = new() { DeviceClass = "hdd", Osds = { 3, 4, 5, 6, 7, 8 } } });
+        Do(
+            "CrushEdit",
+            new CrushEditRequest
+            {
+                SetClass = new() { DeviceClass = "ssd", Osds = { 0, 1, 2 } },
+            }
+        );
+        Do(
+            "CrushEdit",
+            new CrushEditRequest
+            {
+                SetClass = new() { DeviceClass = "hdd", Osds = { 3, 4, 5, 6, 7, 8 } },
+            }
+        );
         Core.Change(draft => draft.SetConfiguration("global/" + TierTime.Setting, "0.05")); // a grace of 3 s
     }
 
@@ -33,9 +45,12 @@ internal sealed class TierHarness
 
     /// <summary>Its tiers, as in <c>ssd:3 hdd:4+2(drains)</c>.</summary>
     public string Tiers =>
-        string.Join(' ', Owner.Tiering!.Tiers.Select(tier =>
-            $"{tier.Name}:{Map.FindPool(tier.Pool)!.Redundancy}{(tier.IsDraining ? "(drains)" : "")}"
-        ));
+        string.Join(
+            ' ',
+            Owner.Tiering!.Tiers.Select(tier =>
+                $"{tier.Name}:{Map.FindPool(tier.Pool)!.Redundancy}{(tier.IsDraining ? "(drains)" : "")}"
+            )
+        );
 
     /// <summary>The bytes that each PG holds, by the id of its pool; one object if there are any.</summary>
     public Dictionary<long, long> BytesPerGroup { get; } = [];
@@ -50,7 +65,12 @@ internal sealed class TierHarness
     public Func<OsdStatistics, OsdStatistics?> Osd { get; set; } = report => report;
 
     public static PoolTierSpec Spec(string text) =>
-        new() { DeviceClass = text.Split(':')[0], Redundancy = text.Split(':')[1], PgNum = 4 };
+        new()
+        {
+            DeviceClass = text.Split(':')[0],
+            Redundancy = text.Split(':')[1],
+            PgNum = 4,
+        };
 
     /// <summary>The message of a refusal; empty if the request was carried out.</summary>
     public string Try(string method, IMessage request)
@@ -75,13 +95,38 @@ internal sealed class TierHarness
     }
 
     public string Add(string tier, string above = "", string below = "") =>
-        Try("PoolTierAdd", new PoolTierAddRequest { Pool = "vms", Tier = Spec(tier), Above = above, Below = below });
+        Try(
+            "PoolTierAdd",
+            new PoolTierAddRequest
+            {
+                Pool = "vms",
+                Tier = Spec(tier),
+                Above = above,
+                Below = below,
+            }
+        );
 
     public string Drain(string tier, bool cancel = false) =>
-        Try("PoolTierDrain", new PoolTierDrainRequest { Pool = "vms", Tier = tier, Cancel = cancel });
+        Try(
+            "PoolTierDrain",
+            new PoolTierDrainRequest
+            {
+                Pool = "vms",
+                Tier = tier,
+                Cancel = cancel,
+            }
+        );
 
     public string Set(string key, string value, string pool = "vms") =>
-        Try("PoolSet", new PoolSetRequest { Name = pool, Key = key, Value = value });
+        Try(
+            "PoolSet",
+            new PoolSetRequest
+            {
+                Name = pool,
+                Key = key,
+                Value = value,
+            }
+        );
 
     public PoolListing Listing() =>
         new(
@@ -111,16 +156,37 @@ internal sealed class TierHarness
 
     public void Report()
     {
-        PgId[] groups = [.. Map.Pools.SelectMany(pool => Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed)))];
+        PgId[] groups =
+        [
+            .. Map.Pools.SelectMany(pool =>
+                Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed))
+            ),
+        ];
         foreach (OsdId osd in Map.Osds.Select(osd => osd.Id))
         {
             PgId[] held = [.. groups.Where(group => Map.Locate(group).Acting.Contains(osd))];
             PgId[] led = [.. held.Where(group => Map.Locate(group).Primary == osd)];
-            var report = new OsdStatistics(osd, Map.Epoch, DiskBytes, held.Sum(PartOf), 0, 0, 0, 0, 0, 0, 0, [.. led.Select(ReportOf)])
+            var report = new OsdStatistics(
+                osd,
+                Map.Epoch,
+                DiskBytes,
+                held.Sum(PartOf),
+                0,
+                0,
+                0,
+                0,
+                0,
+                0,
+                0,
+                [.. led.Select(ReportOf)]
+            )
             {
                 Pools = [.. held.GroupBy(group => group.Pool, (pool, some) => (pool, some.Sum(PartOf)))],
                 Shards = held.Where(group => Map.FindPool(group.Pool)!.Layout is not null)
-                    .ToDictionary(group => group, group => new ShardStatistics(Array.IndexOf(Map.Locate(group).Acting, osd), PartOf(group))),
+                    .ToDictionary(
+                        group => group,
+                        group => new ShardStatistics(Array.IndexOf(Map.Locate(group).Acting, osd), PartOf(group))
+                    ),
                 Tiers = led.GroupBy(group => group.Pool).ToDictionary(pool => pool.Key, FiguresOf),
             };
             if (Osd(report) is { } sent)
@@ -137,7 +203,9 @@ internal sealed class TierHarness
     {
         OsdId[] members = Map.Locate(group).Acting;
         long bytes = BytesPerGroup.GetValueOrDefault(group.Pool);
-        return Group(new PgStatistics(group, "active+clean", members, members, default, Math.Sign(bytes), bytes, 0, 0, 0, 0));
+        return Group(
+            new PgStatistics(group, "active+clean", members, members, default, Math.Sign(bytes), bytes, 0, 0, 0, 0)
+        );
     }
 
     private TierStatistics FiguresOf(IEnumerable<PgId> groups) =>

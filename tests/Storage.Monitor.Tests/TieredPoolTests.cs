@@ -14,11 +14,17 @@ public sealed class TieredPoolTests
     [Fact]
     public void TheFastestTierIsThePoolItselfAndTheReplySaysWhatEachSurvives()
     {
-        var request = new PoolCreateRequest { Name = "vms", Tiers = { TierHarness.Spec("ssd:3"), TierHarness.Spec("hdd:4+2") } };
+        var request = new PoolCreateRequest
+        {
+            Name = "vms",
+            Tiers = { TierHarness.Spec("ssd:3"), TierHarness.Spec("hdd:4+2") },
+        };
         var reply = (PoolCreateReply)_cluster.Core.Admin("PoolCreate", request).Reply!;
 
         Assert.Equal(("ssd:3 hdd:4+2", reply.PoolId), (_cluster.Tiers, _cluster.Owner.DirectoryId));
-        Assert.All(ErasurePoolTests.UpSets(_cluster.Core, _cluster.Owner), up => Assert.All(up, osd => Assert.True(osd.Value < 3)));
+        Assert.All(ErasurePoolTests.UpSets(_cluster.Core, _cluster.Owner), up =>
+            Assert.All(up, osd => Assert.True(osd.Value < 3))
+        );
         Assert.Matches("^Tier ssd: .*any 2 OSDs or any 2 hosts", reply.Summary[0]);
         Assert.Matches("^Tier hdd: .*any 2 OSDs or any 1 host", reply.Summary[1]);
         Assert.Contains("'storage pool set vms:hdd failure_domain host'", reply.Warnings[0]);
@@ -90,8 +96,14 @@ public sealed class TieredPoolTests
     {
         _cluster.Create("ssd:3", "hdd:4+2");
         Assert.Contains("is no pool name", _cluster.Try("PoolCreate", new PoolCreateRequest { Name = "vms:tape" }));
-        Assert.Contains("no pool", _cluster.Try("PoolRemove", new PoolRemoveRequest { Name = "vms:hdd", Confirmed = true }));
-        Assert.Contains("no pool", _cluster.Try("PoolSnapshotCreate", new PoolSnapshotCreateRequest { PoolId = Slow, RequestId = 1 }));
+        Assert.Contains(
+            "no pool",
+            _cluster.Try("PoolRemove", new PoolRemoveRequest { Name = "vms:hdd", Confirmed = true })
+        );
+        Assert.Contains(
+            "no pool",
+            _cluster.Try("PoolSnapshotCreate", new PoolSnapshotCreateRequest { PoolId = Slow, RequestId = 1 })
+        );
         Assert.Contains("the whole pool", _cluster.Set("name", "free", "vms:hdd"));
         Assert.Contains("name one of vms:ssd, vms:hdd", _cluster.Set("min_size", "2"));
         Assert.Single(_cluster.Listing().List(new PoolListRequest()).Pools);
@@ -110,7 +122,10 @@ public sealed class TieredPoolTests
         _cluster.Create("ssd:3", "hdd:4+2").Set("quota_bytes", "1000");
         (_cluster.BytesPerGroup[1], _cluster.BytesPerGroup[Slow]) = (100, 100);
         _cluster.Pass(1);
-        Assert.Equal((800UL, 200UL, false), (_cluster.Listed().StoredBytes, _cluster.Listed().AvailableBytes, _cluster.Owner.IsFull));
+        Assert.Equal(
+            (800UL, 200UL, false),
+            (_cluster.Listed().StoredBytes, _cluster.Listed().AvailableBytes, _cluster.Owner.IsFull)
+        );
         _cluster.BytesPerGroup[Slow] = 160;
         _cluster.Pass(1);
         Assert.All(_cluster.Map.Pools, pool => Assert.True(pool.IsFull));
@@ -162,7 +177,10 @@ public sealed class TieredPoolTests
         _cluster.Pass(0.5);
 
         PoolHeatReply heat = _cluster.Listing().Heat(new PoolHeatRequest { Pool = "vms", MoreFlashBytes = 1_500_000 });
-        Assert.Equal([6, 12, 30, 60, 70, 80, 100, 100], heat.Curve.Select(point => Math.Round(point.RequestShare * 100)));
+        Assert.Equal(
+            [6, 12, 30, 60, 70, 80, 100, 100],
+            heat.Curve.Select(point => Math.Round(point.RequestShare * 100))
+        );
         Assert.Equal([0.75, 0.25], heat.Tiers.Select(tier => tier.HitRate));
         Assert.Equal(0.7, heat.Best.RequestShare, 3);
         Assert.Equal(0.8, heat.WithMoreFlash.RequestShare, 3);

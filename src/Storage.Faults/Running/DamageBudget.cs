@@ -20,7 +20,7 @@ internal sealed class DamageBudget
     public DamageBudget(Scenario scenario, IEnumerable<PoolInfo> pools)
     {
         _hasOtherFaults = scenario.Steps.SelectMany(step => step.Among).Any(fault => fault.Kind != FaultKind.BitFlip);
-        _weakest = pools.Where(pool => pool.DataChunks > 0).MinBy(SpareShardsOf);
+        _weakest = pools.SelectMany(TiersOf).Where(pool => pool.DataChunks > 0).MinBy(SpareShardsOf);
     }
 
     /// <summary>Counts the OSDs of a fault that flips bits.</summary>
@@ -43,6 +43,22 @@ internal sealed class DamageBudget
 
         _damaged.UnionWith(request.Targets);
     }
+
+    // A pool's own fields describe only one of its tiers.
+    private static IEnumerable<PoolInfo> TiersOf(PoolInfo pool) =>
+        pool.Tiers.Count == 0
+            ? [pool]
+            : from tier in pool.Tiers
+            let code = Cluster.StripeLayout.Parse(tier.Redundancy)
+            where code is not null
+            select new PoolInfo
+            {
+                Name = $"{pool.Name}:{tier.Name}",
+                Redundancy = tier.Redundancy,
+                Size = (uint)code.Shards,
+                MinSize = tier.MinSize,
+                DataChunks = (uint)code.DataShards,
+            };
 
     // Other faults can leave a write on no more than min_size shards.
     private int SpareShardsOf(PoolInfo pool) => (int)((_hasOtherFaults ? pool.MinSize : pool.Size) - pool.DataChunks);
