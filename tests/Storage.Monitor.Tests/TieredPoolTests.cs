@@ -25,8 +25,8 @@ public sealed class TieredPoolTests
         Assert.All(ErasurePoolTests.UpSets(_cluster.Core, _cluster.Owner), up =>
             Assert.All(up, osd => Assert.True(osd.Value < 3))
         );
-        Assert.Matches("^Tier ssd: .*any 2 OSDs or any 2 hosts", reply.Summary[0]);
-        Assert.Matches("^Tier hdd: .*any 2 OSDs or any 1 host", reply.Summary[1]);
+        Assert.Contains("Tier ssd: The data survives the loss of any 2 OSDs or any 2 hosts.", reply.Summary);
+        Assert.Contains("Tier hdd: The data survives the loss of any 2 OSDs or any 1 host.", reply.Summary);
         Assert.Contains("'storage pool set vms:hdd failure_domain host'", reply.Warnings[0]);
         Assert.Equal("", _cluster.Set("failure_domain", "host", "vms:hdd"));
     }

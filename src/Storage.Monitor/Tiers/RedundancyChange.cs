@@ -48,9 +48,9 @@ internal sealed class RedundancyChange(MapLeader leader, PoolSetRequest request)
             PoolInfo owner = TierNames.FindOwner(after.Pools, request.Name);
             (PoolInfo From, PoolInfo To)? conversion = Find(after, owner);
             bool begins = owner.Tiering?.Changed > before.Epoch;
-            if (begins && !request.Confirmed)
+            if (begins && !request.Confirmed && conversion is var (drained, _))
             {
-                DrainSpace.Require(after, leader, conversion!.Value.From);
+                DrainSpace.Require(after, leader, drained);
             }
 
             Message = conversion is var (from, to)

@@ -21,8 +21,8 @@ internal static class TierTexts
         string directory = tiering.Tiers[tiering.IndexOf(tiering.Directory)].Name;
         return
         [
-            .. tiering.Tiers.Select(tier =>
-                $"Tier {tier.Name}: {string.Join(' ', Describe(map, map.FindPool(tier.Pool)!).Summarize())}"
+            .. tiering.Tiers.SelectMany(tier =>
+                Describe(map, map.FindPool(tier.Pool)!).Summarize().Select(sentence => $"Tier {tier.Name}: {sentence}")
             ),
             $"Each object lies in one tier. Tier {directory} also keeps the names of all objects, so all data depends "
                 + "on it.",
@@ -55,7 +55,7 @@ internal static class TierTexts
             ) + (tiering.IsPaused ? " (paused)" : "");
     }
 
-    /// <summary>Describes one tier, under the name by which <c>pool set</c> finds it.</summary>
-    public static PoolDescription Describe(ClusterMap map, PoolInfo store) =>
+    // Its advice names the tier as 'pool set' finds it.
+    private static PoolDescription Describe(ClusterMap map, PoolInfo store) =>
         new(map, map.Crush, store with { Name = TierNames.LabelOf(map, store) });
 }
