@@ -118,7 +118,7 @@ internal static class TieredListing
         uint LastHash()
         {
             ClusterMap map = client.Map!;
-            int count = map.DirectoryOf(Require(map, pool)).PgCount;
+            int count = Require(map, DirectoryOf(map, pool)).PgCount;
             return seed < (uint)count
                 ? (uint)(PgSplit.RunAt(start, count).End - 1)
                 : throw new ObjectOperationException(
@@ -128,8 +128,8 @@ internal static class TieredListing
         }
     }
 
-    /// <summary>Whether users know a pool, and its objects may lie in others.</summary>
-    public static bool HasTiers(ClusterMap map, long pool) => map.FindPool(pool) is { Tiering: not null, TierOf: 0 };
+    /// <summary>Whether a pool has tiers or is one, so that its PGs may hold stubs.</summary>
+    public static bool HasTiers(ClusterMap map, long pool) => map.FindPool(pool) is { Tiering: not null };
 
     private static PoolInfo Require(ClusterMap map, long pool) =>
         map.FindPool(pool) ?? throw new ObjectOperationException(ResultCode.NoSuchPool, $"no pool with id {pool}");

@@ -187,6 +187,28 @@ public sealed class ClusterMap
     public IReadOnlyList<PoolInfo> TiersOf(PoolInfo pool) =>
         pool.Tiering is { } tiering ? [.. tiering.Tiers.Select(tier => _pools[tier.Pool])] : [pool];
 
+    /// <summary>Whether a pool, or any of its tiers, is erasure-coded. The limits of codes then hold in all
+    /// tiers.</summary>
+    /// <param name="pool">A pool of this map: an owner, or one of its tiers.</param>
+    public bool HasCodedTier(PoolInfo pool) =>
+        pool.Layout is not null || (pool.Tiering is not null && TiersOf(pool).Any(tier => tier.Layout is not null));
+
+    /// <summary>The same map for programs that know nothing of tiers, and list a pool PG by PG: a pool without PGs of
+    /// its own shows those of its directory. Not for placing objects.</summary>
+    public ClusterMap WithPgCountsOfDirectories() =>
+        _pools.Values.All(pool => pool.PgCount > 0)
+            ? this
+            : new ClusterMap(
+                this,
+                _osds,
+                _pools.ToDictionary(
+                    one => one.Key,
+                    one =>
+                        one.Value.PgCount > 0 ? one.Value : one.Value with { PgCount = DirectoryOf(one.Value).PgCount }
+                ),
+                Crush
+            );
+
     /// <summary>The pool whose PGs have the names of all of a pool's objects.</summary>
     /// <param name="pool">A pool of this map: an owner, or one of its tiers.</param>
     public PoolInfo DirectoryOf(PoolInfo pool) => pool.DirectoryId == pool.Id ? pool : _pools[pool.DirectoryId];

@@ -3,6 +3,7 @@ using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Osd;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
 
@@ -45,6 +46,27 @@ public sealed class CodedVolumeTests
     [MemberData(nameof(ManySeeds))]
     public void TheyAreSoForManySeeds(string code, int seed) =>
         ChangesAreExactAndBytesExtentsAndUsageAreThoseOfCopies(code, seed);
+
+    [Theory]
+    [InlineData(1)]
+    public void TheyAreSoWhileObjectsMoveBetweenCopiesAndACode(int seed)
+    {
+        var tiered = new VolumeWorld();
+        tiered.Cluster.AddTier(new StripeLayout(2, 1, 4096));
+        if (seed % 2 == 0)
+        {
+            tiered.Cluster.AddTier(isFastest: true);
+        }
+
+        var moves = new TierShuffler(tiered.Cluster);
+        Assert.Equal(Work(new VolumeWorld(), seed, null), Work(tiered, seed, null, moves));
+        Assert.InRange(moves.Count, 100, int.MaxValue);
+    }
+
+    [Fact]
+    [Trait("Length", "long")]
+    public void TheyAreSoWhileObjectsMoveForManySeeds() =>
+        Assert.All(Enumerable.Range(2, 20), TheyAreSoWhileObjectsMoveBetweenCopiesAndACode);
 
     [Fact]
     public void WithOnlyKShardsAGuestReadsAndASnapshotIsExportedWhileAWriteWaits()
@@ -149,8 +171,8 @@ public sealed class CodedVolumeTests
     }
 
     // Takes the same steps for the same seed, compares bytes and changes with a model, and returns the extents and
-    // the usage. With a layout, one OSD after the other is away for some steps.
-    private static List<string> Work(VolumeWorld world, int seed, StripeLayout? layout)
+    // the usage. With a layout, one OSD after the other is away for some steps. With moves, no object rests.
+    private static List<string> Work(VolumeWorld world, int seed, StripeLayout? layout, TierShuffler? moves = null)
     {
         var random = new Random(seed);
         var model = new SortedDictionary<string, Image>(StringComparer.Ordinal)
@@ -167,15 +189,7 @@ public sealed class CodedVolumeTests
                 world.Cluster.Crash(away);
             }
 
-            world.Run(async () =>
-            {
-                for (int step = 0; step < 20; step++)
-                {
-                    await StepAsync(world.Store, random, model, $"n{round}-{step}");
-                }
-
-                await CompareAsync(world.Store, model, told, layout is not null);
-            });
+            world.Run(() => moves?.ShuffleDuringAsync(RoundAsync(round)) ?? RoundAsync(round));
             if (!world.Cluster.IsAlive(away))
             {
                 world.Cluster.Start(away);
@@ -195,6 +209,16 @@ public sealed class CodedVolumeTests
             }
         });
         return told;
+
+        async Task RoundAsync(int round)
+        {
+            for (int step = 0; step < 20; step++)
+            {
+                await StepAsync(world.Store, random, model, $"n{round}-{step}");
+            }
+
+            await CompareAsync(world.Store, model, told, layout is not null);
+        }
     }
 
     private static async Task StepAsync(

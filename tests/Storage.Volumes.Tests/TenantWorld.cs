@@ -8,8 +8,8 @@ using Storage.Tests.Kit.Osd;
 namespace Storage.Volumes.Tests;
 
 /// <summary>Real OSDs of a secure cluster with the namespaces <c>acme</c> and <c>rival</c> in <c>pool</c>, and the
-/// identities <c>admin</c>, <c>acme</c>, <c>acme2</c>, <c>rival</c> and <c>auditor</c>, who may read
-/// <c>acme</c>.</summary>
+/// identities <c>admin</c>, <c>node</c>, <c>acme</c>, <c>acme2</c>, <c>rival</c> and <c>auditor</c>, who may
+/// read <c>acme</c>.</summary>
 internal sealed class TenantWorld
 {
     private readonly VolumeWorld _world = new();
@@ -21,6 +21,7 @@ internal sealed class TenantWorld
         (string Name, string Rights)[] identities =
         [
             ("admin", "admin"),
+            ("node", "node"),
             ("acme", "volumes rw pool=pool namespace=acme"),
             ("acme2", "volumes rw pool=pool namespace=acme"),
             ("rival", "volumes rw pool=pool namespace=rival"),

@@ -32,6 +32,7 @@ public sealed class StorageCluster : IAsyncDisposable
     private readonly MapAdmin _admin;
     private readonly Dictionary<Type, IAsyncDisposable> _parts = [];
     private readonly Lock _lock = new();
+    private ClusterMap? _shown; // threads that race for it make equal ones
     private bool _disposed;
 
     internal StorageCluster(
@@ -52,8 +53,19 @@ public sealed class StorageCluster : IAsyncDisposable
     /// <summary>The client that pools and volumes use, for what <see cref="StoragePool"/> has no method for.</summary>
     public IObjectClient Objects { get; }
 
-    /// <summary>The newest cluster map that has come: pools, OSDs and where objects lie. Changes by itself.</summary>
-    public ClusterMap Map => _inner.Map!;
+    /// <summary>The newest cluster map that has come: pools, OSDs and where objects lie. Changes by itself. A pool
+    /// that was converted shows the number of PGs by which <see cref="IObjectClient.ListObjectsAsync"/> lists
+    /// it.</summary>
+    public ClusterMap Map
+    {
+        get
+        {
+            ClusterMap newest = _inner.Map!;
+            return _shown is { } shown && shown.Epoch == newest.Epoch
+                ? shown
+                : _shown = newest.WithPgCountsOfDirectories();
+        }
+    }
 
     /// <summary>The name of the program's identity; null if it has none.</summary>
     [Experimental(NoPromise.Id)]

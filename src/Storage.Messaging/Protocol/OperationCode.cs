@@ -117,7 +117,7 @@ public enum OperationCode : byte
 
     /// <summary>List the PG's objects (the request names the PG by hash, its object name is empty): from cursor Key (an
     /// encoded ObjectId, or empty) at most Length. Answer (inline): more (bool), count i32, then encoded ObjectIds.
-    /// Only live objects.</summary>
+    /// Only live objects. NotSupported in a pool with several tiers.</summary>
     ListObjects = 50,
 
     /// <summary>List what the PG stores under names that begin with Value, clones included (the request names the PG by
@@ -126,7 +126,8 @@ public enum OperationCode : byte
     /// size; without, removed objects of which clones are kept are listed as well. Answer (inline): count i32, objects
     /// looked at i32, then per object: ObjectId, stored bytes i64, and those of them that it does not share with what
     /// the object was next i64; at last whether the pool goes on (bool) and the cursor to go on from, which may lie in
-    /// another PG. With bit 33 of Offset the answer has the PG's counters instead (<see cref="VolumeSums"/>).</summary>
+    /// another PG. With bit 33 of Offset the answer has the PG's counters instead (<see cref="VolumeSums"/>). For
+    /// bit 34 see <see cref="OperationStep.KnowsStubs"/>.</summary>
     ListStored = 51,
 
     /// <summary>Answer (inline) like ListExtents: the ranges within [Offset, Offset+Length), in whole 4 KiB blocks, in

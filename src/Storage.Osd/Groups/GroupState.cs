@@ -30,6 +30,7 @@ internal sealed class GroupState
         Invariant.Holds(Pool is not null, "a PG of a pool that the map does not have");
         HashBits = PgSplit.BitsOf(id.Seed, Pool.PgCount);
         Layout = Pool.Layout;
+        HasCodedTier = map.HasCodedTier(Pool);
         _content = Layout is null ? null : new ContentView(host);
         PgMapping mapping = map.Locate(id);
         Up = mapping.Up;
@@ -87,6 +88,9 @@ internal sealed class GroupState
 
     /// <summary>Whether objects may have a <see cref="SnapSet"/>: the pool has had snapshots or tiers.</summary>
     public bool HasSnapSets => Pool.SnapshotSequence > 0 || Pool.Tiering is not null;
+
+    /// <summary>Whether the pool or another of its tiers is erasure-coded, so that objects have to fit there.</summary>
+    public bool HasCodedTier { get; private set; }
 
     /// <summary>Whether the PG belongs to the directory of its pool, as all do in a pool without tiers.</summary>
     public bool IsDirectory => Pool.DirectoryId == Pool.Id;
@@ -167,6 +171,7 @@ internal sealed class GroupState
     {
         Map = next;
         Pool = pool;
+        HasCodedTier = Map.HasCodedTier(pool);
         Up = mapping.Up;
         Acting = mapping.Acting;
         HasEnough = Map.AreEnough(Pool, Acting);

@@ -141,7 +141,7 @@ public sealed class ObjectMaps(VolumeStore store)
     internal bool FitsInPool(VolumeInfo volume) =>
         store.Client.Map is not { } map
         || map.FindPool(volume.PoolId) is not { } pool
-        || map.TiersOf(pool).All(tier => tier.Layout is null)
+        || !map.HasCodedTier(pool)
         || volume.Snapshots.All.Select(snapshot => snapshot.Size).Append(volume.Size).Max()
             <= StripeLayout.LargestObjectBytes / sizeof(ulong) * volume.ObjectSize;
 

@@ -97,6 +97,9 @@ internal sealed class ClientReads
                 ),
                 OperationCode.Read => ResultCode.TooLarge,
                 _ when listingCost > OperationLimits.MostListingCost => ResultCode.TooLarge,
+
+                // Only older clients ask this of a pool with tiers, and would take one tier for all there is.
+                OperationCode.ListObjects when _state.Pool.Tiering is { HasSeveral: true } => ResultCode.NotSupported,
                 OperationCode.ListObjects => MetadataReads.ListObjects(
                     _host.Store,
                     _state.Collection,

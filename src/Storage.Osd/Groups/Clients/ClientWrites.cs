@@ -75,7 +75,7 @@ internal sealed class ClientWrites
             _state.Collection,
             Math.Min(
                 _host.Options.LargestObjectBytes,
-                _state.Layout is null ? long.MaxValue : StripeLayout.LargestObjectBytes
+                _state.HasCodedTier ? StripeLayout.LargestObjectBytes : long.MaxValue
             ),
             _store.VersionOf(operation.Object),
             head,

@@ -216,6 +216,10 @@ internal sealed class OperationFetches(IGroupEnvironment host, GroupState state,
                 limit = Math.Min(limit, MostMeasured);
                 host.Store.FetchListedObjects(collection, CursorOf(in step), limit, DataUse.Read, wait);
                 break;
+            case OperationCode.ListStored when (step.Offset & OperationStep.KnowsStubs) != 0:
+                limit = Math.Min(limit, OperationLimits.MostListedObjects(readsAttributes: true) + 1);
+                host.Store.FetchListedObjects(collection, CursorOf(in step), limit, null, wait);
+                break;
             case OperationCode.ListObjects or OperationCode.ListStored:
                 limit = Math.Min(limit, OperationLimits.MostListedObjects(readsAttributes: false) + 1);
                 fetcher.FetchListing(collection, CursorOf(in step), limit, wait);

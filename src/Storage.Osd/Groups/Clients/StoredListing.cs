@@ -10,7 +10,8 @@ namespace Storage.Osd;
 /// What the group stores, by name. Objects lie in the order of their reversed hashes, of which a group holds one run:
 /// an answer says where the next group's run begins, so that whoever goes on from there misses nothing, however groups
 /// are split meanwhile. An object that is removed between two pages, in the middle of its versions, leaves a clone that
-/// was not there for the first page: so the names alone include what marks its place.
+/// was not there for the first page: so the names alone include what marks its place. In a pool with
+/// tiers they also include stubs and arriving copies, which count as no object when a client asks for what is live.
 /// </summary>
 /// <param name="host">For the store.</param>
 /// <param name="state">The group's.</param>
@@ -42,9 +43,16 @@ internal sealed class StoredListing(
         }
 
         bool measures = (step.Offset & OperationStep.MeasuresStored) != 0;
+        bool knowsStubs = (step.Offset & OperationStep.KnowsStubs) != 0;
+        if (measures && !knowsStubs && state.Pool.Tiering is { HasSeveral: true })
+        {
+            return ResultCode.NotSupported; // an older client would take this tier for all there is
+        }
+
         uint last = (uint)step.Offset;
         string prefix = Encoding.UTF8.GetString(step.Value);
-        ObjectId? next = TakePage(from, (int)Math.Min(step.Length, OperationLimits.MostListedObjects(false)));
+        int mostLookedAt = OperationLimits.MostListedObjects(readsAttributes: knowsStubs && !measures);
+        ObjectId? next = TakePage(from, (int)Math.Min(step.Length, mostLookedAt));
 
         int start = MetadataReads.BeginInline(reply);
         reply.WriteInt32(0);
@@ -64,17 +72,20 @@ internal sealed class StoredListing(
             }
 
             lookedAt++;
-            if (
-                StoredIds.IsContent(id)
-                && id.Name.StartsWith(prefix, StringComparison.Ordinal)
-                && !(measures && IsTombstone(id))
-            )
+            if (!StoredIds.IsContent(id) || !id.Name.StartsWith(prefix, StringComparison.Ordinal))
+            {
+                continue;
+            }
+
+            bool isElsewhere = knowsStubs && MayBeElsewhere(id);
+            if (isElsewhere || !((measures || knowsStubs) && IsTombstone(id)))
             {
                 id.Encode(reply);
                 StoredSize size =
-                    measures && !state.Missing.ContainsKey(id)
+                    isElsewhere ? new StoredSize(OperationStep.StoredElsewhere, 0)
+                    : measures && !state.Missing.ContainsKey(id)
                         ? state.Content.Measure(state.Collection, id, NewerThan(id))
-                        : default;
+                    : default;
                 reply.WriteInt64(size.Bytes);
                 reply.WriteInt64(size.OwnBytes);
                 count++;
@@ -144,6 +155,17 @@ internal sealed class StoredListing(
         }
 
         return next;
+    }
+
+    // Whether only another tier can say if this version exists. What has yet to be recovered may turn out to be a stub.
+    private bool MayBeElsewhere(ObjectId id)
+    {
+        ObjectId head = id.WithSnapshot(ObjectId.NoSnapshot);
+        return state.Pool.Tiering is not null
+            && (
+                state.Missing.ContainsKey(head)
+                || (snapshots.Peek(head).Record is var record && (record.IsArriving || record.Forward != default))
+            );
     }
 
     private bool IsTombstone(ObjectId id) =>
