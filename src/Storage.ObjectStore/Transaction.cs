@@ -109,6 +109,9 @@ public struct TransactionStep
 
     /// <summary>Data of Write.</summary>
     public BufferSegment Data;
+
+    /// <summary>Of Write: see <see cref="Transaction.PlaceWritesAtOnce"/>.</summary>
+    public bool IsPlacedAtOnce;
 }
 
 /// <summary>
@@ -121,6 +124,9 @@ public sealed class Transaction
 
     // Beside a step's code: its collections have a shard(1) behind their seed. Who does not know it refuses the step.
     private const byte HasShards = 0x80;
+
+    // Beside the code of a Write, from format level 5 on.
+    private const byte PlacedAtOnce = 0x40;
     private static readonly string[] s_letters =
     [
         .. Enumerable.Range(0, 128).Select(letter => ((char)letter).ToString()),
@@ -175,6 +181,18 @@ public sealed class Transaction
                 Data = data,
             }
         );
+    }
+
+    /// <summary>Asks the store to give the blocks of all writes so far their places on the disk at once, however small
+    /// the writes are. A clone that follows then shares these blocks; of a block that is still in the journal it would
+    /// get a copy of its own. This holds for whole blocks and for an object's last one. It changes no content. Only
+    /// from format level 5 on: older releases refuse such a step.</summary>
+    public void PlaceWritesAtOnce()
+    {
+        foreach (ref TransactionStep step in CollectionsMarshal.AsSpan(_steps))
+        {
+            step.IsPlacedAtOnce = step.Code == TransactionCode.Write;
+        }
     }
 
     /// <summary>Makes a range read as zeroes.</summary>
@@ -538,7 +556,9 @@ public sealed class Transaction
     internal static void EncodeStep(WireWriter writer, in TransactionStep step)
     {
         bool hasShards = (step.Collection.Shard | step.DestinationCollection.Shard) != 0;
-        writer.WriteByte(hasShards ? (byte)((byte)step.Code | HasShards) : (byte)step.Code);
+        writer.WriteByte(
+            (byte)((byte)step.Code | (hasShards ? HasShards : 0) | (step.IsPlacedAtOnce ? PlacedAtOnce : 0))
+        );
         step.Collection.Encode(writer, hasShards);
         step.Object?.Encode(writer);
         switch (step.Code)
@@ -621,9 +641,11 @@ public sealed class Transaction
     {
         byte code = reader.ReadByte();
         bool hasShards = (code & HasShards) != 0;
+        bool isPlacedAtOnce = (code & ~HasShards) == ((byte)TransactionCode.Write | PlacedAtOnce);
         var step = new TransactionStep
         {
-            Code = (TransactionCode)(code & ~HasShards),
+            Code = isPlacedAtOnce ? TransactionCode.Write : (TransactionCode)(code & ~HasShards),
+            IsPlacedAtOnce = isPlacedAtOnce,
             Collection = CollectionId.Decode(ref reader, hasShards),
         };
         if (

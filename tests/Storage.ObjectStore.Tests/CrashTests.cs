@@ -95,6 +95,11 @@ public sealed class CrashTests
         for (int step = 1; step <= 25; step++)
         {
             Transaction transaction = generator.Next(memory);
+            if (readCache && step % 2 == 0)
+            {
+                transaction.PlaceWritesAtOnce();
+            }
+
             memory.Submit(transaction, null, 0);
             disk.Submit(transaction, log, (ulong)step);
             transaction.Clear();

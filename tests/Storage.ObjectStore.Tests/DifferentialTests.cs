@@ -72,6 +72,11 @@ public sealed class DifferentialTests
         for (int step = 0; step < (readCacheFaults is null ? 300 : 120); step++)
         {
             Transaction transaction = generator.Next(memory);
+            if (seed > 11 && step % 2 == 0)
+            {
+                transaction.PlaceWritesAtOnce();
+            }
+
             memory.Submit(transaction, null, 0);
             disk.Submit(transaction, log, ++token);
             transaction.Clear();

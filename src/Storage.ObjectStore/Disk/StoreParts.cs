@@ -217,7 +217,7 @@ internal sealed class StoreParts : IDisposable
         Committer = new Committer(
             new TransactionCheck(Objects),
             new SpaceLimit(super, SpaceParts, Freed, Figures, Checkpointer, options.FullRatio),
-            new WritePlanner(Space, Compressions, packing, writer, Pool, options.DirectWriteBytes),
+            new WritePlanner(Objects, Space, Compressions, packing, writer, Pool, options.DirectWriteBytes),
             Journal,
             _steps,
             Health

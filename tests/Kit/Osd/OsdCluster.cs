@@ -4,6 +4,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Messaging.Memory;
+using Storage.ObjectStore;
 using Storage.ObjectStore.Memory;
 using Storage.Osd;
 using Storage.Reactor.Virtual;
@@ -19,6 +20,7 @@ public sealed class OsdCluster
     private readonly Node[] _nodes;
     private readonly Random _random;
     private readonly Func<ITransport, ITransport> _wrap; // stands between each OSD and the network
+    private readonly Func<VirtualLoop, int, IObjectStore>? _openStore; // in place of an OSD's memory store
     private ulong _lastInstance = 100;
 
     public OsdCluster(
@@ -30,9 +32,11 @@ public sealed class OsdCluster
         Func<OsdOptions, OsdOptions>? configure = null,
         Func<ITransport, ITransport>? wrap = null,
         byte level = FormatLevel.Newest,
-        StripeLayout? layout = null
+        StripeLayout? layout = null,
+        Func<VirtualLoop, int, IObjectStore>? openStore = null
     )
     {
+        _openStore = openStore;
         _random = new Random(seed);
         _wrap = wrap ?? (transport => transport);
         Configure = configure ?? (options => options);
@@ -136,7 +140,8 @@ public sealed class OsdCluster
                     ),
             }
         );
-        node.Daemon = new OsdDaemon(Loop, _wrap(node.Transport), node.Store, options, _random, NullLogger.Instance);
+        IObjectStore store = _openStore?.Invoke(Loop, osd) ?? node.Store;
+        node.Daemon = new OsdDaemon(Loop, _wrap(node.Transport), store, options, _random, NullLogger.Instance);
         node.Daemon.Start();
     }
 

@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+using Storage.Coding;
 using Storage.Reactor;
 using Storage.Wire;
 
@@ -5,8 +7,9 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>
 /// Prepares a transaction for the journal: its large writes get space of their own and go there, its small ones ride in
-/// the journal. Holds one transaction at a time. Loop only.
+/// the journal unless they ask to be placed at once. Holds one transaction at a time. Loop only.
 /// </summary>
+/// <param name="objects">Tells where objects end.</param>
 /// <param name="space">Gives units to large writes.</param>
 /// <param name="compressions">Says which of them are compressed.</param>
 /// <param name="packing">Compresses those.</param>
@@ -14,6 +17,7 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="pool">Memory for data that does not lie as the disk wants it.</param>
 /// <param name="leastBytes">Of whole blocks, that make a write a large one.</param>
 internal sealed class WritePlanner(
+    OnodeCache objects,
     SpaceMap space,
     PoolCompressions compressions,
     PackQueue packing,
@@ -23,7 +27,10 @@ internal sealed class WritePlanner(
 )
 {
     private const int BlockSize = StoreLimits.BlockSize;
+    private const int GatheredBytes = 1 << 20;
     private readonly WireWriter _steps = new(4096);
+    private readonly List<DirectRun> _gathered = [];
+    private readonly byte[] _lastBlock = new byte[BlockSize];
 
     /// <summary>Where the transaction's large writes go.</summary>
     public WritePlan Plan { get; } = new();
@@ -41,11 +48,12 @@ internal sealed class WritePlanner(
         Plan.Clear();
         long inline = 0;
         ReadOnlySpan<TransactionStep> steps = transaction.Steps;
-        foreach (ref readonly TransactionStep step in steps)
+        for (int i = 0; i < steps.Length; i++)
         {
-            if (step.Code == TransactionCode.Write)
+            if (steps[i].Code == TransactionCode.Write)
             {
-                inline += step.Length - DirectRange(in step, out _) * BlockSize;
+                int blocks = DirectRange(steps, i, out long first);
+                inline += steps[i].Length - (blocks == 0 ? 0 : DirectData(in steps[i], first, blocks).Length);
             }
         }
 
@@ -57,12 +65,12 @@ internal sealed class WritePlanner(
         }
 
         _steps.WriteInt32(steps.Length);
-        foreach (ref readonly TransactionStep step in steps)
+        for (int i = 0; i < steps.Length; i++)
         {
-            Transaction.EncodeStep(_steps, in step);
-            if (step.Code == TransactionCode.Write)
+            Transaction.EncodeStep(_steps, in steps[i]);
+            if (steps[i].Code == TransactionCode.Write)
             {
-                PlanWrite(in step);
+                PlanWrite(in steps[i], DirectRange(steps, i, out long first), first);
             }
         }
 
@@ -96,7 +104,7 @@ internal sealed class WritePlanner(
                 int head = (int)(direct.FirstBlock * BlockSize - step.Offset);
                 data[..head].CopyTo(room[at..]);
                 at += head;
-                data = data[(head + direct.Blocks * BlockSize)..];
+                data = data[Math.Min(data.Length, head + direct.Blocks * BlockSize)..];
             }
 
             data.CopyTo(room[at..]);
@@ -108,6 +116,7 @@ internal sealed class WritePlanner(
     public void StartWrites(Transaction transaction, in JournalRecord record)
     {
         int write = 0;
+        BufferSegment gathered = default;
         foreach (ref readonly TransactionStep step in transaction.Steps)
         {
             if (step.Code != TransactionCode.Write)
@@ -121,16 +130,20 @@ internal sealed class WritePlanner(
                 continue;
             }
 
-            BufferSegment data = step.Data.Slice(
-                (int)(direct.FirstBlock * BlockSize - step.Offset),
-                direct.Blocks * BlockSize
-            );
-            PageBuffer? aligned = null;
-            if (data.Offset % BlockSize != 0)
+            BufferSegment data = DirectData(in step, direct.FirstBlock, direct.Blocks);
+            int bytes = direct.Blocks * BlockSize;
+            if (bytes < leastBytes && direct.Job is null)
             {
-                aligned = pool.Rent(data.Length);
-                data.Span.CopyTo(aligned.Span);
-                data = aligned.Slice(0, data.Length);
+                Gather(record.Batch, ref gathered, data.Span, in direct);
+                continue;
+            }
+
+            PageBuffer? aligned = null;
+            if (data.Offset % BlockSize != 0 || data.Length < bytes)
+            {
+                aligned = pool.Rent(bytes);
+                CopyPadded(data.Span, aligned.Span[..bytes]);
+                data = aligned.Slice(0, bytes);
             }
 
             if (direct.Job is null)
@@ -150,19 +163,102 @@ internal sealed class WritePlanner(
 
             aligned?.Release();
         }
+
+        WriteGathered(record.Batch, ref gathered);
     }
 
-    /// <summary>Whole blocks of a write that go to new space; 0 if they ride in the journal.</summary>
-    private int DirectRange(in TransactionStep step, out long first)
+    /// <summary>The bytes of a write that go to new space. They end within their last block if the object ends
+    /// there.</summary>
+    private static BufferSegment DirectData(in TransactionStep step, long first, int blocks)
     {
+        int head = (int)((first * BlockSize) - step.Offset);
+        return step.Data.Slice(head, Math.Min(blocks * BlockSize, step.Data.Length - head));
+    }
+
+    private static void CopyPadded(ReadOnlySpan<byte> data, Span<byte> blocks)
+    {
+        data.CopyTo(blocks);
+        blocks[data.Length..].Clear();
+    }
+
+    // Small writes of one transaction mostly get units that follow each other. They go out together, because a hard
+    // disk would take a rotation for each durable write.
+    private void Gather(JournalBatch batch, ref BufferSegment gathered, ReadOnlySpan<byte> data, in DirectWrite direct)
+    {
+        int bytes = direct.Blocks * BlockSize;
+        if (gathered.Length + bytes > GatheredBytes)
+        {
+            WriteGathered(batch, ref gathered);
+        }
+
+        PageBuffer buffer = gathered.Buffer ?? pool.Rent(Math.Max(bytes, GatheredBytes));
+        CopyPadded(data, buffer.Span.Slice(gathered.Length, bytes));
+        gathered = buffer.Slice(0, gathered.Length + bytes);
+        foreach (DirectRun run in Plan.RunsOf(in direct))
+        {
+            if (_gathered is [.., var last] && last.Start + last.Count == run.Start)
+            {
+                _gathered[^1] = last with { Count = last.Count + run.Count };
+            }
+            else
+            {
+                _gathered.Add(run);
+            }
+        }
+    }
+
+    private void WriteGathered(JournalBatch batch, ref BufferSegment gathered)
+    {
+        if (gathered.Buffer is { } buffer)
+        {
+            writer.Write(batch, CollectionsMarshal.AsSpan(_gathered), gathered, null);
+            buffer.Release();
+            _gathered.Clear();
+            gathered = default;
+        }
+    }
+
+    /// <summary>Blocks of a write that go to new space; 0 if they ride in the journal.</summary>
+    private int DirectRange(ReadOnlySpan<TransactionStep> steps, int index, out long first)
+    {
+        ref readonly TransactionStep step = ref steps[index];
+        long end = step.Offset + step.Length;
         first = (step.Offset + BlockSize - 1) / BlockSize;
-        long blocks = (step.Offset + step.Length) / BlockSize - first;
-        return blocks * BlockSize >= leastBytes ? (int)blocks : 0;
+        long blocks = (end / BlockSize) - first;
+        if (!step.IsPlacedAtOnce)
+        {
+            return blocks * BlockSize >= leastBytes ? (int)blocks : 0;
+        }
+
+        // Behind an object's end its last block holds zeroes, so the write knows all of that block.
+        return (int)Math.Max(0, blocks + (end % BlockSize != 0 && EndsObject(steps[..index], in step) ? 1 : 0));
     }
 
-    private void PlanWrite(in TransactionStep step)
+    /// <summary>True if an object is sure to have no byte behind a write, after the steps that come before it.</summary>
+    private bool EndsObject(ReadOnlySpan<TransactionStep> before, in TransactionStep write)
     {
-        int blocks = DirectRange(in step, out long first);
+        long end = write.Offset + write.Length;
+        foreach (ref readonly TransactionStep step in before)
+        {
+            bool mayLengthen = step.Code switch
+            {
+                TransactionCode.Write or TransactionCode.Zero or TransactionCode.Truncate => step.Object == write.Object
+                    && step.Length > end - step.Offset,
+                TransactionCode.Clone or TransactionCode.CloneRange or TransactionCode.Move => step.Destination
+                    == write.Object,
+                _ => step.Code == TransactionCode.SplitCollection,
+            };
+            if (mayLengthen)
+            {
+                return false;
+            }
+        }
+
+        return (objects.Find(write.Collection, write.Object!)?.Size ?? 0) <= end;
+    }
+
+    private void PlanWrite(in TransactionStep step, int blocks, long first)
+    {
         PackJob? job = null;
         if (blocks == 0)
         {
@@ -170,7 +266,7 @@ internal sealed class WritePlanner(
         }
         else
         {
-            PlaceRaw(step.Data.Slice((int)(first * BlockSize - step.Offset), blocks * BlockSize));
+            PlaceRaw(DirectData(in step, first, blocks), blocks);
             long pool = step.Collection.Group.Pool;
             if (PackJob.HasParts(first, blocks) && compressions.TryGet(pool, out CompressionSettings settings))
             {
@@ -189,9 +285,8 @@ internal sealed class WritePlanner(
 
     /// <summary>Gives blocks their space and checksums, as they are. Checksums that came with the data are not computed
     /// again.</summary>
-    private void PlaceRaw(BufferSegment data)
+    private void PlaceRaw(BufferSegment data, int blocks)
     {
-        int blocks = data.Length / BlockSize;
         int left = blocks;
         while (left > 0)
         {
@@ -207,9 +302,16 @@ internal sealed class WritePlanner(
             left -= (int)got;
         }
 
-        for (int i = 0; i < blocks; i++)
+        int whole = data.Length / BlockSize;
+        for (int i = 0; i < whole; i++)
         {
             Plan.AddChecksum(data.Slice(i * BlockSize, BlockSize).Checksum());
+        }
+
+        if (whole < blocks)
+        {
+            CopyPadded(data.Span[(whole * BlockSize)..], _lastBlock);
+            Plan.AddChecksum(Crc32C.Compute(_lastBlock));
         }
     }
 

@@ -143,6 +143,13 @@ internal sealed class ClientWrites
             _host.Reached(RarePath.RolledBackToSnapshot);
         }
 
+        if (operation.IsMover)
+        {
+            // A mover clones what it has written within milliseconds, and the clone has to share these blocks.
+            write.Transaction.PlaceWritesAtOnce();
+            write.Shards?.PlaceWritesAtOnce();
+        }
+
         Commit(operation, write, in evaluation, in head, newest);
     }
 

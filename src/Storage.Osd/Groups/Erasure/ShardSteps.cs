@@ -137,6 +137,15 @@ internal sealed class ShardSteps
         }
     }
 
+    /// <inheritdoc cref="Transaction.PlaceWritesAtOnce"/>
+    public void PlaceWritesAtOnce()
+    {
+        for (int shard = 0; shard < _count; shard++)
+        {
+            _shards[shard].Steps!.PlaceWritesAtOnce();
+        }
+    }
+
     public void Clear()
     {
         for (int shard = 0; shard < _count; shard++)
