@@ -234,7 +234,7 @@ internal sealed class WritePlanner(
         return (int)Math.Max(0, blocks + (end % BlockSize != 0 && EndsObject(steps[..index], in step) ? 1 : 0));
     }
 
-    /// <summary>True if an object is sure to have no byte behind a write, after the steps that come before it.</summary>
+    /// <summary>True if an object surely has no byte behind a write, given the steps that come before it.</summary>
     private bool EndsObject(ReadOnlySpan<TransactionStep> before, in TransactionStep write)
     {
         long end = write.Offset + write.Length;
