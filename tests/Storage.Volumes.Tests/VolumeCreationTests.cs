@@ -154,6 +154,26 @@ public sealed class VolumeCreationTests
             await Store.Mirrors.MarkAsync(await Store.GetAsync(Name("fast/new")), mark, default);
         });
 
+    [Fact]
+    public void AMirrorRemovesItsOwnUnfinishedCopyAndNoOtherUnfinishedVolume() =>
+        _world.Run(async () =>
+        {
+            List<string> before = await BeginAsync();
+            var own = new MirrorMark(7, true);
+            var copy = new VolumeInfo(Name("fast/new"), "", 0, ObjectBytes, 22, 0, false) { Mirror = own };
+            int spared = 0;
+            for (int steps = 0; (await Store.ListAsync("fast")).Count == 0; steps++)
+            {
+                Assert.Equal(before, await StoredAsync());
+                await _world.EndsWithinAsync(steps, store => store.Mirrors.CreateCopyAsync(copy, default).AsTask());
+                await Store.Mirrors.RemoveUnfinishedCopyAsync(copy.Name, new MirrorMark(8, true), default);
+                spared += (await StoredAsync()).Count > before.Count ? 1 : 0;
+                await Store.Mirrors.RemoveUnfinishedCopyAsync(copy.Name, own, default);
+            }
+
+            Assert.True(spared > 1, "another mirror has removed the unfinished copy");
+        });
+
     private static async Task MakeAsync(VolumeStore store, string command)
     {
         VolumeName name = Name("fast/new");

@@ -93,12 +93,15 @@ internal static class MemberSteps
     {
         foreach (string name in turn.Record.Members.Where(name => kept?.Has(name) != true))
         {
+            // First, so that an agent that is still creating the copy cannot enter its name after the lookup.
+            var mark = new MirrorMark(turn.Record.Id, true);
+            await turn.Volumes.Mirrors.RemoveUnfinishedCopyAsync(VolumeName.Parse(name), mark, turn.Cancellation);
             VolumeInfo? info = await turn.FindAsync(name);
             if (info is null)
             {
                 await turn.Volumes.Mirrors.EndRemovalAsync(VolumeName.Parse(name), turn.Cancellation);
             }
-            else if (info.Mirror == new MirrorMark(turn.Record.Id, true))
+            else if (info.Mirror == mark)
             {
                 await turn.DismissAsync(info);
             }

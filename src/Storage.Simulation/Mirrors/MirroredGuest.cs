@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Storage.Block;
+using Storage.Client;
 using Storage.Messaging;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
@@ -78,6 +79,11 @@ internal sealed class MirroredGuest
             catch (VolumeException e) when (e.Problem is VolumeProblem.Conflict or VolumeProblem.InUse)
             {
                 // A snapshot came or went meanwhile.
+            }
+            catch (ObjectOperationException e) when (e.Result == ResultCode.Blocklisted)
+            {
+                // A PG was away for so long that the mirror's agent took the command for dead. Its message says to
+                // repeat it.
             }
         }
     }

@@ -89,6 +89,16 @@ public sealed class MirroredVolumes(VolumeStore store)
         await store.Creation.CreateAsync(info, cancellation);
     }
 
+    /// <summary>Removes what an interrupted <see cref="CreateCopyAsync"/> has left of a copy that is no longer
+    /// wanted.</summary>
+    public async ValueTask RemoveUnfinishedCopyAsync(VolumeName name, MirrorMark mark, CancellationToken cancellation)
+    {
+        if (store.Client.Map!.FindPool(name.Pool) is { } pool)
+        {
+            await store.Creation.RemoveAbandonedAsync(pool.Id, name, cancellation, mark);
+        }
+    }
+
     /// <summary>Removes a copy with its snapshots.</summary>
     public async ValueTask PurgeCopyAsync(VolumeInfo copy, CancellationToken cancellation)
     {

@@ -85,7 +85,11 @@ internal sealed class VolumeCreation(VolumeStore store)
 
     /// <summary>Removes what other commands have begun under a name that is taken now. A command that is still alive
     /// is refused when it comes to enter the name.</summary>
-    internal async ValueTask RemoveAbandonedAsync(long pool, VolumeName name, CancellationToken cancellation)
+    /// <param name="pool">The pool's id.</param>
+    /// <param name="name">The name.</param>
+    /// <param name="cancellation">Gives up.</param>
+    /// <param name="only">For a name that is still free: spares unfinished volumes without this mirror's mark.</param>
+    internal async ValueTask RemoveAbandonedAsync(long pool, VolumeName name, CancellationToken cancellation, MirrorMark? only = null)
     {
         string prefix = $"{Keys}{name.Name}@";
         try
@@ -100,7 +104,11 @@ internal sealed class VolumeCreation(VolumeStore store)
                 )
             )
             {
-                await RemoveAbandonedAsync(pool, name, key[prefix.Length..], state, cancellation);
+                string id = key[prefix.Length..];
+                if (only is null || await store.ReadHeaderAsync(pool, name, id, cancellation) is not { } header || header.Mirror == only)
+                {
+                    await RemoveAbandonedAsync(pool, name, id, state, cancellation);
+                }
             }
         }
         catch (Exception exception) when (VolumeRound.IsOfOne(exception))
