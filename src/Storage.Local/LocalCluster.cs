@@ -159,7 +159,9 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             .ConfigureAwait(false);
 
         // The index of S3 keeps copies, and as many as survive what the data survives.
-        StripeLayout? layout = cluster.Redundancy is { } code ? StripeLayout.Parse(code) : null;
+        StripeLayout? layout = LocalClusterFile.Read(cluster.Folder).Redundancy is { } code
+            ? StripeLayout.Parse(code)
+            : null;
         int copies = Math.Min(osds, Math.Max(3, (layout?.ParityShards ?? 0) + 1));
         await UsualPools
             .CreateAsync(admin, (uint)copies, layout, isOwn ? "osd" : "host", cancellation)
@@ -248,6 +250,9 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
     {
         ClusterFile cluster = Plan();
         RefuseTakenPorts(cluster);
+        new LocalClusterFile { Redundancy = request.Redundancy?.ToString(), OsdClasses = request.OsdClasses }.Write(
+            cluster.Folder
+        );
         cluster.Write();
         log.Step(
             $"new cluster {cluster.Fsid} in {request.Folder}: {cluster.Monitors.Count} monitors, "
@@ -276,8 +281,6 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
         ) with
         {
             FaultInjection = request.FaultInjection,
-            Redundancy = request.Redundancy?.ToString(),
-            OsdClasses = request.OsdClasses,
         };
     }
 
@@ -285,13 +288,14 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
     {
         ClusterFile cluster = ClusterFile.TryRead(request.Folder)!;
         int osds = cluster.Daemons.Count(daemon => daemon.Role == "osd");
+        var first = LocalClusterFile.Read(request.Folder);
         string? conflict =
             request.Monitors is { } monitors && monitors != cluster.Monitors.Count
                 ? $"--mons {monitors}, but it has {cluster.Monitors.Count}"
             : request.Osds is { } wanted && wanted != osds ? $"--osds {wanted}, but it has {osds}"
-            : request.Redundancy?.ToString() is { } code && code != cluster.Redundancy
-                ? $"--redundancy {code}, but its pools keep {cluster.Redundancy ?? "copies"}"
-            : request.OsdClasses?.SequenceEqual(cluster.OsdClasses ?? []) == false
+            : request.Redundancy?.ToString() is { } code && code != first.Redundancy
+                ? $"--redundancy {code}, but it was made with {first.Redundancy ?? "copies"}"
+            : request.OsdClasses?.SequenceEqual(first.OsdClasses ?? []) == false
                 ? "--classes, but its OSDs began with others ('storage osd crush set-device-class' changes them)"
             : request.PortBase is { } port && port != LocalLayout.BaseOf(cluster)
                 ? $"--port-base {port}, but its is {LocalLayout.BaseOf(cluster)}"
@@ -441,7 +445,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             Uuid = uuid.ToString(),
             Osd = id,
             CrushWeight = OsdFolder.WeightOf(cluster.OsdBytes),
-            DeviceClass = cluster.OsdClasses?.ElementAtOrDefault(id) ?? "ssd",
+            DeviceClass = LocalClusterFile.Read(cluster.Folder).OsdClasses?.ElementAtOrDefault(id) ?? "ssd",
         };
         create.Location.Add("root", "default");
         create.Location.Add("host", "localhost");

@@ -76,15 +76,6 @@ public sealed record ClusterFile
     /// <summary>Whether the local cluster's daemons run in one process.</summary>
     public bool SingleProcess { get; init; }
 
-    /// <summary>The erasure code of the local cluster's first pools, as in <c>4+2</c>; null for copies.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-    public string? Redundancy { get; init; }
-
-    /// <summary>The device class with which each OSD of the local cluster begins, by its number; null for
-    /// <c>ssd</c>.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-    public IReadOnlyList<string>? OsdClasses { get; init; }
-
     /// <summary>The folder it was read from.</summary>
     [JsonIgnore]
     public string Folder { get; init; } = "";

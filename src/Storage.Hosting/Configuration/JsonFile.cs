@@ -53,6 +53,7 @@ public static class JsonFile
 )]
 [JsonSerializable(typeof(ClusterFile))]
 [JsonSerializable(typeof(DaemonFile))]
+[JsonSerializable(typeof(LocalClusterFile))]
 [JsonSerializable(typeof(NodeFile))]
 [JsonSerializable(typeof(S3Credentials))]
 internal sealed partial class ConfigurationJson : JsonSerializerContext;
