@@ -38,7 +38,8 @@ public sealed record RepositorySettings
 
     /// <summary>Settings of a new repository.</summary>
     /// <param name="passphrase">Encrypts it; null for none.</param>
-    internal static RepositorySettings Create(byte[]? passphrase)
+    /// <param name="memoryKiB">The memory that each guess at the passphrase takes.</param>
+    internal static RepositorySettings Create(byte[]? passphrase, int memoryKiB = 256 << 10)
     {
         byte[] key = RandomNumberGenerator.GetBytes(Vault.KeyLength);
         var settings = new RepositorySettings { Format = FormatVersion, ChunkSize = 1 << 20 };
@@ -47,7 +48,7 @@ public sealed record RepositorySettings
             return settings with { PlainKey = key };
         }
 
-        var cost = new PassphraseCost(RandomNumberGenerator.GetBytes(16), 256 << 10, 3, 4);
+        var cost = new PassphraseCost(RandomNumberGenerator.GetBytes(16), memoryKiB, 3, 4);
         return settings with { Argon2id = cost, SealedKey = Vault.Seal(cost.Derive(passphrase), Key, key) };
     }
 

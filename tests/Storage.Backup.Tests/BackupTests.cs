@@ -117,6 +117,11 @@ public sealed class BackupTests
     public async Task APassphraseIsNeededAndNothingCanBeChangedWithoutIt()
     {
         byte[] passphrase = [.. "secret"u8];
+        (await BackupKit.OpenAsync(_bucket, passphrase)).Dispose();
+        Assert.Equal(256 << 10, RepositorySettings.Decode(_bucket.Objects[RepositorySettings.Key]).Argon2id!.MemoryKib);
+
+        // That price is paid at each opening, so the rest of the test lowers it.
+        _bucket.Objects[RepositorySettings.Key] = RepositorySettings.Create(passphrase, memoryKiB: 64).Encode();
         using Repository repository = await BackupKit.OpenAsync(_bucket, passphrase);
         var image = new MemoryImage(2 * Chunk);
         image.Write(0, new byte[Chunk]);

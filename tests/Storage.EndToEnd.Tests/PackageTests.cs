@@ -18,7 +18,19 @@ public sealed partial class PackageTests(ClusterFixture cluster)
         string packages = Path.Combine(folder, "made");
         foreach (string project in new[] { "src/Storage.Cli", "src/Storage.Library" })
         {
-            await InAsync(cluster.Root, "dotnet", "pack", project, "-o", packages, "-v", "q", "-nologo");
+            // As cluster/build does, so that the machine code which it has made is used again.
+            await InAsync(
+                cluster.Root,
+                "dotnet",
+                "pack",
+                project,
+                "-o",
+                packages,
+                "-v",
+                "q",
+                "-nologo",
+                "-p:TranslateLess=true"
+            );
         }
 
         await InAsync(

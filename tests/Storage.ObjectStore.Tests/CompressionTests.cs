@@ -303,7 +303,7 @@ public sealed class CompressionTests
     [Fact]
     public void DamagedBlobIsNeverReturnedAsData()
     {
-        using var kit = new StoreKit { Compression = PoolCompression.Lz4 };
+        using var kit = new StoreKit(inMemory: true) { Compression = PoolCompression.Lz4 };
         DiskObjectStore store = Create(kit, out byte[] content);
         long data = kit.Image.Length - store.Usage.TotalBytes;
         kit.Close(store);

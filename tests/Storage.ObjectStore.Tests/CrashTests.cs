@@ -14,19 +14,36 @@ public sealed class CrashTests
     private static readonly ObjectId O = new("object", 42);
 
     [Theory]
+    [Trait("Length", "long")]
+    [InlineData(13, WriteBackPlace.InPlace, PoolCompression.None)]
+    [InlineData(17, WriteBackPlace.Adaptive, PoolCompression.Lz4)]
+    [InlineData(18, WriteBackPlace.NewSpace, PoolCompression.Lz4)]
+    [InlineData(22, WriteBackPlace.NewSpace, PoolCompression.None, true)]
+    [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true)]
+    [InlineData(14, WriteBackPlace.NewSpace, PoolCompression.None, false, true)]
+    public void EveryCrashPointMountsWithMoreSeedsAndSettings(
+        int seed,
+        WriteBackPlace place,
+        PoolCompression compression,
+        bool paced = false,
+        bool separateJournal = false
+    ) =>
+        EveryCrashPointMountsToATransactionBoundaryAtOrAfterTheLastAcknowledged(
+            seed,
+            place,
+            compression,
+            paced,
+            separateJournal
+        );
+
+    [Theory]
     [InlineData(11, WriteBackPlace.Adaptive, PoolCompression.None)]
     [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None)]
-    [InlineData(13, WriteBackPlace.InPlace, PoolCompression.None)]
     [InlineData(14, WriteBackPlace.NewSpace, PoolCompression.None)]
     [InlineData(19, WriteBackPlace.InPlace, PoolCompression.Lz4)]
     [InlineData(16, WriteBackPlace.Adaptive, PoolCompression.Zstd)]
-    [InlineData(17, WriteBackPlace.Adaptive, PoolCompression.Lz4)]
-    [InlineData(18, WriteBackPlace.NewSpace, PoolCompression.Lz4)]
     [InlineData(21, WriteBackPlace.InPlace, PoolCompression.None, true)]
-    [InlineData(22, WriteBackPlace.NewSpace, PoolCompression.None, true)]
-    [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true)]
     [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None, false, true)]
-    [InlineData(14, WriteBackPlace.NewSpace, PoolCompression.None, false, true)]
     [InlineData(23, WriteBackPlace.Adaptive, PoolCompression.Lz4, true, true)]
     [InlineData(13, WriteBackPlace.InPlace, PoolCompression.None, false, true, true)]
     public void EveryCrashPointMountsToATransactionBoundaryAtOrAfterTheLastAcknowledged(
@@ -46,7 +63,8 @@ public sealed class CrashTests
                 SeparateJournal = separateJournal,
             },
             place,
-            discard: seed % 2 == 0
+            discard: seed % 2 == 0,
+            inMemory: true
         )
         {
             Compression = compression,

@@ -11,17 +11,22 @@ namespace Storage.ObjectStore.Tests;
 public sealed class DifferentialTests
 {
     [Theory]
-    [InlineData(1, PoolCompression.None)]
-    [InlineData(2, PoolCompression.None)]
-    [InlineData(3, PoolCompression.None)]
+    [Trait("Length", "long")]
     [InlineData(4, PoolCompression.None)]
-    [InlineData(5, PoolCompression.Lz4)]
-    [InlineData(6, PoolCompression.Zstd)]
-    [InlineData(7, PoolCompression.Lz4)]
     [InlineData(8, PoolCompression.Zstd)]
     [InlineData(9, PoolCompression.Lz4)]
     [InlineData(10, PoolCompression.Lz4)]
     [InlineData(11, PoolCompression.Zstd)]
+    public void MemoryAndDiskStoreAgreeWithMoreSeeds(int seed, PoolCompression compression) =>
+        MemoryAndDiskStoreAgreeAcrossRemountsAndCrashes(seed, compression);
+
+    [Theory]
+    [InlineData(1, PoolCompression.None)]
+    [InlineData(2, PoolCompression.None)]
+    [InlineData(3, PoolCompression.None)]
+    [InlineData(5, PoolCompression.Lz4)]
+    [InlineData(6, PoolCompression.Zstd)]
+    [InlineData(7, PoolCompression.Lz4)]
     [InlineData(16, PoolCompression.None, 0.0)]
     [InlineData(14, PoolCompression.Lz4, 0.0)]
     [InlineData(22, PoolCompression.Zstd, 0.02)]
@@ -41,7 +46,7 @@ public sealed class DifferentialTests
             DataCacheBytes = seed % 2 * (8 << 20),
             Defragmentation = seed % 3 == 2 ? DefragmentationMode.Eager : DefragmentationMode.WhereItPays,
         };
-        using var kit = new StoreKit(options, place: (WriteBackPlace)(seed % 3))
+        using var kit = new StoreKit(options, place: (WriteBackPlace)(seed % 3), inMemory: true)
         {
             Compression = compression,
             FlashBytes = readCacheFaults is null ? 0 : 6 * CacheLine.Bytes,

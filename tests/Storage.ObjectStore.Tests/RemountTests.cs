@@ -23,7 +23,7 @@ public sealed class RemountTests
     )
     {
         var random = new Random(seed);
-        using var kit = new StoreKit(StoreKit.Small with { SeparateJournal = separateJournal }, place);
+        using var kit = new StoreKit(StoreKit.Small with { SeparateJournal = separateJournal }, place, inMemory: true);
         byte[] expected = new byte[Length];
         DiskObjectStore store = kit.Open();
         var transaction = new Transaction();

@@ -23,11 +23,18 @@ internal sealed class StoreKit : IDisposable
         CheckpointBytes = 256 << 10,
     };
 
+    // Tests that mount hundreds of times would spend most of their time waiting for the database's syncs.
+    private static readonly string s_memoryFolder =
+        System.IO.Directory.Exists("/dev/shm") && new DriveInfo("/dev/shm").AvailableFreeSpace > 1L << 30
+            ? "/dev/shm"
+            : Path.GetTempPath();
+
     public StoreKit(
         DiskStoreOptions? options = null,
         WriteBackPlace place = WriteBackPlace.Adaptive,
         bool discard = false,
-        bool threads = false
+        bool threads = false,
+        bool inMemory = false
     )
     {
         Pool = new BufferPool(trace: true);
@@ -46,7 +53,10 @@ internal sealed class StoreKit : IDisposable
             RecountBytes = 1000,
             ReadCacheWritesPerDay = 1e6,
         };
-        Directory = Path.Combine(Path.GetTempPath(), "store-" + Guid.NewGuid().ToString("N"));
+        Directory = Path.Combine(
+            inMemory ? s_memoryFolder : Path.GetTempPath(),
+            "store-" + Guid.NewGuid().ToString("N")
+        );
         System.IO.Directory.CreateDirectory(Directory);
         Image = new byte[DiskBytes];
         var store = new Guid("6f3d0c51-2a7e-4a5b-9a0e-1c2d3e4f5a6b");

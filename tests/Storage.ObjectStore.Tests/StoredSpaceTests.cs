@@ -25,7 +25,7 @@ public sealed class StoredSpaceTests
     )
     {
         var random = new Random(seed);
-        using var kit = new StoreKit(place: place, discard: seed == 2) { Compression = compression };
+        using var kit = new StoreKit(place: place, discard: seed == 2, inMemory: true) { Compression = compression };
         DiskObjectStore store = Fill(kit, random);
         for (int round = 0; round < 8; round++)
         {

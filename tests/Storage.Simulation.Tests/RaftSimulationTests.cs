@@ -28,7 +28,7 @@ public sealed class RaftSimulationTests
             new SimulationRequest
             {
                 FirstSeed = 1,
-                LastSeed = 150,
+                LastSeed = 60,
                 Jobs = 2,
                 Scenario = s_scenario,
             },

@@ -89,7 +89,12 @@ internal sealed class VolumeCreation(VolumeStore store)
     /// <param name="name">The name.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <param name="only">For a name that is still free: spares unfinished volumes without this mirror's mark.</param>
-    internal async ValueTask RemoveAbandonedAsync(long pool, VolumeName name, CancellationToken cancellation, MirrorMark? only = null)
+    internal async ValueTask RemoveAbandonedAsync(
+        long pool,
+        VolumeName name,
+        CancellationToken cancellation,
+        MirrorMark? only = null
+    )
     {
         string prefix = $"{Keys}{name.Name}@";
         try
@@ -105,7 +110,11 @@ internal sealed class VolumeCreation(VolumeStore store)
             )
             {
                 string id = key[prefix.Length..];
-                if (only is null || await store.ReadHeaderAsync(pool, name, id, cancellation) is not { } header || header.Mirror == only)
+                if (
+                    only is null
+                    || await store.ReadHeaderAsync(pool, name, id, cancellation) is not { } header
+                    || header.Mirror == only
+                )
                 {
                     await RemoveAbandonedAsync(pool, name, id, state, cancellation);
                 }

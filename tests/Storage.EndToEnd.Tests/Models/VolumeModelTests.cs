@@ -151,7 +151,7 @@ public sealed class VolumeModelTests
         Assert.Null(await _site.CompareAsync(name, written));
     }
 
-    private Task<string> CreateAsync() => CreateAsync(isEncrypted: _run.OneIn(3));
+    private Task<string> CreateAsync() => CreateAsync(isEncrypted: _run.IsSoak && _run.OneIn(3));
 
     private async Task<string> CreateAsync(bool isEncrypted)
     {
@@ -466,6 +466,12 @@ public sealed class VolumeModelTests
         }
 
         string[] fitting = [.. World.Volumes.Keys.Where(name => fits?.Invoke(World.Volumes[name]) ?? true)];
+        if (!_run.IsSoak && !isEncrypted)
+        {
+            // Each use of an encrypted volume derives its key, so a short run leaves those to the steps about keys.
+            fitting = [.. fitting.Where(name => !World.Volumes[name].Head.IsEncrypted)];
+        }
+
         string picked = fitting.Length > 0 ? _run.Pick(fitting) : await CreateAsync(isEncrypted);
         while (World.Volumes[picked].Snapshots is { Count: > MostSnapshots } snapshots)
         {

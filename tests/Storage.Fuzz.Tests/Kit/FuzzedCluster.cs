@@ -90,11 +90,12 @@ public sealed class FuzzedCluster : IAsyncLifetime
         bool AllRun() => Daemons.Count(daemon => daemon.Inspect(session)) == Daemons.Length;
     }
 
-    // Who listens on the last of the ports has them all. They lie below those of the end-to-end tests.
+    // Who listens on the last of the ports has them all. They lie above those that the released data names, and
+    // below those of the other end-to-end tests.
     private static TcpListener ClaimPorts()
     {
         string? wanted = Environment.GetEnvironmentVariable("PORT_BASE");
-        for (int first = int.Parse(wanted ?? "11000", CultureInfo.InvariantCulture); ; first += PortCount)
+        for (int first = int.Parse(wanted ?? "11200", CultureInfo.InvariantCulture); ; first += PortCount)
         {
             var claim = new TcpListener(IPAddress.Loopback, first + PortCount - 1);
             try
