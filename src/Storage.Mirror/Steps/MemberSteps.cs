@@ -94,14 +94,13 @@ internal static class MemberSteps
         foreach (string name in turn.Record.Members.Where(name => kept?.Has(name) != true))
         {
             // First, so that an agent that is still creating the copy cannot enter its name after the lookup.
-            var mark = new MirrorMark(turn.Record.Id, true);
-            await turn.Volumes.Mirrors.RemoveUnfinishedCopyAsync(VolumeName.Parse(name), mark, turn.Cancellation);
+            await turn.RemoveUnfinishedCopyAsync(name);
             VolumeInfo? info = await turn.FindAsync(name);
             if (info is null)
             {
                 await turn.Volumes.Mirrors.EndRemovalAsync(VolumeName.Parse(name), turn.Cancellation);
             }
-            else if (info.Mirror == mark)
+            else if (info.Mirror == new MirrorMark(turn.Record.Id, true))
             {
                 await turn.DismissAsync(info);
             }
@@ -114,6 +113,14 @@ internal static class MemberSteps
             );
         }
     }
+
+    /// <summary>Removes the headers that interrupted tries to create a member's copy have left.</summary>
+    public static ValueTask RemoveUnfinishedCopyAsync(this MirrorTurn turn, string member) =>
+        turn.Volumes.Mirrors.RemoveUnfinishedCopyAsync(
+            VolumeName.Parse(member),
+            new MirrorMark(turn.Record.Id, true),
+            turn.Cancellation
+        );
 
     private static async Task DismissAsync(this MirrorTurn turn, VolumeInfo copy)
     {

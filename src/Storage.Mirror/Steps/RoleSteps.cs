@@ -65,6 +65,12 @@ internal static class RoleSteps
     {
         await turn.SaveAsync(turn.Record with { Moments = [], IsUntidy = true });
         await turn.TidyAsync();
+        foreach (string member in turn.Record.Members)
+        {
+            // One agent may have died while it created this copy, and the next one before it had cleaned up.
+            await turn.RemoveUnfinishedCopyAsync(member);
+        }
+
         await turn.MarkAllAsync(default);
         await turn.SaveAsync(null);
     }
