@@ -15,19 +15,22 @@ namespace Storage.Simulation.Checking;
 /// </summary>
 internal static class DecodeCheck
 {
-    /// <summary>Checks a cluster that is clean, and to which nobody writes.</summary>
+    /// <summary>Checks the erasure-coded tiers of a cluster that is clean, and to which nobody writes.</summary>
     /// <exception cref="SimulationFailedException">The disks hold something else.</exception>
-    public static async Task RunAsync(SimulatedCluster cluster, StripeLayout layout, IObjectClient reader)
+    public static async Task RunAsync(SimulatedCluster cluster, IObjectClient reader)
     {
         ClusterMap map = cluster.NewestMap!;
-        var watch = new ShardWatch(cluster, layout);
         var reads = new List<Task>();
-        for (uint seed = 0; seed < map.FindPool(cluster.Pool)!.PgCount; seed++)
+        foreach (PgId group in cluster.Groups.In(map))
         {
-            var group = new PgId(cluster.Pool, seed);
+            if (cluster.Groups.LayoutOf(group.Pool) is not { } layout)
+            {
+                continue;
+            }
+
             var collection = new CollectionId(group);
             OsdNode first = cluster.Osds[map.Locate(group).Primary.Value];
-            watch.Check(first.FindGroup(group)!);
+            new ShardWatch(cluster, layout).Check(first.FindGroup(group)!);
             OsdNode?[] members =
             [
                 .. map.Locate(group)

@@ -10,10 +10,8 @@ internal sealed class FinalScrub(SimulatedCluster cluster, RunClock clock)
     /// <summary>Repairs where a scrub found no copy of an object whole, and left it to the operator.</summary>
     public void RepairUncertain()
     {
-        PoolInfo? pool = cluster.NewestMap?.FindPool(cluster.Pool);
-        for (uint seed = 0; seed < (uint)(pool?.PgCount ?? 0); seed++)
+        foreach (PgId group in cluster.Groups.In(cluster.NewestMap))
         {
-            var group = new PgId(cluster.Pool, seed);
             if (
                 cluster.NewestMap!.Locate(group).Primary is { IsSome: true } primary
                 && cluster.Osds[primary.Value] is { IsRunning: true } osd
@@ -29,12 +27,10 @@ internal sealed class FinalScrub(SimulatedCluster cluster, RunClock clock)
     /// <summary>A deep scrub has to find and repair what bit flips are left; nothing else may be wrong.</summary>
     public void ScrubAll()
     {
-        PoolInfo pool = cluster.NewestMap!.FindPool(cluster.Pool)!;
         bool flipped = cluster.Damaged.Count > 0;
         var groups = new List<(PgId Group, long Before)>();
-        for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
+        foreach (PgId group in cluster.Groups.In(cluster.NewestMap))
         {
-            var group = new PgId(pool.Id, seed);
             OsdNode primary = PrimaryOf(group);
             groups.Add((group, primary.ScrubStatusOf(group)!.Value.LastDeepScrub));
             primary.Repair(group);

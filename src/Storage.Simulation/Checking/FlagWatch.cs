@@ -22,15 +22,13 @@ internal sealed class FlagWatch(SimulatedCluster cluster)
         {
             if (
                 osd.Map is not { OperatorFlags: not ClusterFlags.None } map
-                || map.FindPool(cluster.Pool) is not { } pool
             )
             {
                 continue;
             }
 
-            for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
+            foreach (PgId id in cluster.Groups.In(map))
             {
-                var id = new PgId(pool.Id, seed);
                 if (osd.FindGroup(id) is not { IsActive: true } group)
                 {
                     _known.Remove((osd.Id, id));

@@ -12,7 +12,9 @@ namespace Storage.Simulation.Checking;
 /// whoever is active, no operation is carried out twice, every copy is what its log says, and what was committed is on
 /// enough disks. A bug shows here long before a client could notice it, if one ever does.
 /// </summary>
-internal sealed class GroupWatch(SimulatedCluster cluster)
+/// <param name="cluster">The cluster.</param>
+/// <param name="layout">The erasure code of the one tier that it watches; null for copies.</param>
+internal sealed class GroupWatch(SimulatedCluster cluster, StripeLayout? layout)
 {
     private static readonly TimeSpan s_copyPeriod = TimeSpan.FromMilliseconds(250);
 
@@ -20,19 +22,14 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
     private readonly Dictionary<OperationId, PgVersion> _carriedOut = [];
     private readonly List<ObjectId> _heads = [];
     private readonly List<ObjectId> _otherHeads = [];
-    private readonly ShardWatch? _shards = cluster.Scenario.Layout is { } layout ? new(cluster, layout) : null;
+    private readonly ShardWatch? _shards = layout is null ? null : new(cluster, layout);
     private TimeSpan _copiesAt;
     private int _pgCount;
 
-    /// <summary>Looks at everything.</summary>
+    /// <summary>Looks at all PGs of the tier, as the newest map has it.</summary>
     /// <exception cref="SimulationFailedException">Something is as it must never be.</exception>
-    public void Check()
+    public void Check(PoolInfo pool)
     {
-        if (cluster.IsDataGivenUp || cluster.Pool == 0 || cluster.NewestMap?.FindPool(cluster.Pool) is not { } pool)
-        {
-            return;
-        }
-
         if (pool.PgCount != _pgCount)
         {
             _pgCount = pool.PgCount; // after a split nothing is where it was
@@ -252,7 +249,7 @@ internal sealed class GroupWatch(SimulatedCluster cluster)
                     // object, and min_size changes.
                     record.Latest[entry.Target] = (
                         entry,
-                        entry.Version.Epoch == group.Interval ? group.MinSize : cluster.Scenario.MembersNeeded
+                        entry.Version.Epoch == group.Interval ? group.MinSize : layout?.DataShards ?? 1
                     );
                 }
             }

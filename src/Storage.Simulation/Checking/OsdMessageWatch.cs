@@ -162,6 +162,11 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             cluster.Receipts.OnPushReply(node.Id, body);
         }
 
+        if (type == MessageType.Operation && peer.Kind == EntityKind.Osd)
+        {
+            node.LastAsked = new OsdId((int)peer.Id);
+        }
+
         _promises.OnSending(peer, type, body);
 
         if (type != MessageType.OperationReply)
@@ -199,7 +204,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
         if (
             group.Acting[0] != node.Id
             && !arrival.IsWrite
-            && (node.Map!.Stretch is not null || cluster.Scenario.Layout is not null)
+            && (node.Map!.Stretch is not null || cluster.Groups.LayoutOf(id.Pool) is not null)
         )
         {
             CheckNearRead(group, reply.Version);

@@ -21,9 +21,8 @@ internal static class OutrunDamage
             return false;
         }
 
-        for (uint seed = 0; seed < (uint)(map.FindPool(cluster.Pool)?.PgCount ?? 0); seed++)
+        foreach (PgId id in cluster.Groups.In(map))
         {
-            var id = new PgId(cluster.Pool, seed);
             if (
                 map.Locate(id).Primary is { IsSome: true } primary
                 && cluster.Osds[primary.Value].FindGroup(id) is { IsPrimary: true, Unfound.Count: > 0 } group
@@ -47,7 +46,7 @@ internal static class OutrunDamage
     )
     {
         OsdNode[] holders = [.. cluster.Osds.Where(osd => osd.VersionOf(collection, id) == version)];
-        if (cluster.Scenario.Layout is { } layout)
+        if (cluster.Groups.LayoutOf(collection.Group.Pool) is { } layout)
         {
             return holders.Any(osd => cluster.Damaged.Contains((osd.Id, id.Name)) && osd.Disk.HasDamage(id.Name))
                 && !new ShardRows(layout, collection, id, ByShard(layout, collection, id, holders)).CanDecode();

@@ -14,9 +14,9 @@ internal sealed class PastWatch(SimulatedCluster cluster)
 {
     private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(60);
 
-    private readonly Dictionary<uint, Timeline> _timelines = [];
-    private readonly Dictionary<(OsdId, uint Seed), (int, Epoch, Epoch, Epoch, int)> _compared = [];
-    private readonly Dictionary<(OsdId, uint Seed), (int, Epoch, GroupPhase)> _asked = [];
+    private readonly Dictionary<PgId, Timeline> _timelines = [];
+    private readonly Dictionary<(OsdId, PgId), (int, Epoch, Epoch, Epoch, int)> _compared = [];
+    private readonly Dictionary<(OsdId, PgId), (int, Epoch, GroupPhase)> _asked = [];
     private ClusterMap? _map;
     private TimeSpan _at;
 
@@ -32,14 +32,8 @@ internal sealed class PastWatch(SimulatedCluster cluster)
 
         _at = cluster.Loop.Now + s_period;
         FollowMaps();
-        if (_map?.FindPool(cluster.Pool) is not { } pool)
+        foreach (PgId id in cluster.Groups.In(_map))
         {
-            return;
-        }
-
-        for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
-        {
-            var id = new PgId(cluster.Pool, seed);
             foreach (OsdNode osd in cluster.Osds)
             {
                 if (osd.FindGroup(id) is not { } group)
@@ -49,9 +43,9 @@ internal sealed class PastWatch(SimulatedCluster cluster)
 
                 HistoryView history = group.History;
                 var state = (osd.Starts, group.Interval, history.LastEpochClean, history.KnownFrom, history.Past.Count);
-                if (!_compared.TryGetValue((osd.Id, seed), out var compared) || compared != state)
+                if (!_compared.TryGetValue((osd.Id, id), out var compared) || compared != state)
                 {
-                    _compared[(osd.Id, seed)] = state;
+                    _compared[(osd.Id, id)] = state;
                     Compare(id, osd, group);
                 }
 
@@ -63,12 +57,12 @@ internal sealed class PastWatch(SimulatedCluster cluster)
                 if (
                     group.Phase > GroupPhase.Incomplete
                     && (
-                        !_asked.TryGetValue((osd.Id, seed), out var asked)
+                        !_asked.TryGetValue((osd.Id, id), out var asked)
                         || asked != (osd.Starts, group.Interval, group.Phase)
                     )
                 )
                 {
-                    _asked[(osd.Id, seed)] = (osd.Starts, group.Interval, group.Phase);
+                    _asked[(osd.Id, id)] = (osd.Starts, group.Interval, group.Phase);
                     CheckAsked(id, osd, group);
                 }
             }
@@ -78,7 +72,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
     /// <summary>Who else was the primary, and may have answered, in an interval that came after one epoch and was over
     /// before another.</summary>
     public PastInterval? FindOtherPrimary(PgId id, OsdId osd, Epoch after, Epoch before) =>
-        id.Pool == cluster.Pool && _timelines.TryGetValue(id.Seed, out Timeline? timeline)
+        _timelines.TryGetValue(id, out Timeline? timeline)
             ? timeline.Past.FindLast(past => past.First > after && past.Last < before && past.Primary != osd)
             : null;
 
@@ -103,34 +97,29 @@ internal sealed class PastWatch(SimulatedCluster cluster)
     {
         ClusterMap? before = _map;
         _map = next;
-        if (next.FindPool(cluster.Pool) is not { } pool)
+        foreach (PgId id in cluster.Groups.In(next))
         {
-            _timelines.Clear();
-            return;
-        }
-
-        PoolInfo? old = before?.FindPool(cluster.Pool);
-        for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
-        {
-            PgMapping mapping = next.Locate(new PgId(cluster.Pool, seed));
+            PoolInfo pool = next.FindPool(id.Pool)!;
+            PoolInfo? old = before?.FindPool(id.Pool);
+            PgMapping mapping = next.Locate(id);
             if (old is null || before is null)
             {
-                _timelines[seed] = new Timeline(next.Epoch, before is not null, mapping, pool, []);
+                _timelines[id] = new Timeline(next.Epoch, before is not null, mapping, pool, []);
             }
-            else if (seed >= (uint)old.PgCount)
+            else if (id.Seed >= (uint)old.PgCount)
             {
                 // Parents come first, and have ended their interval.
-                _timelines[seed] = new Timeline(
+                _timelines[id] = new Timeline(
                     next.Epoch,
                     true,
                     mapping,
                     pool,
-                    [.. _timelines[PgSplit.AncestorOf(seed, old.PgCount)].Past]
+                    [.. _timelines[new PgId(id.Pool, PgSplit.AncestorOf(id.Seed, old.PgCount))].Past]
                 );
             }
-            else if (Changes(_timelines[seed], seed, before, next, old, pool, mapping))
+            else if (Changes(_timelines[id], id.Seed, before, next, old, pool, mapping))
             {
-                Timeline ended = _timelines[seed];
+                Timeline ended = _timelines[id];
                 if (
                     ended.IsKnown
                     && ended.Acting.Length > 0
@@ -143,7 +132,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
                     ended.Past.Add(new PastInterval(ended.First, before.Epoch, ended.Acting, primary.UpFrom));
                 }
 
-                _timelines[seed] = new Timeline(next.Epoch, true, mapping, pool, ended.Past);
+                _timelines[id] = new Timeline(next.Epoch, true, mapping, pool, ended.Past);
             }
         }
     }
@@ -176,7 +165,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
         HistoryView history = group.History;
         if (
             group.PgCount != _map!.FindPool(id.Pool)!.PgCount
-            || !_timelines.TryGetValue(id.Seed, out Timeline? timeline)
+            || !_timelines.TryGetValue(id, out Timeline? timeline)
         )
         {
             return; // it has a part of the maps only: its interval is another PG's, or is to be split

@@ -53,16 +53,11 @@ internal sealed class QuietWatch(SimulatedCluster cluster, History history)
 
     private void CheckGroups()
     {
-        if (cluster.NewestMap?.FindPool(cluster.Pool) is not { } pool)
-        {
-            return;
-        }
-
+        PgId[] groups = cluster.Groups.In(cluster.NewestMap);
         foreach (OsdNode osd in cluster.Osds)
         {
-            for (uint seed = 0; seed < pool.PgCount; seed++)
+            foreach (PgId id in groups)
             {
-                var id = new PgId(pool.Id, seed);
                 if (osd.FindGroup(id) is not { IsActive: false, Phase: not GroupPhase.Replica } group)
                 {
                     _waiting.Remove((osd.Id, id));

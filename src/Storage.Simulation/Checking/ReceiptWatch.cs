@@ -33,9 +33,9 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
     {
         foreach (OsdNode osd in cluster.Osds)
         {
-            for (uint seed = 0; seed < (osd.Map?.FindPool(cluster.Pool)?.PgCount ?? 0); seed++)
+            foreach (PgId id in cluster.Groups.In(osd.Map))
             {
-                if (osd.FindGroup(new PgId(cluster.Pool, seed)) is { IsActive: true, Receipts: [.., var last] } group)
+                if (osd.FindGroup(id) is { IsActive: true, Receipts: [.., var last] } group)
                 {
                     Check(osd, group, last);
                 }

@@ -96,15 +96,11 @@ internal static class RestCheck
         {
             int before = left.Count;
             osd.ListLeftovers(left);
-            if (cluster.Scenario.Layout is not null)
-            {
-                left.AddRange(
-                    osd.ListObjects(id => id.Name.Length > 0 && !StoredGroups.IsContent(id))
-                        .Where(stored => stored.Collection != CollectionId.Meta)
-                        .Select(stored => $"pg {stored.Collection} keeps {stored.Object}, which is no client's")
-                );
-            }
-
+            left.AddRange(
+                osd.ListObjects(id => id.Name.Length > 0 && !StoredGroups.IsContent(id))
+                    .Where(stored => cluster.Groups.LayoutOf(stored.Collection.Group.Pool) is not null)
+                    .Select(stored => $"pg {stored.Collection} keeps {stored.Object}, which is no client's")
+            );
             for (int i = before; i < left.Count; i++)
             {
                 left[i] = $"{osd.Name}: {left[i]}";

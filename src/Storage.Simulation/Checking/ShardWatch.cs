@@ -41,7 +41,7 @@ internal sealed class ShardWatch(SimulatedCluster cluster, StripeLayout layout)
         foreach (ObjectId id in _objects)
         {
             // After a split the collection still holds objects of the PG's children for a while.
-            bool isOwn = ClusterMap.GroupOf(first.Map!.FindPool(cluster.Pool)!, id.Hash) == primary.Id;
+            bool isOwn = ClusterMap.GroupOf(first.Map!.FindPool(primary.Id.Pool)!, id.Hash) == primary.Id;
             if (isOwn && StoredGroups.IsContent(id) && !primary.Missing.ContainsKey(id))
             {
                 CheckObject(collection, id, primary.VersionOf(id), members);

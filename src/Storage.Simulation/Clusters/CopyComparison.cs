@@ -15,10 +15,8 @@ internal static class CopyComparison
     public static void Compare(SimulatedCluster cluster)
     {
         ClusterMap map = cluster.NewestMap!;
-        PoolInfo pool = map.FindPool(cluster.Pool)!;
-        for (uint seed = 0; seed < pool.PgCount; seed++)
+        foreach (PgId group in cluster.Groups.In(map))
         {
-            var group = new PgId(pool.Id, seed);
             PgMapping mapping = map.Locate(group);
             OsdNode first = cluster.Osds[mapping.Primary.Value];
             List<ObjectId> expected = List(first, group);
@@ -59,7 +57,7 @@ internal static class CopyComparison
 
         // The PG's own record differs. Undo objects go after a while, which LeakCheck and RestCheck see to.
         objects.RemoveAll(id =>
-            id.Name.Length == 0 || (osd.Cluster.Scenario.Layout is not null && !StoredGroups.IsContent(id))
+            id.Name.Length == 0 || (osd.Cluster.Groups.LayoutOf(group.Pool) is not null && !StoredGroups.IsContent(id))
         );
         return objects;
     }
@@ -71,7 +69,7 @@ internal static class CopyComparison
         NodeStore right = other.Store!;
         left.TryStat(collection, id, out long leftSize);
         right.TryStat(collection, id, out long rightSize);
-        bool areShards = cluster.Scenario.Layout is not null;
+        bool areShards = cluster.Groups.LayoutOf(group.Pool) is not null;
         if (leftSize != rightSize && !areShards)
         {
             throw Differs($"{leftSize} and {rightSize} bytes");

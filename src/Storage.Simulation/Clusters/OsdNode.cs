@@ -46,6 +46,9 @@ internal sealed class OsdNode : SimulatedNode
     /// <summary>Set while the disk is to fail: the daemon ends for it, and that is right.</summary>
     public bool IsFailing { get; private set; }
 
+    /// <summary>The OSD to which its mover has sent the last operation.</summary>
+    public OsdId LastAsked { get; set; } = OsdId.None;
+
     /// <summary>What makes its id known to the monitors.</summary>
     public OsdCreateRequest CreateRequest() =>
         new()
@@ -124,6 +127,10 @@ internal sealed class OsdNode : SimulatedNode
 
         return copies;
     }
+
+    /// <summary>All objects of one pool on its disk that a predicate accepts.</summary>
+    public List<(CollectionId Collection, ObjectId Object)> ListObjects(long pool, Predicate<ObjectId> which) =>
+        ListObjects(which).FindAll(copy => copy.Collection.Group.Pool == pool);
 
     protected override IMessageWatch CreateWatch() => new OsdMessageWatch(Cluster, this);
 

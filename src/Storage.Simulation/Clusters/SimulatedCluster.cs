@@ -24,7 +24,7 @@ internal sealed class SimulatedCluster
     private readonly Random _random;
     private readonly List<MonitorNode> _monitors = [];
     private readonly MonitorWatch _monitorWatch;
-    private readonly GroupWatch _groupWatch;
+    private readonly Dictionary<long, GroupWatch> _groupWatches = [];
     private readonly WorkWatch _workWatch;
     private readonly FlagWatch _flagWatch;
     private ClusterMap? _newestSeen;
@@ -57,7 +57,7 @@ internal sealed class SimulatedCluster
         int osds = _random.Next(scenario.MinOsds, scenario.MaxOsds + 1);
         Osds = [.. Enumerable.Range(0, osds).Select(i => new OsdNode(this, i))];
         _monitorWatch = new MonitorWatch(this);
-        _groupWatch = new GroupWatch(this);
+        Groups = new PoolGroups(this);
         Past = new PastWatch(this);
         Downs = new DownWatch(this);
         Receipts = new ReceiptWatch(this);
@@ -107,6 +107,9 @@ internal sealed class SimulatedCluster
 
     public OsdNode[] Osds { get; }
 
+    /// <summary>How many OSDs can be out, whichever they are, while each tier still finds all its members.</summary>
+    public int SpareOsds => (Osds.Length / Scenario.DeviceClasses) - Scenario.WidestTier;
+
     /// <summary>Where the operator's commands run.</summary>
     public Processes.NodeLoop Operator { get; }
 
@@ -115,6 +118,9 @@ internal sealed class SimulatedCluster
 
     /// <summary>The pool that clients work on; 0 until it was made.</summary>
     public long Pool { get; private set; }
+
+    /// <summary>The tiers and PGs of <see cref="Pool"/>.</summary>
+    public PoolGroups Groups { get; }
 
     public IEnumerable<SimulatedNode> Daemons => ((IEnumerable<SimulatedNode>)Monitors).Concat(Osds);
 
@@ -319,7 +325,16 @@ internal sealed class SimulatedCluster
 
         Downs.CheckLives();
         _monitorWatch.Check();
-        _groupWatch.Check();
+        foreach (Cluster.PoolInfo tier in IsDataGivenUp ? [] : Groups.TiersIn(NewestMap))
+        {
+            if (!_groupWatches.TryGetValue(tier.Id, out GroupWatch? watch))
+            {
+                _groupWatches[tier.Id] = watch = new GroupWatch(this, tier.Layout);
+            }
+
+            watch.Check(tier);
+        }
+
         Past.Check();
         _workWatch.Check();
         _flagWatch.Check();
@@ -372,7 +387,7 @@ internal sealed class SimulatedCluster
             }
         }
 
-        if (map.FindPool(Pool) is not { } pool)
+        if (map.FindPool(Pool) is null)
         {
             return null;
         }
@@ -382,14 +397,14 @@ internal sealed class SimulatedCluster
             return $"the sites are in state {stretch.State}";
         }
 
-        if (pool.PlacedPgCount != 0)
+        foreach (PgId group in Groups.In(map))
         {
-            return $"pgp_num is {pool.PlacedPgCount} of {pool.PgCount}";
-        }
+            Cluster.PoolInfo pool = map.FindPool(group.Pool)!;
+            if (pool.PlacedPgCount != 0)
+            {
+                return $"pgp_num is {pool.PlacedPgCount} of {pool.PgCount}";
+            }
 
-        for (uint seed = 0; seed < pool.PgCount; seed++)
-        {
-            var group = new PgId(Pool, seed);
             PgMapping mapping = map.Locate(group);
             if (!mapping.Acting.AsSpan().SequenceEqual(mapping.Up) || mapping.Up.Length != pool.Size)
             {
@@ -426,15 +441,14 @@ internal sealed class SimulatedCluster
     /// <summary>What primaries say of the PGs that are not clean.</summary>
     public string ExplainGroups()
     {
-        if (NewestMap is not { } map || map.FindPool(Pool) is not { } pool)
+        if (NewestMap is not { } map)
         {
             return "";
         }
 
         var lines = new List<string>();
-        for (uint seed = 0; seed < pool.PgCount; seed++)
+        foreach (PgId group in Groups.In(map))
         {
-            var group = new PgId(Pool, seed);
             if (
                 map.Locate(group).Primary is { IsSome: true } primary
                 && Osds[primary.Value] is { IsRunning: true } osd
@@ -453,9 +467,7 @@ internal sealed class SimulatedCluster
     public bool HasIncompleteGroup()
     {
         ClusterMap map = NewestMap!;
-        return Enumerable
-            .Range(0, map.FindPool(Pool)!.PgCount)
-            .Select(seed => new PgId(Pool, (uint)seed))
+        return Groups.In(map)
             .Any(group =>
                 map.Locate(group).Primary is { IsSome: true } primary
                 && Osds[primary.Value].StateOf(group) is { Text: "incomplete" }

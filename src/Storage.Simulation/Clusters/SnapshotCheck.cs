@@ -54,9 +54,8 @@ internal static class SnapshotCheck
             $"removed snapshots {map.FindPool(cluster.Pool)!.RemovedSnapshots} do not leave the map"
         );
         SnapshotIntervals live = SnapshotIntervals.Of(snapshots.Live(map.FindPool(cluster.Pool)!.SnapshotSequence));
-        for (uint seed = 0; seed < map.FindPool(cluster.Pool)!.PgCount; seed++)
+        foreach (PgId group in cluster.Groups.In(map))
         {
-            var group = new PgId(cluster.Pool, seed);
             foreach (OsdId osd in map.Locate(group).Acting)
             {
                 if (cluster.Osds[osd.Value].FindSnapshotFault(group, live) is { } fault)

@@ -4,6 +4,7 @@ using Storage.Messaging;
 using Storage.Osd;
 using Storage.Osd.Protocol;
 using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
 
 namespace Storage.Simulation.Faults;
 
@@ -84,7 +85,8 @@ internal sealed class Ambush
     private readonly HashSet<(string Node, PgId Group, Epoch Interval)> _known = [];
     private readonly HashSet<(string Node, PgId Group)> _temporary = [];
     private readonly Dictionary<(string Node, int Life), long> _rareTurns = [];
-    private readonly int _pgCount;
+    private readonly Dictionary<(OsdNode Osd, int Life, RarePath Step), long> _steps = [];
+    private readonly ClusterMap? _firstMap;
     private int _skip;
 
     /// <param name="cluster">The cluster.</param>
@@ -97,7 +99,7 @@ internal sealed class Ambush
         Condition = condition;
         Detail = detail;
         Random = random;
-        _pgCount = cluster.NewestMap?.FindPool(cluster.Pool)?.PgCount ?? 0;
+        _firstMap = cluster.NewestMap;
         _skip = condition is AmbushCondition.Sent or AmbushCondition.Received ? random.Next(4) : 0;
         if (
             condition
@@ -107,6 +109,7 @@ internal sealed class Ambush
                 or AmbushCondition.JustUp
                 or AmbushCondition.MarkedDown
                 or AmbushCondition.RareTurn
+                or AmbushCondition.MoveStep
         )
         {
             foreach (OsdNode osd in cluster.Osds)
@@ -143,6 +146,9 @@ internal sealed class Ambush
     /// <summary>The members of the PG for which the condition held; none if it concerned no PG.</summary>
     public IReadOnlyList<OsdNode> Members { get; private set; } = [];
 
+    /// <summary>The step of a move for which the condition held; null for other conditions.</summary>
+    public RarePath? Step { get; private set; }
+
     private MessageType Type => Choose(s_messages, s_shardMessages);
 
     /// <summary>Whether the condition holds at a daemon that has just done something.</summary>
@@ -165,7 +171,7 @@ internal sealed class Ambush
 
     private T Choose<T>(T[] withCopies, T[] withShards)
     {
-        T[] all = _cluster.Scenario.Layout is null ? withCopies : withShards;
+        T[] all = _cluster.Scenario.HasShards ? withShards : withCopies;
         return all[Detail % all.Length];
     }
 
@@ -175,10 +181,15 @@ internal sealed class Ambush
         if (
             Condition >= AmbushCondition.NewLeader
             || Condition is AmbushCondition.Sent or AmbushCondition.Received
-            || osd.Map?.FindPool(_cluster.Pool) is not { } pool
+            || osd.Map?.FindPool(_cluster.Pool) is null
         )
         {
             return false;
+        }
+
+        if (Condition == AmbushCondition.MoveStep)
+        {
+            return HasTakenStep(osd, out other);
         }
 
         if (Condition == AmbushCondition.RareTurn)
@@ -200,9 +211,8 @@ internal sealed class Ambush
                 && _known.Add((osd.Name, default, record.IsUp ? record.UpFrom : record.DownAt));
         }
 
-        for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
+        foreach (PgId id in _cluster.Groups.In(osd.Map))
         {
-            var id = new PgId(pool.Id, seed);
             if (osd.FindGroup(id) is { } group && Holds(osd, id, group, out other))
             {
                 Members = [.. group.Acting.ToArray().Select(OsdOf).OfType<OsdNode>()];
@@ -296,7 +306,7 @@ internal sealed class Ambush
             case AmbushCondition.SomeShardsActivated:
                 return group.Phase == GroupPhase.Activating && AreSomeAhead(group);
             case AmbushCondition.JustSplit:
-                return group.PgCount > _pgCount;
+                return group.PgCount > (_firstMap?.FindPool(id.Pool)?.PgCount ?? 0);
             case AmbushCondition.UnderWay:
                 bool isUnderWay = group.IsUnderWay(Choose(s_activities, s_shardActivities), out OsdId part);
                 other = OsdOf(part);
@@ -304,6 +314,28 @@ internal sealed class Ambush
             default:
                 return false;
         }
+    }
+
+    // Some steps are rare, so an ambush takes whichever of its two comes first.
+    private bool HasTakenStep(OsdNode osd, out SimulatedNode? other)
+    {
+        other = null;
+        IReadOnlyList<RarePath> steps = TieringScenarios.Steps;
+        foreach (int pick in (ReadOnlySpan<int>)[Detail, Detail >> 10])
+        {
+            RarePath step = steps[pick % steps.Count];
+            long count = osd.RarePaths[(int)step];
+            bool isKnown = _steps.TryGetValue((osd, osd.Starts, step), out long before);
+            _steps[(osd, osd.Starts, step)] = count;
+            if (isKnown && count > before && _cluster.Groups.In(osd.Map) is [_, ..] groups)
+            {
+                Step = step;
+                other = OsdOf(Random.Next(2) == 0 ? osd.LastAsked : osd.Map!.Locate(groups[Random.Next(groups.Length)]).Primary);
+                return true;
+            }
+        }
+
+        return false;
     }
 
     private bool HasMoreThanOthers(OsdNode osd, GroupView group, Func<OsdNode, PgVersion> has)

@@ -68,6 +68,12 @@ internal enum AmbushCondition
     /// <summary>Some members' disks have the start of an interval, and others do not.</summary>
     SomeShardsActivated,
 
+    // Tiers.
+
+    /// <summary>An OSD has taken a step of a move between tiers, or of settling one; the fourth number chooses the
+    /// step. The other is the primary of a tier.</summary>
+    MoveStep,
+
     // Anything.
 
     /// <summary>An OSD takes a rare turn (<see cref="Osd.RarePath"/>), which the fourth number chooses.</summary>

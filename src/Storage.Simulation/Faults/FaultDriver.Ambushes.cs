@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
 using Storage.Simulation.Workloads;
 
 namespace Storage.Simulation.Faults;
@@ -62,6 +63,14 @@ internal sealed partial class FaultDriver
         .. s_conditions.Where(condition => condition < AmbushCondition.NewLeader),
         .. Enumerable.Repeat(AmbushCondition.SomeShardsWritten, 20),
         .. Enumerable.Repeat(AmbushCondition.SomeShardsActivated, 8),
+    ];
+
+    private static readonly AmbushCondition[] s_tierConditions =
+    [
+        .. s_conditions.Where(condition => condition < AmbushCondition.NewLeader),
+        AmbushCondition.SomeShardsWritten,
+        AmbushCondition.SomeShardsWritten,
+        .. Enumerable.Repeat(AmbushCondition.MoveStep, 120),
     ];
 
     private static readonly AmbushStrike[] s_monitorStrikes =
@@ -182,6 +191,22 @@ internal sealed partial class FaultDriver
         AmbushStrike.ReplaceOthersDisk,
     ];
 
+    private static readonly AmbushStrike[] s_whileMoving =
+    [
+        AmbushStrike.Crash,
+        AmbushStrike.Crash,
+        AmbushStrike.Crash,
+        AmbushStrike.CrashOther,
+        AmbushStrike.CrashOther,
+        AmbushStrike.CrashBoth,
+        AmbushStrike.DieAtEffect,
+        AmbushStrike.OtherDiesAtEffect,
+        AmbushStrike.Pause,
+        AmbushStrike.CutToOther,
+        AmbushStrike.SlowSender,
+        AmbushStrike.MarkDown,
+    ];
+
     private static readonly AmbushStrike[] s_whileLeading =
     [
         AmbushStrike.SlowSender,
@@ -194,7 +219,7 @@ internal sealed partial class FaultDriver
 
     private AmbushLookout? _lookout;
 
-    private AmbushCondition[] OsdConditions => _cluster.Scenario.Layout is null ? s_conditions : s_shardConditions;
+    private AmbushCondition[] OsdConditions => _cluster.Scenario.Tiers.Count > 0 ? s_tierConditions : _cluster.Scenario.HasShards ? s_shardConditions : s_conditions;
 
     private void LieInWait(Fault fault)
     {
@@ -257,12 +282,17 @@ internal sealed partial class FaultDriver
     private void Strike(Ambush ambush, SimulatedNode self, SimulatedNode other)
     {
         AmbushStrike[] strikes =
-            ambush.Pick % 2 == 0 ? AptFor(ambush.Condition, self)
+            ambush.Pick % 2 == 0 || (ambush.Step is not null && ambush.Random.Next(2) == 0) ? AptFor(ambush.Condition, self)
             : self is MonitorNode ? s_monitorStrikes
             : s_osdStrikes;
         AmbushStrike strike = ambush.Strike ?? strikes[(ambush.Pick >> 1) % strikes.Length];
         Note($"{ambush.Condition} at {self.Name}: {strike}, {other.Name}");
         _cluster.Coverage.Count($"ambush.{ambush.Condition}");
+        if (ambush.Step is { } step && strike is AmbushStrike.Crash or AmbushStrike.CrashBoth)
+        {
+            _cluster.Coverage.Count(TieringScenarios.CrashAfter(step));
+        }
+
         _cluster.Disturb(ambush.Length * 2);
         if (strike == AmbushStrike.CrashMembers && ambush.Members.Count > 0)
         {
@@ -311,6 +341,7 @@ internal sealed partial class FaultDriver
         condition switch
         {
             _ when self is MonitorNode => s_whileLeading,
+            AmbushCondition.MoveStep => s_whileMoving,
             AmbushCondition.OwnDiskOnly
             or AmbushCondition.NobodyHeard
             or AmbushCondition.ReplicaDiskFirst

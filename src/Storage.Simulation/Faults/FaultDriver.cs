@@ -21,7 +21,7 @@ internal sealed partial class FaultDriver
     private readonly SimulatedCluster _cluster;
     private readonly IReadOnlyList<SimulatedNode> _clients;
     private readonly Action<Exception> _failed;
-    private readonly ShardBudget? _shards;
+    private readonly LossBudget _budget;
     private readonly HashSet<OsdNode> _out = [];
     private readonly HashSet<OsdNode> _light = [];
     private bool _sizesChanged;
@@ -38,7 +38,7 @@ internal sealed partial class FaultDriver
         _cluster = cluster;
         _clients = clients;
         _failed = failed;
-        _shards = cluster.Scenario.Layout is { } layout ? new ShardBudget(cluster, layout) : null;
+        _budget = new LossBudget(cluster);
     }
 
     /// <summary>Schedules a plan, from now on.</summary>
@@ -289,7 +289,7 @@ internal sealed partial class FaultDriver
                 done = TakeOut(osd!, fault.Duration);
                 break;
             case FaultKind.ReplaceDisk:
-                int most = CountDestroyable(osd!);
+                int most = _budget.CountDestroyable(osd!);
                 done = most > 0;
                 DestroyDisks(fault, done ? 1 + (fault.Targets[1] % most) : 0);
                 break;
@@ -300,14 +300,14 @@ internal sealed partial class FaultDriver
                 done = osd!.Damage(
                     fault.Targets[1],
                     fault.Kind == FaultKind.FlipBit ? BlockDamage.Flipped : BlockDamage.Unreadable,
-                    name => MayDamage(name, osd)
+                    name => _budget.MayDamage(name, osd)
                 );
                 break;
             case FaultKind.DamageCopies:
-                done = _shards?.DamageRows(fault.Targets[1], osd!) ?? DamageCopies(fault.Targets[1], osd!);
+                done = _budget.DamageAll(fault.Targets[1], osd!);
                 break;
             case FaultKind.MisdirectedWrite:
-                osd!.MisdirectWrite(fault.Targets[1], name => MayDamage(name, osd));
+                osd!.MisdirectWrite(fault.Targets[1], name => _budget.MayDamage(name, osd));
                 break;
             case FaultKind.WriteError:
                 done = osd!.FailWrites();
@@ -348,7 +348,7 @@ internal sealed partial class FaultDriver
                 break;
             case FaultKind.Reweight:
                 // With as many OSDs as copies each is needed at its full weight.
-                done = _cluster.Osds.Length > _cluster.Scenario.Size && _light.Add(osd!);
+                done = _cluster.SpareOsds > 0 && _light.Add(osd!);
                 if (done)
                 {
                     Reweight(osd!, 0.2 + (fault.Targets[1] % 700 / 1000.0));
@@ -450,7 +450,7 @@ internal sealed partial class FaultDriver
                 throw new NotSupportedException($"fault {fault.Kind}");
         }
 
-        if (!done && _shards is not null && ShardBudget.Limits(fault.Kind))
+        if (!done && _cluster.Scenario.HasShards && ShardBudget.Limits(fault.Kind))
         {
             // A pool under many faults seldom has shards to spare, so the fault waits until it has.
             After(s_poll, () => Inject(fault));
@@ -480,10 +480,10 @@ internal sealed partial class FaultDriver
     private bool SetPool(string key, int value, bool spread = false)
     {
         Note($"the pool's {key} becomes {value}");
-        _sizesChanged |= key is "size" or "min_size";
-        if (key == "min_size" && _shards is not null)
+        if (key is "size" or "min_size")
         {
-            _shards.LowestMinSize = Math.Min(_shards.LowestMinSize, value);
+            _sizesChanged = true;
+            _budget.Of(Pool!).OnSizesChanged(key == "min_size" ? value : null);
         }
 
         string name = Pool!.Name;
@@ -678,7 +678,7 @@ internal sealed partial class FaultDriver
     private bool TakeOut(OsdNode osd, TimeSpan away)
     {
         // As many must stay in as there are copies.
-        if (_out.Count >= _cluster.Osds.Length - _cluster.Scenario.Size || !_out.Add(osd))
+        if (_out.Count >= _cluster.SpareOsds || !_out.Add(osd))
         {
             return false;
         }

@@ -126,6 +126,22 @@ public enum FaultKind
 
     /// <summary>Something else fills the file system of an OSD's database, for a while.</summary>
     FullDatabase,
+
+    /// <summary>An operator adds a tier to the pool.</summary>
+    TierAdd,
+
+    /// <summary>An operator drains a tier; in half of the cases the operator cancels that later.</summary>
+    TierDrain,
+
+    /// <summary>An operator pauses the moves between tiers, and resumes them later.</summary>
+    TierPause,
+
+    /// <summary>An operator changes the pool's redundancy: all objects move to a new tier, which becomes the
+    /// directory.</summary>
+    PoolConvert,
+
+    /// <summary>All disks of one tier have room for a few blocks only, for a while.</summary>
+    FullTier,
 }
 
 /// <summary>One fault of a plan. All that it leaves open is in its numbers, so that a plan with another fault taken out

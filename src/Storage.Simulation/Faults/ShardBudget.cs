@@ -12,12 +12,11 @@ namespace Storage.Simulation.Faults;
 /// times a write may be on min_size members only, and a version that peering has chosen on k members only, so the
 /// shards on the disks are counted.
 /// </summary>
-internal sealed class ShardBudget(SimulatedCluster cluster, StripeLayout layout)
+internal sealed class ShardBudget(SimulatedCluster cluster, PoolInfo tier, StripeLayout layout) : ITierBudget
 {
-    /// <summary>The lowest min_size that the pool has ever been given.</summary>
-    public int LowestMinSize { get; set; } = cluster.Scenario.MinSize;
+    private int _lowestMinSize = tier.MinSize;
 
-    private bool HasSpare => LowestMinSize > layout.DataShards && cluster.Destroyed.Count == 0;
+    private bool HasSpare => _lowestMinSize > layout.DataShards && cluster.Destroyed.Count == 0;
 
     // Damage stays until somebody reads it. If a later write has too few members to spare for it, an operator has to
     // give the object up (OutrunDamage). Only the plain workloads can go on after that.
@@ -29,24 +28,24 @@ internal sealed class ShardBudget(SimulatedCluster cluster, StripeLayout layout)
     public static bool Limits(FaultKind kind) =>
         kind is FaultKind.ReplaceDisk or FaultKind.FlipBit or FaultKind.ReadError or FaultKind.DamageCopies;
 
-    /// <summary>How many disks, this one among them, may be destroyed now.</summary>
+    public void OnSizesChanged(int? minSize) => _lowestMinSize = Math.Min(_lowestMinSize, minSize ?? int.MaxValue);
+
     public int CountDestroyable(OsdNode osd) =>
         cluster.HasDamage(null, osd) ? 0
         : cluster.Destroyed.Count == 0 && cluster.IsClean() ? (cluster.HasDamage(null, null) ? 1 : layout.ParityShards)
         : HasSpare
-        && osd.ListObjects(StoredGroups.IsContent)
+        && osd.ListObjects(tier.Id, StoredGroups.IsContent)
             .TrueForAll(copy => IsDecodableWithout(osd, copy.Collection, copy.Object))
             ? 1
         : 0;
 
-    /// <summary>Whether a block of the objects with a name may be damaged on a disk.</summary>
     public bool MayDamage(string name, OsdNode osd)
     {
         int damaged = cluster.Osds.Count(other =>
             other != osd && cluster.Damaged.Contains((other.Id, name)) && other.Disk.HasDamage(name)
         );
         return damaged == 0 && HasSpare
-            ? osd.ListObjects(StoredGroups.IsContent)
+            ? osd.ListObjects(tier.Id, StoredGroups.IsContent)
                 .TrueForAll(copy => copy.Object.Name != name || IsDecodableWithout(osd, copy.Collection, copy.Object))
             : damaged < layout.ParityShards && MayBeOutrun && cluster.Destroyed.Count == 0 && cluster.IsClean();
     }
@@ -54,14 +53,14 @@ internal sealed class ShardBudget(SimulatedCluster cluster, StripeLayout layout)
     /// <summary>Damages m shards in every row of one object, other ones from row to row, so that few shards stay
     /// whole.</summary>
     /// <returns>False if the pool has no such shards to spare now.</returns>
-    public bool DamageRows(int pick, OsdNode osd)
+    public bool DamageAll(int pick, OsdNode osd)
     {
         if (!MayBeOutrun || cluster.Destroyed.Count > 0 || !cluster.IsClean())
         {
             return false;
         }
 
-        List<(CollectionId Collection, ObjectId Object)> whole = osd.ListObjects(StoredGroups.IsContent)
+        List<(CollectionId Collection, ObjectId Object)> whole = osd.ListObjects(tier.Id, StoredGroups.IsContent)
             .FindAll(copy =>
                 osd.ShardOf(copy.Collection, copy.Object) is not null && !cluster.HasDamage(copy.Object.Name, null)
             );

@@ -66,7 +66,7 @@ public static class ErasureScenarios
     internal static Scenario Draw(Scenario scenario, Random draws)
     {
         StripeLayout drawn = s_codes[draws.Next(s_codes.Length)];
-        Scenario[] others = [.. Scenario.Named.Where(mix => MayHaveCode(mix) && !mix.DrawsCode)];
+        Scenario[] others = [.. Scenario.Named.Where(mix => MayHaveCode(mix) && !mix.DrawsCode && !mix.DrawsTiers)];
         Scenario other = others[draws.Next(others.Length)];
 
         // Two runs of three keep the scenario's own faults, which aim at shards.
@@ -80,8 +80,8 @@ public static class ErasureScenarios
         };
     }
 
-    // Time in which nothing goes wrong costs as much as any other, so the mix gets the pace of the model.
-    private static Scenario Shorten(Scenario mix, Scenario model)
+    /// <summary>Gives a mix the pace of a model: time in which nothing goes wrong costs as much as any other.</summary>
+    internal static Scenario Shorten(Scenario mix, Scenario model)
     {
         mix = mix with
         {

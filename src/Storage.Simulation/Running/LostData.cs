@@ -89,15 +89,10 @@ internal sealed class LostData(SimulatedCluster cluster, History history, RunClo
         for (int look = 1; cluster.Loop.Now < settled && !cluster.IsClean(); look++)
         {
             clock.RunFor(TimeSpan.FromMilliseconds(500));
-            for (
-                uint seed = 0;
-                look % 10 == 0 && cluster.NewestMap is { } map && seed < map.FindPool(cluster.Pool)!.PgCount;
-                seed++
-            )
+            foreach (PgId group in look % 10 == 0 ? cluster.Groups.In(cluster.NewestMap) : [])
             {
-                var group = new PgId(cluster.Pool, seed);
                 if (
-                    map.Locate(group).Primary is { IsSome: true } primary
+                    cluster.NewestMap!.Locate(group).Primary is { IsSome: true } primary
                     && cluster.Osds[primary.Value] is { IsRunning: true } osd
                 )
                 {

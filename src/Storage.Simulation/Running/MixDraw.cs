@@ -26,6 +26,11 @@ public static class MixDraw
     {
         ArgumentNullException.ThrowIfNull(scenario);
         var draws = new Random(unchecked((int)(seed ^ (seed >> 32)) * 15485863));
+        if (scenario.DrawsTiers)
+        {
+            return TieringScenarios.Draw(scenario, draws);
+        }
+
         if (scenario.DrawsCode)
         {
             return ErasureScenarios.Draw(scenario, draws);

@@ -648,6 +648,7 @@ internal static class NamedScenarios
                 (FaultKind.PoolMinSize, 0.5)
             ),
         },
+        TieringScenarios.Mix,
     ];
 
     public static SortedDictionary<FaultKind, double> Mixed =>
@@ -685,6 +686,6 @@ internal static class NamedScenarios
             (FaultKind.RestartOsd, 2)
         );
 
-    private static SortedDictionary<FaultKind, double> Mix(params (FaultKind Kind, double Weight)[] faults) =>
+    public static SortedDictionary<FaultKind, double> Mix(params (FaultKind Kind, double Weight)[] faults) =>
         new(faults.ToDictionary(f => f.Kind, f => f.Weight));
 }

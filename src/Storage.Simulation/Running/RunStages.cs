@@ -281,12 +281,8 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             // Disks settle what was under way, then all copies are compared.
             clock.RunFor(TimeSpan.FromSeconds(Math.Min(2, cluster.Scenario.HealedDuration.TotalSeconds)));
             CopyComparison.Compare(cluster);
-            if (cluster.Scenario.Layout is { } layout)
-            {
-                Task decoded = _reader!.Do(() => DecodeCheck.RunAsync(cluster, layout, _reader.Client!));
-                clock.AwaitAll([decoded], TimeSpan.FromSeconds(30), "reads of whole objects without an answer");
-            }
-
+            Task decoded = _reader!.Do(() => DecodeCheck.RunAsync(cluster, _reader.Client!));
+            clock.AwaitAll([decoded], TimeSpan.FromSeconds(30), "reads of whole objects without an answer");
             SnapshotCheck.Check(cluster, history);
             clock.AwaitAll(
                 [_reader!.Do(() => RestCheck.CheckListingAsync(cluster, _reader.Client!))],

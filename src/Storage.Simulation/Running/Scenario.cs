@@ -39,6 +39,20 @@ public sealed record Scenario
     /// runs a short form of another mix.</summary>
     public bool DrawsCode { get; init; }
 
+    /// <summary>The redundancy of further tiers, which are added to the pool in this order, again and again. Empty
+    /// for a pool that never has tiers.</summary>
+    public IReadOnlyList<TierShape> Tiers { get; init; } = [];
+
+    /// <summary>How many of <see cref="Tiers"/> the pool has before clients begin.</summary>
+    public int TiersAtStart { get; init; } = 1;
+
+    /// <summary>2 if the OSDs with even and those with odd numbers are of different classes, and each tier uses one
+    /// class; 1 if all tiers share all OSDs.</summary>
+    public int DeviceClasses { get; init; } = 1;
+
+    /// <summary>Whether each seed draws tiers, and in a third of the runs a short form of another mix.</summary>
+    public bool DrawsTiers { get; init; }
+
     /// <summary>Placement groups of the pool.</summary>
     public int PgCount { get; init; } = 4;
 
@@ -189,11 +203,17 @@ public sealed record Scenario
     /// <summary>The mixes that have names.</summary>
     public static IReadOnlyList<Scenario> Named => NamedScenarios.All;
 
-    /// <summary>The mix that a seed has drawn by <see cref="DrawsCode"/>, for the coverage; else null.</summary>
+    /// <summary>The mix that a seed has drawn with its code or its tiers, for the coverage; else null.</summary>
     internal string? DrawnMix { get; init; }
 
     /// <summary>Members that an object can be read from: one copy, or k shards.</summary>
     internal int MembersNeeded => Layout?.DataShards ?? 1;
+
+    /// <summary>Whether any tier is erasure-coded.</summary>
+    internal bool HasShards => Layout is not null || Tiers.Any(tier => tier.Layout is not null);
+
+    /// <summary>The most members that a PG of any tier has.</summary>
+    internal int WidestTier => Tiers.Aggregate(Size, (most, tier) => Math.Max(most, tier.Size));
 
     /// <summary>Finds a named scenario, or reads a file.</summary>
     /// <param name="nameOrFile">A name of <see cref="Named"/>, or a path.</param>
@@ -228,6 +248,7 @@ public sealed record Scenario
     public void Validate()
     {
         ValidateCode();
+        TieringScenarios.Validate(this);
         if (
             Monitors is < 1 or > 9
             || MinOsds < 0
@@ -332,6 +353,8 @@ public sealed record Scenario
             ("size", Size),
             ("min_size", MinSize),
             ("pg_num", PgCount),
+            ("tiers_at_start", TiersAtStart),
+            ("device_classes", DeviceClasses),
             ("log_entries", LogEntries),
             ("log_entries_in_all", LogEntriesInAll),
             ("largest_lag", LargestLag),
@@ -390,6 +413,8 @@ public sealed record Scenario
             "size" => this with { Size = (int)number },
             "min_size" => this with { MinSize = (int)number },
             "pg_num" => this with { PgCount = (int)number },
+            "tiers_at_start" => this with { TiersAtStart = (int)number },
+            "device_classes" => this with { DeviceClasses = (int)number },
             "log_entries" => this with { LogEntries = (int)number },
             "log_entries_in_all" => this with { LogEntriesInAll = (int)number },
             "largest_lag" => this with { LargestLag = (int)number },

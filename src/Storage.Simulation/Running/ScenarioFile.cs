@@ -8,8 +8,9 @@ namespace Storage.Simulation.Running;
 
 /// <summary>
 /// Scenarios as JSON: numbers by name, <c>redundancy</c> with an erasure code and <c>stripe_unit</c> with its unit in
-/// bytes, <c>faults</c> with the weight of each kind, and <c>plan</c> with the very faults where they are not to be
-/// drawn. What a file does not mention has its default. <c>//</c> begins a comment.
+/// bytes, <c>tiers</c> with a list of copies and codes, <c>faults</c> with the weight of each kind, and <c>plan</c> with
+/// the very faults where they are not to be drawn. What a file does not mention has its default. <c>//</c> begins a
+/// comment.
 /// </summary>
 public static class ScenarioFile
 {
@@ -50,6 +51,10 @@ public static class ScenarioFile
                             UnitBytes = (int)Number(property.Value, $"{name}, {property.Name}"),
                         },
                     },
+                    "tiers" => scenario with
+                    {
+                        Tiers = [.. property.Value.EnumerateArray().Select(tier => TierShape.Parse(tier.ToString()))],
+                    },
                     "description" => scenario,
                     "name" => scenario with { Name = property.Value.GetString() ?? name },
                     "beyond_redundancy" => scenario with { BeyondRedundancy = property.Value.GetBoolean() },
@@ -89,6 +94,11 @@ public static class ScenarioFile
         {
             json["redundancy"] = layout.ToString();
             json["stripe_unit"] = layout.UnitBytes;
+        }
+
+        if (scenario.Tiers.Count > 0)
+        {
+            json["tiers"] = new JsonArray([.. scenario.Tiers.Select(tier => (JsonNode)tier.ToString())]);
         }
 
         json["beyond_redundancy"] = scenario.BeyondRedundancy;

@@ -51,7 +51,12 @@ public sealed class SimulationRun
             _watched is not null && _trace.Follower is { } follower
                 ? new GroupFollower(cluster, _watched, follower)
                 : null;
-        if (_scenario.Layout is { } code)
+        if (_scenario.Tiers.Count > 0)
+        {
+            _coverage.Count($"code.{new TierShape(_scenario.Size, _scenario.Layout)},{_scenario.Tiers[0]}");
+            _coverage.Count($"mix.{_scenario.DrawnMix ?? _scenario.Name}");
+        }
+        else if (_scenario.Layout is { } code)
         {
             _coverage.Count($"code.{code}");
             _coverage.Count($"mix.{_scenario.DrawnMix ?? _scenario.Name}");

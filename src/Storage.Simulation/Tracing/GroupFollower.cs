@@ -22,14 +22,8 @@ internal sealed class GroupFollower(SimulatedCluster cluster, string what, Actio
     /// <summary>Looks at all disks; prints what is not as it was.</summary>
     public void Look()
     {
-        if (cluster.NewestMap?.FindPool(cluster.Pool) is not { } pool)
+        foreach (PgId id in cluster.Groups.In(cluster.NewestMap))
         {
-            return;
-        }
-
-        for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
-        {
-            var id = new PgId(pool.Id, seed);
             if (id.ToString() != _group)
             {
                 continue;

@@ -98,9 +98,9 @@ internal sealed class SnapshotWorkload : Workload
             ChangeReply.Parser
         );
         ClusterMap map = await _client.WaitForMapAsync(new Epoch(published.Epoch));
-        for (uint seed = 0; seed < map.FindPool(_cluster.Pool)!.PgCount; seed++)
+        foreach (PgId group in _cluster.Groups.In(map))
         {
-            await _client.ListObjectsAsync(_cluster.Pool, seed, null, 1);
+            await _client.ListObjectsAsync(group.Pool, group.Seed, null, 1);
         }
 
         taken.AnnouncedOrder = _history.Mark();
