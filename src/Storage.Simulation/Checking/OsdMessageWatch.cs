@@ -162,11 +162,6 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             cluster.Receipts.OnPushReply(node.Id, body);
         }
 
-        if (type == MessageType.Operation && peer.Kind == EntityKind.Osd)
-        {
-            node.LastAsked = new OsdId((int)peer.Id);
-        }
-
         _promises.OnSending(peer, type, body);
 
         if (type != MessageType.OperationReply)
@@ -185,6 +180,8 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             return;
         }
 
+        // Clients see the tier in a version's upper bits.
+        var version = new PgVersion(reply.Version.Epoch, reply.Version.Number & ((1UL << 48) - 1));
         if (arrival.IsFenced)
         {
             throw new SimulationFailedException(
@@ -207,7 +204,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             && (node.Map!.Stretch is not null || cluster.Groups.LayoutOf(id.Pool) is not null)
         )
         {
-            CheckNearRead(group, reply.Version);
+            CheckNearRead(group, version);
             return; // a near read: the rest is about primaries
         }
 
@@ -249,12 +246,12 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
             OsdNode copy = cluster.Osds[member.Value];
             DurableGroup durable = copy.Durable.Of(id);
             if (
-                (durable.LastUpdate < reply.Version || durable.LastEpochStarted < group.Interval)
+                (durable.LastUpdate < version || durable.LastEpochStarted < group.Interval)
                 && !(copy.WasReplaced && durable.LastEpochStarted < group.Interval)
             )
             {
                 throw new SimulationFailedException(
-                    $"{node.Name} tells {peer} of version {reply.Version} in pg {id}, and {copy.Name} has durable "
+                    $"{node.Name} tells {peer} of version {version} in pg {id}, and {copy.Name} has durable "
                         + $"only {durable.LastUpdate}, started {durable.LastEpochStarted} of interval {group.Interval}"
                 );
             }

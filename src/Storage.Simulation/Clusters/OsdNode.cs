@@ -47,7 +47,7 @@ internal sealed class OsdNode : SimulatedNode
     public bool IsFailing { get; private set; }
 
     /// <summary>The OSD to which its mover has sent the last operation.</summary>
-    public OsdId LastAsked { get; set; } = OsdId.None;
+    public OsdId LastAsked { get; private set; } = OsdId.None;
 
     /// <summary>What makes its id known to the monitors.</summary>
     public OsdCreateRequest CreateRequest() =>
@@ -56,6 +56,7 @@ internal sealed class OsdNode : SimulatedNode
             Uuid = _uuid.ToString(),
             Osd = Id.Value,
             CrushWeight = 1,
+            DeviceClass = Tiers.TierOperator.ClassOf(Cluster.Scenario, Id.Value),
             Location = { ["root"] = "default", ["host"] = Host },
         };
 
@@ -131,6 +132,9 @@ internal sealed class OsdNode : SimulatedNode
     /// <summary>All objects of one pool on its disk that a predicate accepts.</summary>
     public List<(CollectionId Collection, ObjectId Object)> ListObjects(long pool, Predicate<ObjectId> which) =>
         ListObjects(which).FindAll(copy => copy.Collection.Group.Pool == pool);
+
+    /// <summary>The network of the client with which its process moves objects between tiers.</summary>
+    public ITransport CreateMoverTransport(ulong client) => CreateTransport(EntityKind.Client, client, new MoverWatch(this));
 
     protected override IMessageWatch CreateWatch() => new OsdMessageWatch(Cluster, this);
 
@@ -428,5 +432,13 @@ internal sealed class OsdNode : SimulatedNode
         byte[] bytes = new byte[16];
         Cluster.NextRandom().NextBytes(bytes);
         return new Guid(bytes);
+    }
+
+    private sealed class MoverWatch(OsdNode node) : IMessageWatch
+    {
+        public void OnReceiving(PeerIdentity peer, in Message message) { }
+
+        public void OnSending(PeerIdentity peer, MessageType type, ReadOnlySpan<byte> body) =>
+            node.LastAsked = type == MessageType.Operation ? new OsdId((int)peer.Id) : node.LastAsked;
     }
 }

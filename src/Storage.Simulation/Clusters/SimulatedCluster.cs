@@ -9,6 +9,7 @@ using Storage.Reactor.Virtual;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Checking;
 using Storage.Simulation.Running;
+using Storage.Simulation.Tiers;
 using Storage.Simulation.Tracing;
 using MonitorInfo = Storage.Cluster.MonitorInfo;
 
@@ -27,6 +28,7 @@ internal sealed class SimulatedCluster
     private readonly Dictionary<long, GroupWatch> _groupWatches = [];
     private readonly WorkWatch _workWatch;
     private readonly FlagWatch _flagWatch;
+    private readonly TierWatch? _tierWatch;
     private ClusterMap? _newestSeen;
     private Task _lastCommand = Task.CompletedTask;
 
@@ -62,6 +64,8 @@ internal sealed class SimulatedCluster
         Downs = new DownWatch(this);
         Receipts = new ReceiptWatch(this);
         _workWatch = new WorkWatch(this);
+        _tierWatch = scenario.Tiers.Count > 0 ? new TierWatch(this) : null;
+        Tiers = scenario.Tiers.Count > 0 ? new TierOperator(this) : null;
         _flagWatch = new FlagWatch(this);
         Operator = new Processes.NodeLoop(Loop, trace, "operator", DrawClock());
     }
@@ -121,6 +125,9 @@ internal sealed class SimulatedCluster
 
     /// <summary>The tiers and PGs of <see cref="Pool"/>.</summary>
     public PoolGroups Groups { get; }
+
+    /// <summary>Who changes the tiers; null if the scenario has none.</summary>
+    public TierOperator? Tiers { get; }
 
     public IEnumerable<SimulatedNode> Daemons => ((IEnumerable<SimulatedNode>)Monitors).Concat(Osds);
 
@@ -228,6 +235,7 @@ internal sealed class SimulatedCluster
             "not every OSD came up"
         );
         Pool = CreatePool(PoolName, Scenario.PgCount, Scenario.Mirrors > 0 ? "block" : "simulation");
+        Tiers?.Begin();
         if (Scenario.JobGateways > 0)
         {
             CreatePool(Jobs.JobWorkload.OtherPool, pgCount: 1, "simulation");
@@ -249,6 +257,7 @@ internal sealed class SimulatedCluster
             MinSize = (uint)Scenario.MinSize,
             PgNum = (uint)pgCount,
             FailureDomain = "host",
+            DeviceClass = TierOperator.ClassOf(Scenario, 0),
             Application = application,
         };
         if (Scenario.Layout is { } layout)
@@ -339,6 +348,7 @@ internal sealed class SimulatedCluster
         _workWatch.Check();
         _flagWatch.Check();
         Receipts.Check();
+        _tierWatch?.Check();
     }
 
     /// <summary>Runs the loop until a condition holds.</summary>

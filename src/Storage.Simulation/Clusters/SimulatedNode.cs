@@ -13,8 +13,7 @@ internal abstract class SimulatedNode
 {
     private readonly EntityKind _kind;
     private readonly ulong _id;
-    private MemoryTransport? _network;
-    private MemoryTransport? _clientNetwork;
+    private readonly List<MemoryTransport> _transports = [];
 
     protected SimulatedNode(SimulatedCluster cluster, EntityKind kind, ulong id, string name, string host)
     {
@@ -68,21 +67,9 @@ internal abstract class SimulatedNode
         ulong instance = (ulong)Cluster.NextRandom().NextInt64(1, long.MaxValue);
         Instance = instance;
         Level = Cluster.Upgrade.LevelOf(this, isClient: _kind == EntityKind.Client);
-        _network = Cluster.Network.CreateTransport(
-            Host,
-            new PeerIdentity(_kind, IdOf(instance), instance) { Level = Level },
-            Cluster.Fsid
-        );
-        var transport = new NodeTransport(loop, _network) { Watch = CreateWatch() };
+        NodeTransport transport = CreateTransport(_kind, IdOf(instance), CreateWatch());
         Note($"starts (life {Starts})");
         loop.Run(_ => Boot(loop, transport, instance, new NodeLogger(loop, Cluster.Coverage.OnLog)), null);
-    }
-
-    /// <summary>Gives the running process a second transport, on which it is a client.</summary>
-    public NodeTransport CreateClientTransport(ulong id)
-    {
-        var self = new PeerIdentity(EntityKind.Client, id, Instance) { Level = Level };
-        return new NodeTransport(Loop!, _clientNetwork = Cluster.Network.CreateTransport(Host, self, Cluster.Fsid));
     }
 
     /// <summary>Ends the process at once.</summary>
@@ -98,13 +85,8 @@ internal abstract class SimulatedNode
         Cluster.Crashes++;
         Note(power ? "loses power" : "dies");
         Loop!.Kill();
-        Cluster.Network.Crash(_network!, power);
-        if (_clientNetwork is not null)
-        {
-            Cluster.Network.Crash(_clientNetwork, power);
-            _clientNetwork = null;
-        }
-
+        _transports.ForEach(transport => Cluster.Network.Crash(transport, power));
+        _transports.Clear();
         OnDead();
     }
 
@@ -145,6 +127,13 @@ internal abstract class SimulatedNode
             Note("goes on");
             Loop!.Resume();
         }
+    }
+
+    /// <summary>Gives the present life a network under an identity; it ends with that life.</summary>
+    protected NodeTransport CreateTransport(EntityKind kind, ulong id, IMessageWatch? watch)
+    {
+        _transports.Add(Cluster.Network.CreateTransport(Host, new PeerIdentity(kind, id, Instance) { Level = Level }, Cluster.Fsid));
+        return new NodeTransport(Loop!, _transports[^1]) { Watch = watch };
     }
 
     protected void Note(string text) => Cluster.Trace.Add(TraceKind.Fault, Name, Cluster.Loop.Now, text);

@@ -75,7 +75,7 @@ internal sealed partial class FaultDriver
 
         if (
             Pool is { } pool
-            && _cluster.Scenario.Sites == 1
+            && _cluster.Scenario is { Sites: 1, Tiers.Count: 0 }
             && _cluster.Coverage.Counts.Keys.Any(key => key.StartsWith("fault.Pool", StringComparison.Ordinal))
         )
         {
@@ -182,6 +182,10 @@ internal sealed partial class FaultDriver
                 or FaultKind.PoolSplit
                 or FaultKind.PoolSize
                 or FaultKind.PoolMinSize
+                or FaultKind.TierAdd
+                or FaultKind.TierDrain
+                or FaultKind.TierPause
+                or FaultKind.PoolConvert
             )
         )
         {
@@ -361,6 +365,10 @@ internal sealed partial class FaultDriver
                     });
                 }
 
+                break;
+            case FaultKind.TierAdd or FaultKind.TierDrain or FaultKind.TierPause or FaultKind.PoolConvert or FaultKind.FullTier:
+            case FaultKind.PoolSplit or FaultKind.PoolSize or FaultKind.PoolMinSize when _cluster.Tiers is not null:
+                done = _cluster.Tiers?.Inject(fault, After, _failed) == true;
                 break;
             case FaultKind.PoolSplit:
                 // Not while the change before is under way: a request for fewer PGs than there are would be refused.

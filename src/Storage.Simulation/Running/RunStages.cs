@@ -7,6 +7,7 @@ using Storage.Simulation.Gateways;
 using Storage.Simulation.Histories;
 using Storage.Simulation.Jobs;
 using Storage.Simulation.Mirrors;
+using Storage.Simulation.Tiers;
 using Storage.Simulation.Workloads;
 
 namespace Storage.Simulation.Running;
@@ -207,6 +208,8 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             Task end = _reader.Do(new BucketOwner(_reader, buckets).EndAsync);
             clock.AwaitAll([end], TimeSpan.FromMinutes(10), "buckets are not read and removed");
         }
+
+        cluster.Tiers?.Finish(clock);
     }
 
     /// <summary>The same for a cluster of monitors alone.</summary>
@@ -276,6 +279,8 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
                 cluster.Loop.Now + TimeSpan.FromSeconds(120),
                 "objects of split PGs are not moved"
             );
+            TierCheck? tiers = cluster.Tiers is null || cluster.IsDataGivenUp ? null : new(cluster, clock, _reader!);
+            tiers?.AwaitRest();
             _scrub.ScrubAll();
 
             // Disks settle what was under way, then all copies are compared.
@@ -284,11 +289,16 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             Task decoded = _reader!.Do(() => DecodeCheck.RunAsync(cluster, _reader.Client!));
             clock.AwaitAll([decoded], TimeSpan.FromSeconds(30), "reads of whole objects without an answer");
             SnapshotCheck.Check(cluster, history);
+            tiers?.Check();
+            if (cluster.Tiers is null)
+            {
             clock.AwaitAll(
                 [_reader!.Do(() => RestCheck.CheckListingAsync(cluster, _reader.Client!))],
                 TimeSpan.FromSeconds(30),
                 "a listing without an answer"
             );
+            }
+
             RestCheck.Check(cluster);
         }
 

@@ -50,6 +50,10 @@ public sealed record Scenario
     /// class; 1 if all tiers share all OSDs.</summary>
     public int DeviceClasses { get; init; } = 1;
 
+    /// <summary>Mean time between the moves that each PG of a tier begins, of a random object to a random tier; zero
+    /// if only heat and operators move objects.</summary>
+    public TimeSpan MoveInterval { get; init; } = TimeSpan.FromMilliseconds(300);
+
     /// <summary>Whether each seed draws tiers, and in a third of the runs a short form of another mix.</summary>
     public bool DrawsTiers { get; init; }
 
@@ -353,6 +357,7 @@ public sealed record Scenario
             ("size", Size),
             ("min_size", MinSize),
             ("pg_num", PgCount),
+            ("move_ms", MoveInterval.TotalMilliseconds),
             ("tiers_at_start", TiersAtStart),
             ("device_classes", DeviceClasses),
             ("log_entries", LogEntries),
@@ -413,6 +418,7 @@ public sealed record Scenario
             "size" => this with { Size = (int)number },
             "min_size" => this with { MinSize = (int)number },
             "pg_num" => this with { PgCount = (int)number },
+            "move_ms" => this with { MoveInterval = TimeSpan.FromMilliseconds(number) },
             "tiers_at_start" => this with { TiersAtStart = (int)number },
             "device_classes" => this with { DeviceClasses = (int)number },
             "log_entries" => this with { LogEntries = (int)number },

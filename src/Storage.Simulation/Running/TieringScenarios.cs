@@ -26,7 +26,7 @@ internal static class TieringScenarios
 
     /// <summary>The steps of moves, and of settling them.</summary>
     public static IReadOnlyList<RarePath> Steps { get; } =
-    [.. Enum.GetValues<RarePath>().Where(path => path.ToString().StartsWith("Tier", StringComparison.Ordinal))];
+    [RarePath.MoveAnnounced, RarePath.MoveBegun, RarePath.MoveCopied, RarePath.MoveHeldWrites, RarePath.MoveCaughtUp, RarePath.MoveHandedOver, RarePath.MoveConfirmed, RarePath.MoveCalledOff, RarePath.StubPointed, RarePath.StubRemoved, RarePath.LeftoverRemoved, RarePath.RemovalForwarded, RarePath.PlacePrepared, RarePath.PlaceEntered];
 
     /// <summary>Short runs with many faults, most of which aim at the steps of a move.</summary>
     public static Scenario Mix =>
@@ -108,6 +108,7 @@ internal static class TieringScenarios
             DrawsTiers = false,
             OtherMixShare = 0,
             UpgradeShare = 0,
+            MoveInterval = scenario.MoveInterval * draws.GetItems([0, 0.25, 0.5, 0.5, 1, 1, 1, 3], 1)[0],
             DeviceClasses = classes,
             MinOsds = classes * mix.WidestTier,
             MaxOsds = (classes * mix.WidestTier) + Math.Min(2, mix.MaxOsds - mix.Size),

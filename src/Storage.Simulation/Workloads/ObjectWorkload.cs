@@ -50,7 +50,7 @@ internal sealed class ObjectWorkload : Workload
         _scenario = scenario;
         _history = history;
         _trace = trace;
-        _striped = scenario.Layout is { } layout ? new StripedCalls(layout, random) : null;
+        _striped = (scenario.Layout ?? scenario.Tiers.FirstOrDefault(tier => tier.Layout is not null)?.Layout) is { } layout ? new StripedCalls(layout, random) : null;
     }
 
     /// <summary>Told the object and the result of calls that were refused for want of room or of a copy that can be
@@ -357,9 +357,13 @@ internal sealed class ObjectWorkload : Workload
         CallOutcome outcome;
         try
         {
-            var context = new OperationContext(snapshots, call.ReadSnapshot > 0 ? call.ReadSnapshot : null);
+            var context = new OperationContext(snapshots, call.ReadSnapshot > 0 ? call.ReadSnapshot : null)
+            {
+                // Objects that a stream creates start in the slow tier.
+                Use = _scenario.Tiers.Count > 0 && Draws.Next(3) == 0 ? DataUsage.Stream : DataUsage.Normal,
+            };
             using OperationResult result = await _client.ExecuteAsync(_pool, name, operation, context, cancellation);
-            outcome = Unpack(call, in result);
+            outcome = Unpack(call, in result, hasOrder: _scenario.Tiers.Count == 0);
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
@@ -427,7 +431,8 @@ internal sealed class ObjectWorkload : Workload
         return operation;
     }
 
-    private static CallOutcome Unpack(ObjectCall call, in OperationResult result)
+    // Versions of different tiers say nothing about the order of writes.
+    private static CallOutcome Unpack(ObjectCall call, in OperationResult result, bool hasOrder)
     {
         byte[]? data = null;
         long? size = null;
@@ -467,7 +472,7 @@ internal sealed class ObjectWorkload : Workload
             Size = size,
             Attributes = attributes,
             Omap = omap,
-            Version = call.IsWrite && result.IsOk ? result.Version.Number : 0,
+            Version = hasOrder && call.IsWrite && result.IsOk ? result.Version.Number : 0,
         };
     }
 }

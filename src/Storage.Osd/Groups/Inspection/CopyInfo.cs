@@ -19,6 +19,10 @@ public readonly record struct CopyInfo(
     int? Shard
 )
 {
+    /// <summary>The objects and their bytes, clones included, by the copy's counters; null while they are
+    /// estimated.</summary>
+    public (long Objects, long Bytes)? Counted { get; init; }
+
     /// <summary>Whether the copy is filled as far as an object.</summary>
     public bool Covers(ObjectId id) => IsComplete || (BackfillCursor is not null && id <= BackfillCursor);
 
@@ -30,5 +34,5 @@ public readonly record struct CopyInfo(
             info.IsComplete,
             info.BackfillCursor,
             info.Shard == PgInfo.NoShard ? null : info.Shard
-        );
+        ) { Counted = info.CountsEstimated ? null : (info.Objects, info.Bytes) };
 }

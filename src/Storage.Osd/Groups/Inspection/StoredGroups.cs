@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.ObjectStore;
 using Storage.Osd.Protocol;
 using Storage.Wire;
@@ -9,6 +10,12 @@ namespace Storage.Osd;
 /// <param name="Shard">The shard that it is, from 0.</param>
 /// <param name="ObjectSize">The length that clients know, in bytes.</param>
 public readonly record struct StoredShard(int Shard, long ObjectSize);
+
+/// <summary>What one tier has of an object.</summary>
+/// <param name="Record">Its record.</param>
+/// <param name="IsLive">Whether it has the live object.</param>
+/// <param name="Snapshots">One snapshot for each clone, oldest first.</param>
+public sealed record StoredStay(TierRecord Record, bool IsLive, IReadOnlyList<ulong> Snapshots);
 
 /// <summary>Reads what PGs keep in an object store, with or without a running OSD. Bytes that no OSD wrote cause a
 /// <see cref="MalformedDataException"/>.</summary>
@@ -78,6 +85,21 @@ public static class StoredGroups
     public static bool IsTombstone(IObjectStore store, CollectionId collection, ObjectId id) =>
         store.TryGetAttribute(collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> packed)
         && SnapSet.Peek(packed).IsTombstone;
+
+    /// <summary>What a tier has of an object.</summary>
+    /// <returns>Null if the collection has neither the object nor a tombstone of it.</returns>
+    public static StoredStay? StayOf(IObjectStore store, CollectionId collection, ObjectId head)
+    {
+        if (!store.TryStat(collection, head, out _))
+        {
+            return null;
+        }
+
+        store.TryGetAttribute(collection, head, SnapSet.Attribute, out ReadOnlyMemory<byte> packed);
+        SnapSet set = SnapSet.Peek(packed).ToSet();
+        TierRecord record = set.Record == default ? TierRecord.At(ObjectPlace.Original) : set.Record;
+        return new StoredStay(record, !set.IsTombstone, Array.ConvertAll(set.Clones, clone => clone.Snapshots[0]));
+    }
 
     private static CopyInfo DecodeInfo(ReadOnlySpan<byte> bytes)
     {
