@@ -85,6 +85,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
 
         MirrorWorkload? mirrors = StartMirrors();
         JobWorkload? jobs = StartJobs();
+        RivalMoves? rivals = StartRivalMoves();
         BeaconNode[] beacons =
         [
             .. Enumerable.Range(0, cluster.Scenario.ReportingGateways).Select(i => new BeaconNode(cluster, i)),
@@ -110,6 +111,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
 
         snapshots?.Stop();
         mirrors?.Stop();
+        rivals?.Stop();
         Array.ForEach(gateways, gateway => gateway.Workload?.Stop());
         foreach (LockNode locker in lockers)
         {
@@ -184,6 +186,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
                 && guests.All(g => g.Workload is null or { IsRunning: false })
                 && gateways.All(g => g.Workload is null or { IsRunning: false })
                 && mirrors is not { IsRunning: true }
+                && rivals is not { IsRunning: true }
                 && jobs is not { IsRunning: true }
                 && cloners.All(c => !c.Workload!.IsRunning)
                 && groupers.All(g => g.Workload is null or { IsRunning: false }),
@@ -210,6 +213,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         }
 
         cluster.Tiers?.Finish(clock);
+        clock.AwaitAll([.. StoredStays.Read(cluster).Keys.Select(id => _reader.Do(() => new Osd.ObjectMover(_reader.Client!, cluster.NextRandom(), _ => { }).SettleAsync(cluster.Pool, id.Name)))], TimeSpan.FromSeconds(30), "temp"); // TEMP
     }
 
     /// <summary>The same for a cluster of monitors alone.</summary>
@@ -347,6 +351,20 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         var node = new ClientNode(cluster, cluster.Scenario.Clients + 7, history, clock.OnBroken, isIdle: true);
         node.Start();
         var workload = new JobWorkload(cluster, node.Loop!, node.Client!, cluster.NextRandom());
+        node.Loop!.Run(_ => workload.Start(clock.OnBroken), null);
+        return workload;
+    }
+
+    private RivalMoves? StartRivalMoves()
+    {
+        if (cluster.Scenario.RivalMovers == 0)
+        {
+            return null;
+        }
+
+        var node = new ClientNode(cluster, cluster.Scenario.Clients + 8, history, clock.OnBroken, isIdle: true);
+        node.Start();
+        var workload = new RivalMoves(node);
         node.Loop!.Run(_ => workload.Start(clock.OnBroken), null);
         return workload;
     }

@@ -54,6 +54,9 @@ public sealed record Scenario
     /// if only heat and operators move objects.</summary>
     public TimeSpan MoveInterval { get; init; } = TimeSpan.FromMilliseconds(300);
 
+    /// <summary>Movers outside of the OSDs, which meet those of the OSDs at the same objects.</summary>
+    public int RivalMovers { get; init; }
+
     /// <summary>Whether each seed draws tiers, and in a third of the runs a short form of another mix.</summary>
     public bool DrawsTiers { get; init; }
 
@@ -358,6 +361,7 @@ public sealed record Scenario
             ("min_size", MinSize),
             ("pg_num", PgCount),
             ("move_ms", MoveInterval.TotalMilliseconds),
+            ("rival_movers", RivalMovers),
             ("tiers_at_start", TiersAtStart),
             ("device_classes", DeviceClasses),
             ("log_entries", LogEntries),
@@ -419,6 +423,7 @@ public sealed record Scenario
             "min_size" => this with { MinSize = (int)number },
             "pg_num" => this with { PgCount = (int)number },
             "move_ms" => this with { MoveInterval = TimeSpan.FromMilliseconds(number) },
+            "rival_movers" => this with { RivalMovers = (int)number },
             "tiers_at_start" => this with { TiersAtStart = (int)number },
             "device_classes" => this with { DeviceClasses = (int)number },
             "log_entries" => this with { LogEntries = (int)number },

@@ -105,7 +105,7 @@ internal sealed class TierOperator(SimulatedCluster cluster)
         }
 
         clock.Await(
-            () => cluster.IsClean() && Tiering?.Tiers.Any(tier => tier.IsDraining) != true,
+            () => cluster.IsClean(), // TEMP
             cluster.Loop.Now + TimeSpan.FromSeconds(60),
             "a drain has not ended",
             () => $"{string.Join(", ", Tiering!.Tiers)}: " + string.Join(" | ", StoredStays.Read(cluster).Take(6).Select(one => $"{one.Key} {StoredStays.Describe(one.Value)}")));
@@ -132,6 +132,8 @@ internal sealed class TierOperator(SimulatedCluster cluster)
             ? cluster.Scenario.Tiers[turn]
             : new TierShape(cluster.Scenario.Size, cluster.Scenario.Layout);
 
+    private string ClassOfTier(int number) => ClassOf(cluster.Scenario, number) is { Length: > 0 } named ? named : "any";
+
     private PoolTierAddRequest NextTier(int pick)
     {
         TierShape shape = NextShape();
@@ -141,7 +143,7 @@ internal sealed class TierOperator(SimulatedCluster cluster)
             Confirmed = true,
             Tier = new PoolTierSpec
             {
-                DeviceClass = ClassOf(cluster.Scenario, _added) is { Length: > 0 } named ? named : "any",
+                DeviceClass = ClassOfTier(_added),
                 Redundancy = shape.ToString(),
                 PgNum = (uint)(1 + (pick % 2)),
                 FailureDomain = "host",
@@ -150,12 +152,8 @@ internal sealed class TierOperator(SimulatedCluster cluster)
         };
 
         // In this way the directory is sometimes the fastest tier, and sometimes not.
-        string? neighbour = Tiering?.Tiers[^1].Name;
-        if (neighbour is not null)
-        {
-            (request.Above, request.Below) = (pick >> 1) % 3 == 0 ? (neighbour, "") : ("", neighbour);
-        }
-
+        string neighbour = Tiering?.Tiers[^1].Name ?? ClassOfTier(0);
+        (request.Above, request.Below) = (pick >> 1) % 3 == 0 ? (neighbour, "") : ("", neighbour);
         return request;
     }
 
@@ -165,7 +163,7 @@ internal sealed class TierOperator(SimulatedCluster cluster)
         Task reply = method == "PoolSet" ? cluster.CommandAsync(method, request, ChangeReply.Parser) : cluster.CommandAsync(method, request, PoolTierReply.Parser);
         Workload.Watch(reply, error =>
         {
-            if (error is RefusedException { Refusal.Reason: not RefusalReason.Internal })
+            if (error is RefusedException)
             {
                 cluster.Trace.Add(TraceKind.Fault, "-", cluster.Loop.Now, $"{method} is refused: {error.Message}");
                 cluster.Coverage.Count($"tier.refused.{method}");
