@@ -65,9 +65,8 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
             shown.Add(id);
         }
 
-        // The directory cannot know that the object behind a stub is left only in snapshots.
         SortedDictionary<ObjectId, SortedDictionary<long, StoredStay>> objects = StoredStays.Read(cluster);
-        ObjectId[] there = [.. objects.Where(one => one.Value.Values.Any(stay => stay.IsLive || stay.Record.IsStub)).Select(one => one.Key)];
+        ObjectId[] there = [.. objects.Where(one => one.Value.Values.Any(stay => stay.IsLive)).Select(one => one.Key)];
         if (!shown.Order().SequenceEqual(there))
         {
             throw new SimulationFailedException($"a listing shows [{string.Join(' ', shown)}]; there is [{string.Join(' ', there)}]");
