@@ -70,6 +70,7 @@ public static class StandardRuns
         ("breaks", 1, 40),
         ("calm", 1, 10),
         ("erasure", 1, 1000),
+        ("tiering", 1, 1500),
     ];
 
     /// <summary>Paths that have to be reached: every <see cref="RarePath"/> and every kind of fault, those apart that a
@@ -80,11 +81,14 @@ public static class StandardRuns
             .Select(Coverage.NameOf)
             .Concat(Enum.GetNames<FaultKind>().Select(kind => "fault." + kind))
             .Concat(Enum.GetNames<AmbushCondition>().Select(condition => "ambush." + condition))
+            .Concat(TieringScenarios.Steps.Select(TieringScenarios.CrashAfter))
             .Concat([
                 "code.2+1",
                 "code.4+2",
                 "code.8+3",
                 "check.rows",
+                "check.sharing_Moved",
+                "tier.directory_handed_over",
                 "operator.upgrade_finished",
                 "mon.added",
                 "mon.added_late",

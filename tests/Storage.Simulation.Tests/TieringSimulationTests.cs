@@ -1,0 +1,55 @@
+using Storage.Simulation.Running;
+using Xunit;
+
+namespace Storage.Simulation.Tests;
+
+/// <summary>Whole clusters whose objects move between tiers under faults.</summary>
+public sealed class TieringSimulationTests
+{
+    [Fact]
+    public void EachObjectEndsInOneTierWhateverInterruptsItsMoves()
+    {
+        using var output = new StringWriter();
+        var request = new SimulationRequest
+        {
+            LastSeed = 20,
+            Jobs = 2,
+            Scenario = Scenario.Load("tiering"),
+            RequiredCoverage =
+            [
+                "ambush.MoveStep",
+                "check.sharing_Moved",
+                "osd.move_called_off",
+                "osd.move_handed_over",
+                "osd.place_entered",
+                "osd.stub_removed",
+                "tier.directory_handed_over",
+            ],
+        };
+        Assert.True(SimulationRunner.Run(request, output) == 0, output.ToString());
+    }
+
+    [Fact]
+    public void ADrawnRunReplaysFromItsFile()
+    {
+        Scenario tiering = Scenario.Load("tiering");
+        for (ulong seed = 1; seed <= 2; seed++)
+        {
+            SimulationResult drawn = new SimulationRun(seed, tiering).Execute();
+            string file = ScenarioFile.Write(MixDraw.Choose(tiering, seed) with { Plan = drawn.Plan });
+            Assert.Equal(drawn.TraceHash, new SimulationRun(seed, ScenarioFile.Parse(file, "copy")).Execute().TraceHash);
+        }
+    }
+
+    [Theory]
+    [InlineData("""{ "tiers": ["fast"] }""", "is no tier")]
+    [InlineData("""{ "tiers": ["4+2"], "upgrade_share": 0 }""", "min_osds must be at least 6")]
+    [InlineData("""{ "tiers": [3] }""", "upgrade_share")]
+    [InlineData("""{ "tiers": [3], "device_classes": 3 }""", "1 or 2")]
+    [InlineData("""{ "device_classes": 2 }""", "needs a list of tiers")]
+    public void WhatCannotHaveTiersIsRefusedByName(string file, string expected)
+    {
+        var error = Assert.Throws<FormatException>(() => ScenarioFile.Parse(file, "mine"));
+        Assert.Contains(expected, error.Message, StringComparison.Ordinal);
+    }
+}
