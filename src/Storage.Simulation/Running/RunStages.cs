@@ -213,7 +213,6 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         }
 
         cluster.Tiers?.Finish(clock);
-        clock.AwaitAll([.. StoredStays.Read(cluster).Keys.Select(id => _reader.Do(() => new Osd.ObjectMover(_reader.Client!, cluster.NextRandom(), _ => { }).SettleAsync(cluster.Pool, id.Name)))], TimeSpan.FromSeconds(30), "temp"); // TEMP
     }
 
     /// <summary>The same for a cluster of monitors alone.</summary>

@@ -109,7 +109,7 @@ internal static class TieringScenarios
             OtherMixShare = 0,
             UpgradeShare = 0,
             MoveInterval = scenario.MoveInterval * draws.GetItems([0, 0.25, 0.5, 0.5, 1, 1, 1, 3], 1)[0],
-            RivalMovers = draws.GetItems([0, 0, 1, 2], 1)[0] * 0 + 2, // TEMP
+            RivalMovers = draws.GetItems([0, 0, 1, 2], 1)[0],
             DeviceClasses = classes,
             MinOsds = classes * mix.WidestTier,
             MaxOsds = (classes * mix.WidestTier) + Math.Min(2, mix.MaxOsds - mix.Size),

@@ -41,7 +41,7 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
                 else
                 {
                     long to = others[Draws.Next(others.Length)];
-                    MoveResult move = await mover.MoveAsync(cluster.Pool, id.Name, from, to, float.PositiveInfinity, patience.Token);
+                    MoveResult move = await mover.MoveAsync(cluster.Pool, id.Name, from, to, new MoveClaim(MoveReason.Urgent), patience.Token);
                     cluster.Coverage.Count($"rival.{move.Outcome}");
                 }
             }

@@ -90,7 +90,7 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
         {
             HashSet<(ulong, long)> before = await ListChangedBlocksAsync(name, stay);
             long to = Array.Find(tiers, tier => tier.Id != from)!.Id;
-            MoveResult move = await mover.MoveAsync(cluster.Pool, name, from, to, float.PositiveInfinity);
+            MoveResult move = await mover.MoveAsync(cluster.Pool, name, from, to, new MoveClaim(MoveReason.Urgent));
             cluster.Coverage.Count($"check.sharing_{move.Outcome}");
             HashSet<(ulong, long)> after = await ListChangedBlocksAsync(name, stay);
             if (!after.IsSubsetOf(before))

@@ -18,8 +18,8 @@ internal sealed class TierOperator(SimulatedCluster cluster)
 {
     private const int MostGroups = 5;
 
-    // An hour takes seven seconds.
-    private const string TimeScale = "0.002";
+    // An hour takes 3.6 seconds.
+    private const string TimeScale = "0.001";
 
     private static readonly string[] s_classes = ["ssd", "hdd"];
 
@@ -105,7 +105,7 @@ internal sealed class TierOperator(SimulatedCluster cluster)
         }
 
         clock.Await(
-            () => cluster.IsClean(), // TEMP
+            () => cluster.IsClean() && Tiering?.Tiers.Any(tier => tier.IsDraining) != true,
             cluster.Loop.Now + TimeSpan.FromSeconds(60),
             "a drain has not ended",
             () => $"{string.Join(", ", Tiering!.Tiers)}: " + string.Join(" | ", StoredStays.Read(cluster).Take(6).Select(one => $"{one.Key} {StoredStays.Describe(one.Value)}")));
