@@ -29,7 +29,7 @@ internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock
     private readonly HashSet<(LedGroup Group, ObjectId Id)> _unsettled = [];
     private int _settlings;
 
-    private readonly record struct Watched(LedGroup Group, ObjectId Id, TimeSpan Due, TierRecord? Seen);
+    private readonly record struct Watched(LedGroup Group, ObjectId Id, TimeSpan Since, TierRecord? Seen);
 
     /// <summary>Whether sweeps should wait before they find more.</summary>
     public bool IsBehind => _unsettled.Count >= MostRemembered / 2;
@@ -45,7 +45,7 @@ internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock
     {
         if (HasRoom(group, _changed.Count))
         {
-            _changed.Enqueue(new Watched(group, id, _state.Now + s_firstLook, null));
+            _changed.Enqueue(new Watched(group, id, _state.Now, null));
         }
     }
 
@@ -75,14 +75,8 @@ internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock
 
     protected override bool Prepare()
     {
-        foreach (Queue<Watched> queue in (ReadOnlySpan<Queue<Watched>>)[_suspects, _changed])
-        {
-            while (_looking.Count < IdsPerStep && queue.TryPeek(out Watched next) && next.Due <= _state.Now)
-            {
-                _looking.Add(queue.Dequeue());
-            }
-        }
-
+        TakeDue(_suspects, Grace);
+        TakeDue(_changed, s_firstLook);
         return _looking.Count > 0;
     }
 
@@ -99,6 +93,15 @@ internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock
         _looking.ForEach(Look);
         _looking.Clear();
         SettleSome();
+    }
+
+    // The grace is the present one: an entry that was made under a longer one would hold up all behind it.
+    private void TakeDue(Queue<Watched> queue, TimeSpan wait)
+    {
+        while (_looking.Count < IdsPerStep && queue.TryPeek(out Watched next) && next.Since + wait <= _state.Now)
+        {
+            _looking.Add(queue.Dequeue());
+        }
     }
 
     // The sweep of the next interval finds what was watched in an earlier one.
@@ -135,7 +138,7 @@ internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock
     {
         if (group.IsCurrent && HasRoom(group, _unsettled.Count) && _unsettled.Add((group, id)))
         {
-            _suspects.Enqueue(new Watched(group, id, _state.Now + Grace, record));
+            _suspects.Enqueue(new Watched(group, id, _state.Now, record));
         }
     }
 
