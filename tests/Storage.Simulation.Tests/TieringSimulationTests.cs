@@ -37,7 +37,10 @@ public sealed class TieringSimulationTests
         {
             SimulationResult drawn = new SimulationRun(seed, tiering).Execute();
             string file = ScenarioFile.Write(MixDraw.Choose(tiering, seed) with { Plan = drawn.Plan });
-            Assert.Equal(drawn.TraceHash, new SimulationRun(seed, ScenarioFile.Parse(file, "copy")).Execute().TraceHash);
+            Assert.Equal(
+                drawn.TraceHash,
+                new SimulationRun(seed, ScenarioFile.Parse(file, "copy")).Execute().TraceHash
+            );
         }
     }
 

@@ -20,9 +20,7 @@ internal sealed class FlagWatch(SimulatedCluster cluster)
     {
         foreach (OsdNode osd in cluster.Osds)
         {
-            if (
-                osd.Map is not { OperatorFlags: not ClusterFlags.None } map
-            )
+            if (osd.Map is not { OperatorFlags: not ClusterFlags.None } map)
             {
                 continue;
             }

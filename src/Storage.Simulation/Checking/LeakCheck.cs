@@ -96,7 +96,8 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
         clock.Await(
             () =>
                 cluster.Osds.All(osd =>
-                    osd.Disk.UsedBytes == 0 && !osd.Store!.ListCollections().Any(c => c != ObjectStore.CollectionId.Meta)
+                    osd.Disk.UsedBytes == 0
+                    && !osd.Store!.ListCollections().Any(c => c != ObjectStore.CollectionId.Meta)
                 ),
             cluster.Loop.Now + TimeSpan.FromSeconds(60),
             "the removed pool has left collections or blocks"

@@ -163,10 +163,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
     private void Compare(PgId id, OsdNode osd, GroupView group)
     {
         HistoryView history = group.History;
-        if (
-            group.PgCount != _map!.FindPool(id.Pool)!.PgCount
-            || !_timelines.TryGetValue(id, out Timeline? timeline)
-        )
+        if (group.PgCount != _map!.FindPool(id.Pool)!.PgCount || !_timelines.TryGetValue(id, out Timeline? timeline))
         {
             return; // it has a part of the maps only: its interval is another PG's, or is to be split
         }

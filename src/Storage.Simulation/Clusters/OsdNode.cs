@@ -134,7 +134,8 @@ internal sealed class OsdNode : SimulatedNode
         ListObjects(which).FindAll(copy => copy.Collection.Group.Pool == pool);
 
     /// <summary>The network of the client with which its process moves objects between tiers.</summary>
-    public ITransport CreateMoverTransport(ulong client) => CreateTransport(EntityKind.Client, client, new MoverWatch(this));
+    public ITransport CreateMoverTransport(ulong client) =>
+        CreateTransport(EntityKind.Client, client, new MoverWatch(this));
 
     protected override IMessageWatch CreateWatch() => new OsdMessageWatch(Cluster, this);
 

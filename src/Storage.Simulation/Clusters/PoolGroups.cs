@@ -34,7 +34,9 @@ internal sealed class PoolGroups(SimulatedCluster cluster)
             PoolInfo[] tiers = map.FindPool(cluster.Pool) is { } owner ? [.. map.TiersOf(owner)] : [];
             PgId[] groups =
             [
-                .. from tier in tiers from seed in Enumerable.Range(0, tier.PgCount) select new PgId(tier.Id, (uint)seed),
+                .. from tier in tiers
+                from seed in Enumerable.Range(0, tier.PgCount)
+                select new PgId(tier.Id, (uint)seed),
             ];
             _byEpoch[map.Epoch] = found = (tiers, groups);
             Array.ForEach(tiers, tier => _layouts[tier.Id] = tier.Layout);

@@ -477,7 +477,8 @@ internal sealed class SimulatedCluster
     public bool HasIncompleteGroup()
     {
         ClusterMap map = NewestMap!;
-        return Groups.In(map)
+        return Groups
+            .In(map)
             .Any(group =>
                 map.Locate(group).Primary is { IsSome: true } primary
                 && Osds[primary.Value].StateOf(group) is { Text: "incomplete" }

@@ -132,7 +132,9 @@ internal abstract class SimulatedNode
     /// <summary>Gives the present life a network under an identity; it ends with that life.</summary>
     protected NodeTransport CreateTransport(EntityKind kind, ulong id, IMessageWatch? watch)
     {
-        _transports.Add(Cluster.Network.CreateTransport(Host, new PeerIdentity(kind, id, Instance) { Level = Level }, Cluster.Fsid));
+        _transports.Add(
+            Cluster.Network.CreateTransport(Host, new PeerIdentity(kind, id, Instance) { Level = Level }, Cluster.Fsid)
+        );
         return new NodeTransport(Loop!, _transports[^1]) { Watch = watch };
     }
 

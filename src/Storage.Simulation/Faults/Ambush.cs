@@ -330,7 +330,9 @@ internal sealed class Ambush
             if (isKnown && count > before && _cluster.Groups.In(osd.Map) is [_, ..] groups)
             {
                 Step = step;
-                other = OsdOf(Random.Next(2) == 0 ? osd.LastAsked : osd.Map!.Locate(groups[Random.Next(groups.Length)]).Primary);
+                other = OsdOf(
+                    Random.Next(2) == 0 ? osd.LastAsked : osd.Map!.Locate(groups[Random.Next(groups.Length)]).Primary
+                );
                 return true;
             }
         }

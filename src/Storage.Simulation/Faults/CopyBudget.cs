@@ -18,7 +18,13 @@ internal sealed class CopyBudget(SimulatedCluster cluster, PoolInfo tier) : ITie
 
     // One copy at a time is what the redundancy survives; a damaged copy elsewhere would be the second.
     public int CountDestroyable(OsdNode osd) =>
-        Pool is { Size: > 1 } && MayLoseCopy && cluster.Destroyed.Count == 0 && !cluster.HasDamage(null, osd) && !HoldsAlone(osd) ? 1 : 0;
+        Pool is { Size: > 1 }
+        && MayLoseCopy
+        && cluster.Destroyed.Count == 0
+        && !cluster.HasDamage(null, osd)
+        && !HoldsAlone(osd)
+            ? 1
+            : 0;
 
     // One copy may be bad, on one disk at a time, if enough others are whole. A write that an interval's end interrupts
     // costs the copy that it reached: there it has overwritten what the log goes back to. That may happen on as many

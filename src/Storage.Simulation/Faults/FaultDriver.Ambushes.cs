@@ -219,7 +219,10 @@ internal sealed partial class FaultDriver
 
     private AmbushLookout? _lookout;
 
-    private AmbushCondition[] OsdConditions => _cluster.Scenario.Tiers.Count > 0 ? s_tierConditions : _cluster.Scenario.HasShards ? s_shardConditions : s_conditions;
+    private AmbushCondition[] OsdConditions =>
+        _cluster.Scenario.Tiers.Count > 0 ? s_tierConditions
+        : _cluster.Scenario.HasShards ? s_shardConditions
+        : s_conditions;
 
     private void LieInWait(Fault fault)
     {
@@ -282,7 +285,8 @@ internal sealed partial class FaultDriver
     private void Strike(Ambush ambush, SimulatedNode self, SimulatedNode other)
     {
         AmbushStrike[] strikes =
-            ambush.Pick % 2 == 0 || (ambush.Step is not null && ambush.Random.Next(2) == 0) ? AptFor(ambush.Condition, self)
+            ambush.Pick % 2 == 0 || (ambush.Step is not null && ambush.Random.Next(2) == 0)
+                ? AptFor(ambush.Condition, self)
             : self is MonitorNode ? s_monitorStrikes
             : s_osdStrikes;
         AmbushStrike strike = ambush.Strike ?? strikes[(ambush.Pick >> 1) % strikes.Length];

@@ -366,7 +366,11 @@ internal sealed partial class FaultDriver
                 }
 
                 break;
-            case FaultKind.TierAdd or FaultKind.TierDrain or FaultKind.TierPause or FaultKind.PoolConvert or FaultKind.FullTier:
+            case FaultKind.TierAdd
+            or FaultKind.TierDrain
+            or FaultKind.TierPause
+            or FaultKind.PoolConvert
+            or FaultKind.FullTier:
             case FaultKind.PoolSplit or FaultKind.PoolSize or FaultKind.PoolMinSize when _cluster.Tiers is not null:
                 done = _cluster.Tiers?.Inject(fault, After, _failed) == true;
                 break;

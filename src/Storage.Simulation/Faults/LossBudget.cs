@@ -32,22 +32,27 @@ internal sealed class LossBudget(SimulatedCluster cluster)
     {
         if (!_budgets.TryGetValue(tier.Id, out ITierBudget? budget))
         {
-            _budgets[tier.Id] = budget = tier.Layout is { } layout ? new ShardBudget(cluster, tier, layout) : new CopyBudget(cluster, tier);
+            _budgets[tier.Id] = budget = tier.Layout is { } layout
+                ? new ShardBudget(cluster, tier, layout)
+                : new CopyBudget(cluster, tier);
         }
 
         return budget;
     }
 
     /// <inheritdoc cref="ITierBudget.CountDestroyable"/>
-    public int CountDestroyable(OsdNode osd) => Tiers.Select(tier => Of(tier).CountDestroyable(osd)).DefaultIfEmpty().Min();
+    public int CountDestroyable(OsdNode osd) =>
+        Tiers.Select(tier => Of(tier).CountDestroyable(osd)).DefaultIfEmpty().Min();
 
     /// <inheritdoc cref="ITierBudget.MayDamage"/>
     public bool MayDamage(string name, OsdNode osd) =>
         Tiers is [_, ..] tiers
         && tiers.All(tier =>
             Of(tier).MayDamage(name, osd)
-            || (tiers.Length > 1 && osd.ListObjects(tier.Id, id => id.Name == name).Count == 0));
+            || (tiers.Length > 1 && osd.ListObjects(tier.Id, id => id.Name == name).Count == 0)
+        );
 
     /// <inheritdoc cref="ITierBudget.DamageAll"/>
-    public bool DamageAll(int pick, OsdNode osd) => Tiers is [_, ..] tiers && Of(tiers[pick % tiers.Length]).DamageAll(pick, osd);
+    public bool DamageAll(int pick, OsdNode osd) =>
+        Tiers is [_, ..] tiers && Of(tiers[pick % tiers.Length]).DamageAll(pick, osd);
 }

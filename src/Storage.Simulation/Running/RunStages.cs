@@ -295,11 +295,11 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             tiers?.Check();
             if (cluster.Tiers is null)
             {
-            clock.AwaitAll(
-                [_reader!.Do(() => RestCheck.CheckListingAsync(cluster, _reader.Client!))],
-                TimeSpan.FromSeconds(30),
-                "a listing without an answer"
-            );
+                clock.AwaitAll(
+                    [_reader!.Do(() => RestCheck.CheckListingAsync(cluster, _reader.Client!))],
+                    TimeSpan.FromSeconds(30),
+                    "a listing without an answer"
+                );
             }
 
             RestCheck.Check(cluster);

@@ -13,8 +13,10 @@ public sealed record TierShape(int Size, StripeLayout? Layout)
     /// <returns>The redundancy.</returns>
     /// <exception cref="FormatException">The text is neither.</exception>
     public static TierShape Parse(string text) =>
-        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int copies) && copies > 0 ? new(copies, null)
-        : StripeLayout.Parse(text) is { IsValid: true } code ? new(code.Shards, code with { UnitBytes = StripeLayout.BlockBytes })
+        int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int copies) && copies > 0
+            ? new(copies, null)
+        : StripeLayout.Parse(text) is { IsValid: true } code
+            ? new(code.Shards, code with { UnitBytes = StripeLayout.BlockBytes })
         : throw new FormatException($"'{text}' is no tier: write a number of copies, or a code such as 4+2");
 
     /// <inheritdoc/>

@@ -26,7 +26,22 @@ internal static class TieringScenarios
 
     /// <summary>The steps of moves, and of settling them.</summary>
     public static IReadOnlyList<RarePath> Steps { get; } =
-    [RarePath.MoveAnnounced, RarePath.MoveBegun, RarePath.MoveCopied, RarePath.MoveHeldWrites, RarePath.MoveCaughtUp, RarePath.MoveHandedOver, RarePath.MoveConfirmed, RarePath.MoveCalledOff, RarePath.StubPointed, RarePath.StubRemoved, RarePath.LeftoverRemoved, RarePath.RemovalForwarded, RarePath.PlacePrepared, RarePath.PlaceEntered];
+    [
+        RarePath.MoveAnnounced,
+        RarePath.MoveBegun,
+        RarePath.MoveCopied,
+        RarePath.MoveHeldWrites,
+        RarePath.MoveCaughtUp,
+        RarePath.MoveHandedOver,
+        RarePath.MoveConfirmed,
+        RarePath.MoveCalledOff,
+        RarePath.StubPointed,
+        RarePath.StubRemoved,
+        RarePath.LeftoverRemoved,
+        RarePath.RemovalForwarded,
+        RarePath.PlacePrepared,
+        RarePath.PlaceEntered,
+    ];
 
     /// <summary>Short runs with many faults, most of which aim at the steps of a move.</summary>
     public static Scenario Mix =>
@@ -86,7 +101,10 @@ internal static class TieringScenarios
         // Mixes that lose data on purpose leave nothing to check of where objects are.
         Scenario[] others =
         [
-            .. Scenario.Named.Where(mix => ErasureScenarios.MayHaveCode(mix) && mix is { DrawsCode: false, DrawsTiers: false, BeyondRedundancy: false }),
+            .. Scenario.Named.Where(mix =>
+                ErasureScenarios.MayHaveCode(mix)
+                && mix is { DrawsCode: false, DrawsTiers: false, BeyondRedundancy: false }
+            ),
         ];
 
         // Mixes with a workload of their own count three times.
@@ -126,7 +144,8 @@ internal static class TieringScenarios
         string? problem =
             scenario.Tiers.Count == 0 ? (scenario.DeviceClasses == 1 ? null : "device_classes needs a list of tiers")
             : scenario.DeviceClasses is not (1 or 2) ? "device_classes must be 1 or 2"
-            : scenario.MinOsds < scenario.DeviceClasses * scenario.WidestTier ? $"min_osds must be at least {scenario.DeviceClasses * scenario.WidestTier}"
+            : scenario.MinOsds < scenario.DeviceClasses * scenario.WidestTier
+                ? $"min_osds must be at least {scenario.DeviceClasses * scenario.WidestTier}"
             : scenario.TiersAtStart >= PoolTiering.MostTiers ? $"tiers_at_start must be below {PoolTiering.MostTiers}"
             : scenario.Sites != 1 || scenario.BeyondRedundancy ? "sites must be 1, and beyond_redundancy false"
             : scenario.UpgradeShare > 0 ? "upgrade_share must be 0, since the older release has no tiers"
@@ -138,7 +157,8 @@ internal static class TieringScenarios
     }
 
     private static bool HasOwnWorkload(Scenario mix) =>
-        mix.Guests + mix.Cloners + mix.Groupers + mix.JobGateways + mix.Mirrors + mix.S3Gateways + mix.BlockGateways > 0;
+        mix.Guests + mix.Cloners + mix.Groupers + mix.JobGateways + mix.Mirrors + mix.S3Gateways + mix.BlockGateways
+        > 0;
 
     private static Scenario WithTierFaults(Scenario mix)
     {
@@ -149,6 +169,9 @@ internal static class TieringScenarios
             faults[kind] = Math.Max(faults.GetValueOrDefault(kind), share * total);
         }
 
-        return mix with { Faults = faults };
+        return mix with
+        {
+            Faults = faults,
+        };
     }
 }

@@ -18,7 +18,9 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
     protected override async Task LaneAsync()
     {
         SimulatedCluster cluster = node.Cluster;
-        var mover = new ObjectMover(node.Client!, Draws, step => cluster.Coverage.Count("rival." + Coverage.NameOf(step)["osd.".Length..]));
+        var mover = new ObjectMover(node.Client!, Draws, step =>
+            cluster.Coverage.Count("rival." + Coverage.NameOf(step)["osd.".Length..])
+        );
         while (!IsStopped)
         {
             await PauseAsync(cluster.Scenario.ThinkTime / 2);
@@ -29,8 +31,12 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
 
             (ObjectId id, SortedDictionary<long, StoredStay> stays) = objects.ElementAt(Draws.Next(objects.Count));
             long from = stays.FirstOrDefault(stay => stay.Value.Record.Generation != 0).Key;
-            long[] others = [.. cluster.Groups.TiersIn(cluster.NewestMap).Select(tier => tier.Id).Where(tier => tier != from)];
-            TimeSpan limit = Draws.Next(4) == 0 ? cluster.Scenario.CommitLatency * Draws.Next(1, 20) : TimeSpan.FromSeconds(5);
+            long[] others =
+            [
+                .. cluster.Groups.TiersIn(cluster.NewestMap).Select(tier => tier.Id).Where(tier => tier != from),
+            ];
+            TimeSpan limit =
+                Draws.Next(4) == 0 ? cluster.Scenario.CommitLatency * Draws.Next(1, 20) : TimeSpan.FromSeconds(5);
             using var patience = new CancellationTokenSource(limit, Loop.TimeProvider);
             try
             {
@@ -41,7 +47,14 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
                 else
                 {
                     long to = others[Draws.Next(others.Length)];
-                    MoveResult move = await mover.MoveAsync(cluster.Pool, id.Name, from, to, new MoveClaim(MoveReason.Urgent), patience.Token);
+                    MoveResult move = await mover.MoveAsync(
+                        cluster.Pool,
+                        id.Name,
+                        from,
+                        to,
+                        new MoveClaim(MoveReason.Urgent),
+                        patience.Token
+                    );
                     cluster.Coverage.Count($"rival.{move.Outcome}");
                 }
             }

@@ -17,8 +17,10 @@ internal static class StoredStays
         ClusterMap? map = cluster.NewestMap;
         foreach (PgId id in cluster.Groups.In(map))
         {
-            if (map!.Locate(id).Primary is not { IsSome: true } primary
-                || cluster.Osds[primary.Value].FindGroup(id) is not { IsActive: true, IsServing: true } group)
+            if (
+                map!.Locate(id).Primary is not { IsSome: true } primary
+                || cluster.Osds[primary.Value].FindGroup(id) is not { IsActive: true, IsServing: true } group
+            )
             {
                 continue;
             }
@@ -27,9 +29,11 @@ internal static class StoredStays
             group.ListHeads(heads);
             foreach (ObjectId head in heads)
             {
-                if (ClusterMap.GroupOf(map.FindPool(id.Pool)!, head.Hash) == id
+                if (
+                    ClusterMap.GroupOf(map.FindPool(id.Pool)!, head.Hash) == id
                     && !group.Missing.ContainsKey(head)
-                    && StoredGroups.StayOf(osd.Store!, osd.Locate(new CollectionId(id), head), head) is { } stay)
+                    && StoredGroups.StayOf(osd.Store!, osd.Locate(new CollectionId(id), head), head) is { } stay
+                )
                 {
                     objects.TryAdd(head, []);
                     objects[head][id.Pool] = stay;
@@ -50,7 +54,11 @@ internal static class StoredStays
         + (stay.Record.IsArriving ? " arriving" : "")
         + (stay.Record.Generation != 0 ? $" as {stay.Record.Generation:x}" : "")
         + (stay.Record.Leaving != 0 ? $" leaving as {stay.Record.Leaving:x}" : "")
-        + (stay.Record.Forward != default ? $" forward to {stay.Record.Forward.Pool} as {stay.Record.Forward.Generation:x}" : "")
+        + (
+            stay.Record.Forward != default
+                ? $" forward to {stay.Record.Forward.Pool} as {stay.Record.Forward.Generation:x}"
+                : ""
+        )
         + (stay.Record.IsSettled ? " settled" : "")
         + (stay.Record.IsGone ? " gone" : "");
 }

@@ -51,7 +51,9 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
                 (long Objects, long Bytes) there = Count(osd, new CollectionId(id));
                 if (osd.FindGroup(id)?.Info.Counted is { } counted && counted != there)
                 {
-                    throw new SimulationFailedException($"pg {id} on {osd.Name} counts {counted} objects and bytes, and has {there}");
+                    throw new SimulationFailedException(
+                        $"pg {id} on {osd.Name} counts {counted} objects and bytes, and has {there}"
+                    );
                 }
             }
         }
@@ -69,7 +71,9 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
         ObjectId[] there = [.. objects.Where(one => one.Value.Values.Any(stay => stay.IsLive)).Select(one => one.Key)];
         if (!shown.Order().SequenceEqual(there))
         {
-            throw new SimulationFailedException($"a listing shows [{string.Join(' ', shown)}]; there is [{string.Join(' ', there)}]");
+            throw new SimulationFailedException(
+                $"a listing shows [{string.Join(' ', shown)}]; there is [{string.Join(' ', there)}]"
+            );
         }
     }
 
@@ -97,7 +101,8 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
             {
                 throw new SimulationFailedException(
                     $"{name} has moved from pool {from} to {to}, and these snapshots no longer share these blocks: "
-                        + string.Join(' ', after.Except(before)));
+                        + string.Join(' ', after.Except(before))
+                );
             }
         }
     }
@@ -112,7 +117,13 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
             BinaryPrimitives.WriteUInt64LittleEndian(since, stay.Snapshots[next - 1]);
             var context = new OperationContext(ReadSnapshot: next < stay.Snapshots.Count ? stay.Snapshots[next] : null);
             ObjectOperation question = new ObjectOperation().Add(OperationCode.ListChanges, 0, 1 << 22, since);
-            using OperationResult result = await reader.Client!.ExecuteAsync(cluster.Pool, name, question, context, CancellationToken.None);
+            using OperationResult result = await reader.Client!.ExecuteAsync(
+                cluster.Pool,
+                name,
+                question,
+                context,
+                CancellationToken.None
+            );
             result.ThrowIfFailed($"list the changes of {name}");
             var extents = new List<ObjectExtent>();
             result.ExtentsOf(0, extents);
@@ -133,7 +144,10 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
         (long objects, long bytes) = (0, 0);
         foreach ((CollectionId where, ObjectId id) in osd.ListObjects(StoredGroups.IsContent))
         {
-            if (where == collection && !(id.Snapshot == ObjectId.NoSnapshot && StoredGroups.IsTombstone(osd.Store!, where, id)))
+            if (
+                where == collection
+                && !(id.Snapshot == ObjectId.NoSnapshot && StoredGroups.IsTombstone(osd.Store!, where, id))
+            )
             {
                 osd.Store!.TryStat(where, id, out long size);
                 (objects, bytes) = (objects + 1, bytes + (osd.ShardOf(where, id)?.ObjectSize ?? size));
@@ -165,5 +179,9 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
         stays.Where(stay => stay.Value.IsLive || stay.Value.Snapshots.Count > 0).ToArray() is [var (tier, held)]
         && held.Record.IsAtRest
         && stays.Count == (tier == directory ? 1 : 2)
-        && (tier == directory || stays.GetValueOrDefault(directory)?.Record == TierRecord.StubTo(new ObjectPlace(tier, held.Record.Generation)));
+        && (
+            tier == directory
+            || stays.GetValueOrDefault(directory)?.Record
+                == TierRecord.StubTo(new ObjectPlace(tier, held.Record.Generation))
+        );
 }

@@ -28,12 +28,18 @@ internal sealed class TierOperator(SimulatedCluster cluster)
     private PoolTiering? Tiering => cluster.NewestMap?.FindPool(cluster.Pool)?.Tiering;
 
     /// <summary>The device class of an OSD or a tier with a number; empty if the scenario has no classes.</summary>
-    public static string ClassOf(Scenario scenario, int number) => scenario.DeviceClasses == 1 ? "" : s_classes[number % 2];
+    public static string ClassOf(Scenario scenario, int number) =>
+        scenario.DeviceClasses == 1 ? "" : s_classes[number % 2];
 
     /// <summary>Gives the new pool its first tiers; runs the loop meanwhile.</summary>
     public void Begin()
     {
-        var scale = new ConfigSetRequest { Section = "global", Key = TierTime.Setting, Value = TimeScale };
+        var scale = new ConfigSetRequest
+        {
+            Section = "global",
+            Key = TierTime.Setting,
+            Value = TimeScale,
+        };
         cluster.Command("ConfigSet", scale, ChangeReply.Parser);
         Random draws = cluster.NextRandom();
         for (int i = 0; i < cluster.Scenario.TiersAtStart; i++)
@@ -62,11 +68,18 @@ internal sealed class TierOperator(SimulatedCluster cluster)
                 Give("PoolTierAdd", NextTier(fault.Targets[1]), failed);
                 return true;
             case FaultKind.TierDrain or FaultKind.PoolConvert when tiers.Length > 1:
-                var drain = new PoolTierDrainRequest { Pool = SimulatedCluster.PoolName, Tier = name, Confirmed = true };
+                var drain = new PoolTierDrainRequest
+                {
+                    Pool = SimulatedCluster.PoolName,
+                    Tier = name,
+                    Confirmed = true,
+                };
                 Give("PoolTierDrain", drain, failed);
                 if (fault.Kind == FaultKind.TierDrain && fault.Targets[1] % 2 == 0)
                 {
-                    after(fault.Duration * 3, () => Give("PoolTierDrain", new PoolTierDrainRequest(drain) { Cancel = true }, failed));
+                    after(fault.Duration * 3, () =>
+                        Give("PoolTierDrain", new PoolTierDrainRequest(drain) { Cancel = true }, failed)
+                    );
                 }
 
                 return true;
@@ -78,12 +91,21 @@ internal sealed class TierOperator(SimulatedCluster cluster)
                 after(fault.Duration, () => Give("PoolTierPause", Pausing(false), failed));
                 return true;
             case FaultKind.PoolSplit when tiers[index].PgCount < MostGroups:
-                string count = (tiers[index].PgCount + 1 + (fault.Targets[1] % 2)).ToString(CultureInfo.InvariantCulture);
+                string count = (tiers[index].PgCount + 1 + (fault.Targets[1] % 2)).ToString(
+                    CultureInfo.InvariantCulture
+                );
                 Give("PoolSet", Setting(name, "pg_num", count), failed);
                 Give("PoolSet", Setting(name, "pgp_num", count), failed);
                 return true;
             case FaultKind.FullTier:
-                OsdId[] members = [.. cluster.Groups.In(cluster.NewestMap).Where(id => id.Pool == tiers[index].Id).SelectMany(id => cluster.NewestMap!.Locate(id).Up).Distinct()];
+                OsdId[] members =
+                [
+                    .. cluster
+                        .Groups.In(cluster.NewestMap)
+                        .Where(id => id.Pool == tiers[index].Id)
+                        .SelectMany(id => cluster.NewestMap!.Locate(id).Up)
+                        .Distinct(),
+                ];
                 foreach (OsdNode osd in members.Select(member => cluster.Osds[member.Value]))
                 {
                     osd.LimitSpace(fault.Targets[1] % 12);
@@ -108,11 +130,21 @@ internal sealed class TierOperator(SimulatedCluster cluster)
             () => cluster.IsClean() && Tiering?.Tiers.Any(tier => tier.IsDraining) != true,
             cluster.Loop.Now + TimeSpan.FromSeconds(60),
             "a drain has not ended",
-            () => $"{string.Join(", ", Tiering!.Tiers)}: " + string.Join(" | ", StoredStays.Read(cluster).Take(6).Select(one => $"{one.Key} {StoredStays.Describe(one.Value)}")));
+            () =>
+                $"{string.Join(", ", Tiering!.Tiers)}: "
+                + string.Join(
+                    " | ",
+                    StoredStays.Read(cluster).Take(6).Select(one => $"{one.Key} {StoredStays.Describe(one.Value)}")
+                )
+        );
         if (Tiering is { HasSeveral: true })
         {
             var paused = new Epoch(cluster.Command("PoolTierPause", Pausing(true), PoolTierReply.Parser).Epoch);
-            clock.Await(() => cluster.Osds.All(osd => osd.Map?.Epoch >= paused), cluster.Loop.Now + TimeSpan.FromSeconds(30), "OSDs have not learned of the pause");
+            clock.Await(
+                () => cluster.Osds.All(osd => osd.Map?.Epoch >= paused),
+                cluster.Loop.Now + TimeSpan.FromSeconds(30),
+                "OSDs have not learned of the pause"
+            );
         }
 
         if (Tiering is { } tiering && tiering.Directory != cluster.Pool)
@@ -121,10 +153,17 @@ internal sealed class TierOperator(SimulatedCluster cluster)
         }
     }
 
-    private static PoolTierPauseRequest Pausing(bool isPaused) => new() { Pool = SimulatedCluster.PoolName, Paused = isPaused };
+    private static PoolTierPauseRequest Pausing(bool isPaused) =>
+        new() { Pool = SimulatedCluster.PoolName, Paused = isPaused };
 
     private static PoolSetRequest Setting(string? tier, string key, string value) =>
-        new() { Name = tier is null ? SimulatedCluster.PoolName : $"{SimulatedCluster.PoolName}:{tier}", Key = key, Value = value, Confirmed = true };
+        new()
+        {
+            Name = tier is null ? SimulatedCluster.PoolName : $"{SimulatedCluster.PoolName}:{tier}",
+            Key = key,
+            Value = value,
+            Confirmed = true,
+        };
 
     // The pool's first redundancy has its turn too, so that conversions lead back.
     private TierShape NextShape() =>
@@ -132,7 +171,8 @@ internal sealed class TierOperator(SimulatedCluster cluster)
             ? cluster.Scenario.Tiers[turn]
             : new TierShape(cluster.Scenario.Size, cluster.Scenario.Layout);
 
-    private string ClassOfTier(int number) => ClassOf(cluster.Scenario, number) is { Length: > 0 } named ? named : "any";
+    private string ClassOfTier(int number) =>
+        ClassOf(cluster.Scenario, number) is { Length: > 0 } named ? named : "any";
 
     private PoolTierAddRequest NextTier(int pick)
     {
@@ -160,7 +200,10 @@ internal sealed class TierOperator(SimulatedCluster cluster)
     private void Give(string method, IMessage request, Action<Exception> failed)
     {
         cluster.Trace.Add(TraceKind.Fault, "-", cluster.Loop.Now, $"{method} {request}");
-        Task reply = method == "PoolSet" ? cluster.CommandAsync(method, request, ChangeReply.Parser) : cluster.CommandAsync(method, request, PoolTierReply.Parser);
+        Task reply =
+            method == "PoolSet"
+                ? cluster.CommandAsync(method, request, ChangeReply.Parser)
+                : cluster.CommandAsync(method, request, PoolTierReply.Parser);
         Workload.Watch(reply, error =>
         {
             if (error is RefusedException)

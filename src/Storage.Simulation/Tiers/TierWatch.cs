@@ -26,10 +26,16 @@ internal sealed class TierWatch(SimulatedCluster cluster)
 
         foreach ((ObjectId id, SortedDictionary<long, StoredStay> stays) in StoredStays.Read(cluster))
         {
-            if (cluster.Trace.Follower is { } follower && StoredStays.Describe(stays) is var line && _shown.GetValueOrDefault(id) != line)
+            if (
+                cluster.Trace.Follower is { } follower
+                && StoredStays.Describe(stays) is var line
+                && _shown.GetValueOrDefault(id) != line
+            )
             {
                 _shown[id] = line;
-                follower(FormattableString.Invariant($"{cluster.Loop.Now.TotalSeconds, 12:F6} tiers     --- {id}: {line}"));
+                follower(
+                    FormattableString.Invariant($"{cluster.Loop.Now.TotalSeconds, 12:F6} tiers     --- {id}: {line}")
+                );
             }
 
             if (isDue && stays.Values.Count(stay => stay.Record is { Generation: not 0, IsArriving: false }) > 1)

@@ -50,7 +50,10 @@ internal sealed class ObjectWorkload : Workload
         _scenario = scenario;
         _history = history;
         _trace = trace;
-        _striped = (scenario.Layout ?? scenario.Tiers.FirstOrDefault(tier => tier.Layout is not null)?.Layout) is { } layout ? new StripedCalls(layout, random) : null;
+        _striped = (scenario.Layout ?? scenario.Tiers.FirstOrDefault(tier => tier.Layout is not null)?.Layout)
+            is { } layout
+            ? new StripedCalls(layout, random)
+            : null;
     }
 
     /// <summary>Told the object and the result of calls that were refused for want of room or of a copy that can be

@@ -1,6 +1,7 @@
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Invariants;
+using Storage.Messaging;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Histories;
@@ -100,12 +101,24 @@ internal sealed class SnapshotWorkload : Workload
         ClusterMap map = await _client.WaitForMapAsync(new Epoch(published.Epoch));
         foreach (PgId group in _cluster.Groups.In(map))
         {
-            await _client.ListObjectsAsync(group.Pool, group.Seed, null, 1);
+            await ReachAsync(group);
         }
 
         taken.AnnouncedOrder = _history.Mark();
         _cluster.Coverage.Count("workload.snapshots");
         Note($"snapshot {taken.Id} is taken");
+    }
+
+    private async Task ReachAsync(PgId group)
+    {
+        try
+        {
+            await _client.ListObjectsAsync(group.Pool, group.Seed, null, 1);
+        }
+        catch (ObjectOperationException e) when (e.Result == ResultCode.NoSuchPool && _cluster.Tiers is not null)
+        {
+            _cluster.Coverage.Count("tier.removed_under_snapshot"); // it has no objects any more
+        }
     }
 
     private Task<PoolSnapshotCreateReply> CreateBesideAsync() =>

@@ -34,5 +34,8 @@ public readonly record struct CopyInfo(
             info.IsComplete,
             info.BackfillCursor,
             info.Shard == PgInfo.NoShard ? null : info.Shard
-        ) { Counted = info.CountsEstimated ? null : (info.Objects, info.Bytes) };
+        )
+        {
+            Counted = info.CountsEstimated ? null : (info.Objects, info.Bytes),
+        };
 }
