@@ -8,9 +8,9 @@ namespace Storage.Simulation.Running;
 
 /// <summary>
 /// Scenarios as JSON: numbers by name, <c>redundancy</c> with an erasure code and <c>stripe_unit</c> with its unit in
-/// bytes, <c>tiers</c> with a list of copies and codes, <c>faults</c> with the weight of each kind, and <c>plan</c> with
-/// the very faults where they are not to be drawn. What a file does not mention has its default. <c>//</c> begins a
-/// comment.
+/// bytes, <c>tiers</c> with a list of copies and codes, <c>faults</c> with the weight of each kind, and <c>plan</c>
+/// with the very faults where they are not to be drawn. What a file does not mention has its default. <c>//</c> begins
+/// a comment.
 /// </summary>
 public static class ScenarioFile
 {

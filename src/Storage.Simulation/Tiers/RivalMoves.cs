@@ -7,8 +7,8 @@ using Storage.Simulation.Workloads;
 namespace Storage.Simulation.Tiers;
 
 /// <summary>
-/// Moves and settles objects with no regard for the OSDs' own movers, and gives up at any step. An OSD that has lost its
-/// PGs without knowing it does the same, but seldom.
+/// Moves and settles objects with no regard for the OSDs' own movers, and gives up at any step. An OSD that has lost
+/// its PGs without knowing it does the same, but seldom.
 /// </summary>
 /// <param name="node">An idle client that runs.</param>
 internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cluster.NextRandom())

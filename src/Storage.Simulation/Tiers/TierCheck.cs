@@ -9,7 +9,7 @@ using Storage.Simulation.Running;
 
 namespace Storage.Simulation.Tiers;
 
-/// <summary>What has to hold for a tiered pool that is clean, to which nobody writes, and whose moves are paused.</summary>
+/// <summary>What has to hold for a tiered pool that is clean and idle, and whose moves are paused.</summary>
 /// <param name="cluster">The cluster.</param>
 /// <param name="clock">Lets time pass.</param>
 /// <param name="reader">An idle client.</param>
