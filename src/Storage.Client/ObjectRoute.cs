@@ -71,7 +71,7 @@ internal sealed class ObjectRoute
 
     public void Join(PendingOperation operation)
     {
-        operation.Route = this;
+        (operation.Route, operation.WasFoundMissing) = (this, false);
         _operations.Add(operation);
     }
 
@@ -90,6 +90,18 @@ internal sealed class ObjectRoute
         if (!isAlone || _firstRefused != 0 || IsPaused || WaitFor > epoch || FirstWaiting != operation)
         {
             return false;
+        }
+
+        // The successor of a draining directory takes that directory's word. It holds neither for another object with
+        // the same hash, nor for an operation that came later.
+        if (Place.Generation == ObjectPlace.Missing && !operation.WasFoundMissing)
+        {
+            if (_out > 0)
+            {
+                return false;
+            }
+
+            Place = default;
         }
 
         Depart(operation);
@@ -112,6 +124,7 @@ internal sealed class ObjectRoute
     public void OnRefused(PendingOperation operation, ObjectPlace place, Epoch epoch)
     {
         _redirections += _firstRefused == 0 ? 1 : 0;
+        operation.WasFoundMissing = place.Generation == ObjectPlace.Missing;
         WaitFor = epoch > WaitFor ? epoch : WaitFor;
         if (_firstRefused == 0 || operation.Sequence < _firstRefused)
         {

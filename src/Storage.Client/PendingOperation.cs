@@ -53,6 +53,9 @@ internal sealed class PendingOperation(ObjectClient client)
     /// <summary>Null unless its pool has several tiers.</summary>
     public ObjectRoute? Route { get; set; }
 
+    /// <summary>Its last refusal named <see cref="ObjectPlace.Missing"/>.</summary>
+    public bool WasFoundMissing { get; set; }
+
     /// <summary>Where its route has sent it; null while it waits there. A write that is not answered keeps its place,
     /// because only that tier's log can tell whether it was done.</summary>
     public ObjectPlace? Place { get; set; }
