@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Text;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
@@ -89,18 +90,10 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
 
     private async Task CopyVersionAsync(ulong? clone, long size, List<TouchedRange> changes)
     {
-        List<TouchedRange> extents;
-        Dictionary<string, byte[]> attributes;
-        OmapPage omap;
-        ObjectOperation question = new ObjectOperation()
-            .Add(OperationCode.ListExtents, 0, size)
-            .Add(OperationCode.GetAttributes)
-            .Add(OperationCode.ListOmap, 0, OmapPage);
-        using (OperationResult result = await ReadAsync(question, clone))
-        {
-            (extents, attributes, omap) = (RangesOf(result, 0), result.AttributesOf(1), result.OmapOf(2));
-        }
-
+        (List<TouchedRange> extents, Dictionary<string, byte[]> attributes, OmapPage omap) = await DescribeAsync(
+            clone,
+            size
+        );
         long old = Math.Min(_size ?? 0, size);
         await CopyMetadataAsync(size, attributes);
         await CopyOmapAsync(clone, omap);
@@ -122,6 +115,25 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
         }
 
         await CopyPieceAsync(clone, piece);
+    }
+
+    private async Task<(List<TouchedRange>, Dictionary<string, byte[]>, OmapPage)> DescribeAsync(ulong? clone, long size)
+    {
+        ObjectOperation question = new ObjectOperation()
+            .Add(OperationCode.ListExtents, 0, size)
+            .Add(OperationCode.GetAttributes)
+            .Add(OperationCode.ListOmap, 0, OmapPage);
+        using OperationResult all = await at.RunAsync(source, question, ResultCode.TooLarge, clone);
+        if (all.IsOk)
+        {
+            return (RangesOf(all, 0), all.AttributesOf(1), all.OmapOf(2));
+        }
+
+        // Each of the three may fill an answer alone.
+        using OperationResult extents = await ReadAsync(question.Add(OperationCode.ListExtents, 0, size), clone);
+        using OperationResult attributes = await ReadAsync(question.Add(OperationCode.GetAttributes), clone);
+        using OperationResult omap = await ReadAsync(question.Add(OperationCode.ListOmap, 0, OmapPage), clone);
+        return (RangesOf(extents, 0), attributes.AttributesOf(0), omap.OmapOf(0));
     }
 
     // Divides the changed blocks into runs of data and of holes, in order. No run of data crosses the end of a piece.
@@ -193,26 +205,30 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
             write.Add(OperationCode.ClearOmap);
         }
 
-        foreach (string name in _attributes.Keys.Where(name => !attributes.ContainsKey(name)))
+        // What frees room goes first, so that the attributes are within their limit after each write.
+        foreach (string name in _attributes.Keys.Union(attributes.Keys).OrderBy(GrowthOf))
         {
-            write.AddAttribute(OperationCode.RemoveAttribute, name);
-        }
-
-        foreach ((string name, byte[] value) in attributes)
-        {
-            if (!_attributes.TryGetValue(name, out byte[]? known) || !known.AsSpan().SequenceEqual(value))
+            byte[]? value = attributes.GetValueOrDefault(name);
+            if (value is not null && _attributes.TryGetValue(name, out byte[]? known) && known.SequenceEqual(value))
             {
-                write.AddAttribute(OperationCode.SetAttribute, name, value);
+                continue;
             }
 
-            if (write.Count >= MostSteps || write.EncodedSteps.Length >= PieceBytes)
+            // One attribute may fill a message alone.
+            int bytes = Encoding.UTF8.GetByteCount(name) + (value?.Length ?? 0);
+            if (write.Count >= MostSteps || write.EncodedSteps.Length + bytes > PieceBytes)
             {
                 await WriteAsync(write);
             }
+
+            write.AddAttribute(value is null ? OperationCode.RemoveAttribute : OperationCode.SetAttribute, name, value);
         }
 
         await WriteAsync(write);
         (_size, _attributes) = (size, attributes);
+
+        int GrowthOf(string name) =>
+            (attributes.GetValueOrDefault(name)?.Length ?? -1) - (_attributes.GetValueOrDefault(name)?.Length ?? -1);
     }
 
     private async Task CopyOmapAsync(ulong? clone, OmapPage page)
