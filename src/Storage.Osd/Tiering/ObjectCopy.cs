@@ -117,7 +117,10 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
         await CopyPieceAsync(clone, piece);
     }
 
-    private async Task<(List<TouchedRange>, Dictionary<string, byte[]>, OmapPage)> DescribeAsync(ulong? clone, long size)
+    private async Task<(List<TouchedRange>, Dictionary<string, byte[]>, OmapPage)> DescribeAsync(
+        ulong? clone,
+        long size
+    )
     {
         ObjectOperation question = new ObjectOperation()
             .Add(OperationCode.ListExtents, 0, size)

@@ -79,7 +79,7 @@ internal sealed class Settlement(long directory, SortedDictionary<long, TierReco
         ObjectPlace place = entry.Forward;
         for (int hops = 0; hops < records.Count && records.TryGetValue(place.Pool, out TierRecord there); hops++)
         {
-            if (there.Generation == place.Generation)
+            if (Holds(there, place))
             {
                 return place.Pool;
             }
@@ -88,6 +88,14 @@ internal sealed class Settlement(long directory, SortedDictionary<long, TierReco
         }
 
         // The stub may have been given up as lost, or taken back to an older version: the data is what counts.
-        return records.FirstOrDefault(one => one.Value is { Generation: not 0, IsArriving: false }).Key;
+        return records.FirstOrDefault(one => Counts(one.Key, one.Value)).Key;
     }
+
+    private static bool Holds(TierRecord record, ObjectPlace place) =>
+        record.Generation != 0 && record.Generation == place.Generation;
+
+    // An arriving copy is the only one once its source has handed over.
+    private bool Counts(long tier, TierRecord record) =>
+        record.Generation != 0
+        && (!record.IsArriving || records.Values.Any(one => one.Forward == new ObjectPlace(tier, record.Generation)));
 }

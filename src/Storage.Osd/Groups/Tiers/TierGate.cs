@@ -92,7 +92,9 @@ internal sealed class TierGate(
     /// belongs there.</summary>
     public bool TryPlaceElsewhere(ClientOperation operation)
     {
-        long tier = operation.MayWaitForMover ? host.Tiers.Policy.PlaceNew(state, operation) : state.Pool.Id;
+        // At its quota the pool would refuse the write there too, and keep the records.
+        bool mayChoose = operation.MayWaitForMover && !state.Pool.IsFull;
+        long tier = mayChoose ? host.Tiers.Policy.PlaceNew(state, operation) : state.Pool.Id;
         if (tier == state.Pool.Id)
         {
             return false;
@@ -174,15 +176,25 @@ internal sealed class TierGate(
 
     private bool AdmitsAtDirectory(ClientOperation operation, TierRecord record)
     {
-        bool isFollowed = record.Forward != default && Tiering.HasSeveral;
-        if (isFollowed && !((operation.Flags & OperationFlags.Astray) != 0 && operation.MayWaitForMover))
+        bool isAstray = (operation.Flags & OperationFlags.Astray) != 0 && operation.MayWaitForMover;
+        if (Tiering.IndexOf(record.Forward.Pool) >= 0 && Tiering.HasSeveral && !isAstray)
         {
             return Redirect(operation, record.Forward);
         }
 
-        if (record.Forward != default || record.IsArriving)
+        // Movers find objects by their names, so one with another hash would keep its tier from ever being drained.
+        if (operation.IsWrite && operation.Object.Hash != Placement.HashName(operation.Object.Name))
         {
-            // The stub leads nowhere, or a copy was still arriving when this tier became the directory.
+            waits.Refuse(operation, ResultCode.Invalid);
+            return false;
+        }
+
+        // A writer's placement settles by itself whatever is in its way in the successor.
+        bool isStuck = isAstray && !Tiering.IsOpen(state.Pool.Id) && (!operation.IsWrite || record != default);
+        if (record.Forward != default || record.IsArriving || isStuck)
+        {
+            // The stub leads nowhere, a copy was still arriving when this tier became the directory, or leftovers keep
+            // the successor from saying that the object is missing.
             host.Reached(RarePath.ClientWaitedForSettling);
             host.Tiers.SettleNow(state.Pool, operation.Object, Park(operation));
             return false;
@@ -233,7 +245,9 @@ internal sealed class TierGate(
     private bool Redirect(ClientOperation operation, ObjectPlace place)
     {
         host.Reached(RarePath.OperationRedirected);
-        operation.Place = place;
+
+        // A client that names a removed tier comes here again, and would never ask the directory.
+        operation.Place = Tiering.IndexOf(place.Pool) >= 0 ? place : default;
         ResultCode result = (operation.Flags & OperationFlags.Tiered) == 0 ? ResultCode.NotSupported : ResultCode.Moved;
         replication.Answer(operation, result, PgVersion.Zero, 0, default, default);
         return false;
