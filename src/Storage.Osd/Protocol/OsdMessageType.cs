@@ -118,7 +118,7 @@ public static class OsdMessageType
 
     /// <summary>OSD → OSD: sign of life; body: version u8, epoch u32, sent (ticks, i64), bytes until the sender is full
     /// and until its reserve is gone (i64 each), whether it has room for metadata (bool), used and total bytes of its
-    /// disk (i64 each).</summary>
+    /// disk (i64 each), <see cref="ColdestObjects"/> (f32 twice).</summary>
     public const MessageType Ping = (MessageType)0x320;
 
     /// <summary>Answer; same body.</summary>

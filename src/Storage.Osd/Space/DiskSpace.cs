@@ -27,6 +27,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
 
     private readonly Dictionary<OsdId, DiskRoom> _others = [];
     private readonly Dictionary<OsdId, (long Used, long Total)> _uses = [];
+    private readonly Dictionary<OsdId, ColdestObjects> _coldest = [];
     private double _fullRatio = state.Options.FullRatio;
     private double _backfillFullRatio = BackfillFullRatio;
     private bool _isFull;
@@ -34,6 +35,9 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
 
     /// <summary>It is full because its metadata has no room.</summary>
     public bool LacksMetadataRoom { get; private set; }
+
+    /// <summary>What this OSD tells the others.</summary>
+    public ColdestObjects OwnColdest { get; set; } = ColdestObjects.None;
 
     public bool IsBackfillFull =>
         state.Store.Usage.TotalBytes > 0
@@ -50,6 +54,9 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
         (long used, long total) = osd == state.Id ? OwnUse() : _uses.GetValueOrDefault(osd);
         return total > 0 ? ((double)used + added) / total : 0;
     }
+
+    /// <summary>What another OSD has told last.</summary>
+    public ColdestObjects ColdestOf(OsdId osd) => _coldest.GetValueOrDefault(osd, ColdestObjects.None);
 
     public void Spend(OsdId osd, long bytes)
     {
@@ -110,6 +117,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
         (long used, long total) = OwnUse(); // older OSDs do not read on
         writer.WriteInt64(used);
         writer.WriteInt64(total);
+        OwnColdest.Encode(writer);
     }
 
     /// <summary>Reads what another OSD's disk takes.</summary>
@@ -121,6 +129,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
                 ? new DiskRoom(growth, growth, true) // an older OSD has no reserve
                 : new DiskRoom(growth, reader.ReadInt64(), reader.ReadBoolean());
         _uses[osd] = reader.Remaining > 0 ? (reader.ReadInt64(), reader.ReadInt64()) : default;
+        _coldest[osd] = reader.Remaining > 0 ? ColdestObjects.Decode(ref reader) : ColdestObjects.None;
     }
 
     public void ApplySettings()

@@ -179,6 +179,7 @@ internal sealed class TierPolicy
         {
             Requests.Tick();
             _report.Tick();
+            _demotions.Tick();
             _randomMoves.Tick(elapsed);
             Pump();
         }
@@ -194,7 +195,7 @@ internal sealed class TierPolicy
     {
         (double fill, TierFill marks) = (_room.FillWith(group, bytes), _room.Marks);
         return fill <= marks.Free
-            || (fill <= (marks.Target + marks.Ceiling) / 2 && _demotions.WouldGiveWay(claim.CertainHeat, bytes));
+            || (fill <= (marks.Target + marks.Ceiling) / 2 && _demotions.WouldGiveWay(group, claim.CertainHeat, bytes));
     }
 
     private void Pump()

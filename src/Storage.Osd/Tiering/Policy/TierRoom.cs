@@ -28,6 +28,13 @@ internal sealed class TierRoom(OsdSettings settings, DiskSpace space)
     /// <summary>Whether a PG's disks have no headroom left for new objects.</summary>
     public bool LacksHeadroom(GroupState group) => FillOf(group, 0) > Marks.Ceiling;
 
+    /// <summary>The coldest objects of which the other members of a PG have told.</summary>
+    public ColdestObjects ColdestOfOthers(GroupState group) =>
+        new(group.Acting.Min(osd => space.ColdestOf(osd).Any), group.Acting.Min(osd => space.ColdestOf(osd).Pressed));
+
+    /// <summary>Tells the other OSDs with the next heartbeats.</summary>
+    public void Tell(ColdestObjects own) => space.OwnColdest = own;
+
     /// <summary>An object begins to arrive.</summary>
     public void OnArriving(long bytes) => _arriving += bytes;
 

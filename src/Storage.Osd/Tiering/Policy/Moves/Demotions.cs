@@ -17,6 +17,7 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
     private const int SamplesPerUse = 16;
     private const uint MinutesBetweenVainSearches = 10;
     private const uint RestAfterFailure = 60;
+    private const float Tolerance = 1.5f;
 
     private List<Resident> _coldest = [];
     private LedGroup? _sampled;
@@ -29,12 +30,24 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
     /// <summary>Whether a tier has lost its headroom, so that new objects start in a slower one.</summary>
     public bool IsUrgent => groups.All.Exists(group => MayDemote(group) && room.LacksHeadroom(group.State));
 
-    /// <summary>Whether a hot object is to take the place of the coldest that is known.</summary>
-    public bool WouldGiveWay(float certainHeat, long bytes)
+    /// <summary>Whether a hot object is to take the place of the coldest that the members of a PG know.</summary>
+    public bool WouldGiveWay(GroupState group, float certainHeat, long bytes)
     {
         _samplesOwed = Math.Min(_samplesOwed + SamplesPerUse, MostKnown);
         Sort();
-        return _coldest is [var coldest, ..] && HeatRules.Displaces(certainHeat, bytes, DensityOf(coldest));
+        float coldest = Math.Min(DensityOf(_coldest.FirstOrDefault()), room.ColdestOfOthers(group).Any);
+        return HeatRules.Displaces(certainHeat, bytes, coldest);
+    }
+
+    /// <summary>Keeps what other OSDs are told up to date.</summary>
+    public void Tick()
+    {
+        if (_coldest.Count > 0)
+        {
+            Sort();
+        }
+
+        room.Tell(new ColdestObjects(DensityOf(_coldest.FirstOrDefault()), DensityOf(FindColdestPressed())));
     }
 
     public PlannedMove? Take()
@@ -45,9 +58,12 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
         }
 
         Sort();
-        if (_coldest.Find(resident => IsPressed(resident.Group)) is not { } coldest)
+        if (
+            FindColdestPressed() is not { } coldest
+            || DensityOf(coldest) > room.ColdestOfOthers(coldest.Group.State).Pressed * Tolerance
+        )
         {
-            // The disks may be full of what cannot move.
+            // The disks may be full of what cannot move, or another primary has colder objects and goes first.
             if (meter.Clock.Now - _searchedAt >= MinutesBetweenVainSearches)
             {
                 (_samplesOwed, _searchedAt) = (MostKnown, meter.Clock.Now);
@@ -140,8 +156,10 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
 
     private bool IsPressed(LedGroup group) => MayDemote(group) && room.IsPressed(group.State);
 
-    private float DensityOf(Resident resident) =>
-        HeatRules.DensityOf(
+    private Resident? FindColdestPressed() => _coldest.Find(resident => IsPressed(resident.Group));
+
+    private float DensityOf(Resident? resident) =>
+        resident is null ? float.PositiveInfinity : HeatRules.DensityOf(
             meter.HeatOf(resident.Group.KeyOf(resident.Id)),
             meter.Clock.CoverageSince(resident.Group.Since),
             resident.Bytes

@@ -5,12 +5,12 @@ namespace Storage.Osd;
 
 /// <summary>
 /// Chooses the hottest objects of slower tiers to move up. Requests nominate their objects, so nothing is searched. The
-/// faster tier decides; once it has refused twice, only hotter objects are offered to it for a while.
+/// faster tier decides; once it has refused three times, only hotter objects are offered to it for a while.
 /// </summary>
 internal sealed class Promotions(OsdState state, HeatMeter meter, LedGroups groups) : IMoveSource
 {
     private const int Slots = 256;
-    private const int RefusalsInARow = 2;
+    private const int RefusalsInARow = 3;
     private const uint RestAfterTry = 30;
     private const uint ShortestBarMinutes = 15;
     private const int MostDoublings = 4;
@@ -84,14 +84,13 @@ internal sealed class Promotions(OsdState state, HeatMeter meter, LedGroups grou
         meter.Rest(move.Group.KeyOf(move.Id), RestAfterTry);
         if (outcome == MoveOutcome.Refused)
         {
-            int refusals = _bars.GetValueOrDefault(pool).Refusals + 1;
+            Bar before = _bars.GetValueOrDefault(pool);
+            (int refusals, float density) = (before.Refusals + 1, move.Claim.CertainHeat / move.Bytes * BarAboveRefused);
             uint minutes =
                 refusals < RefusalsInARow
                     ? 0
                     : ShortestBarMinutes << Math.Min(refusals - RefusalsInARow, MostDoublings);
-            _bars[pool] = new Bar(
-                refusals,
-                move.Claim.CertainHeat / move.Bytes * BarAboveRefused,
+            _bars[pool] = new Bar(refusals, refusals > 1 ? Math.Min(before.Density, density) : density,
                 meter.Clock.Now + minutes
             );
         }
