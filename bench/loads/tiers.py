@@ -17,7 +17,6 @@ VOLUME = f"{POOL}/bench"
 DISKS = 3  # of each tier
 OBJECT_BYTES = 4 * MIB
 BLOCK_BYTES = 4096
-MOST_IOPS = 10_000  # a list of requests is long enough for this rate
 SLOW_SERVER = "nbdkit -s --filter=noparallel --filter=delay file {} rdelay=8ms wdelay=8ms serialize=all-requests"
 
 
@@ -75,11 +74,14 @@ class SlowOsd:
         self.processes = contextlib.ExitStack()
         words = ["osd", "mkfs", "--data", self.folder, "--cluster", cluster.data, "--listen", f"127.0.0.1:{port}"]
         words += ["--size", f"{size // MIB}MiB", "--device-class", "hdd", "--host", "localhost"]
-        subprocess.run([cluster.binary, *words], check=True, stdout=subprocess.DEVNULL)
+        made = subprocess.run([cluster.binary, *words], capture_output=True, text=True)
+        if made.returncode:
+            raise SystemExit(f"storage osd mkfs: {made.stderr.strip()}")
 
     def start(self) -> None:
+        words = [self.cluster.binary, "osd", "run", "--data", self.folder]
         with open(self.folder + ".log", "ab") as log:
-            daemon = subprocess.Popen([self.cluster.binary, "osd", "run", "--data", self.folder], stdout=log, stderr=log)
+            daemon = subprocess.Popen(words, stdout=log, stderr=log)
         self.processes.callback(end, daemon)
 
     def make_slow(self) -> None:
@@ -88,7 +90,9 @@ class SlowOsd:
         os.rename(block, image)
         os.mkdir(mount)
         disk = os.path.join(mount, "disk")
-        server = subprocess.Popen(["nbdfuse", disk, "--command", *(w.format(image) for w in SLOW_SERVER.split())])
+        words = ["nbdfuse", disk, "--command", *(word.format(image) for word in SLOW_SERVER.split())]
+        with open(self.folder + ".log", "ab") as log:
+            server = subprocess.Popen(words, stderr=log)
         self.processes.callback(end, server)
         wait_for("nbdfuse to mount a disk", lambda: os.path.exists(disk))
         os.symlink(disk, block)
@@ -109,6 +113,7 @@ class Setup:
         self.shares = [weight / sum(weights) for weight in weights]
         self.by_rank = list(range(self.objects))
         self.change_hot_set()
+        self.last_iops = 0.0
 
         cluster.storage("config", "set", "osd", "osd_memory_target", "256MiB")  # or memory would be the fast tier
         self.set_time_scale(args.time_scale)
@@ -160,15 +165,22 @@ class Setup:
         fields = ("requests", "request_bytes", "promoted_bytes", "demoted_bytes")
         return Counts(int(tiers[0]["requests"]), *(sum(int(tier[field]) for tier in tiers) for field in fields))
 
+    def counts_at_rest(self) -> Counts:
+        """After the moves that the last load has earned."""
+        before, now = self.counts(), self.counts(settled=True)
+        while now != before:
+            before, now = now, self.counts(settled=True)
+        return now
+
     def zipf(self, seconds: float) -> Run:
-        """Requests whose objects follow Zipf's law, each at a random place of its object."""
+        """Reads whose objects follow Zipf's law, each at a random place of its object."""
+        requests = int(seconds * max(2000, 2 * self.last_iops))
         path = os.path.join(os.path.dirname(self.cluster.data), "requests")
         with open(path, "w") as log:
             log.write("fio version 2 iolog\njob0 add\njob0 open\n")
-            for index in self.random.choices(self.by_rank, self.shares, k=int(seconds * MOST_IOPS)):
+            for index in self.random.choices(self.by_rank, self.shares, k=requests):
                 offset = index * OBJECT_BYTES + self.random.randrange(0, OBJECT_BYTES, BLOCK_BYTES)
-                action = "write" if self.random.random() * 100 < self.args.writes else "read"
-                log.write(f"job0 {action} {offset} {BLOCK_BYTES}\n")
+                log.write(f"job0 read {offset} {BLOCK_BYTES}\n")
         return self.fio([f"--read_iolog={path}", f"--iodepth={self.args.depth}", f"--runtime={seconds:.0f}"])
 
     def uniform(self, seconds: float, rate: int = 0) -> Run:
@@ -186,7 +198,8 @@ class Setup:
         for side in ("read", "write"):
             for nanoseconds, count in job[side]["clat_ns"].get("bins", {}).items():
                 latencies[int(nanoseconds) / 1e6] = latencies.get(int(nanoseconds) / 1e6, 0) + count
-        return Run(job["read"]["iops"] + job["write"]["iops"], latencies)
+        self.last_iops = job["read"]["iops"] + job["write"]["iops"]
+        return Run(self.last_iops, latencies)
 
     def export(self) -> None:
         """Reads all of the volume as backups and mirrors do."""

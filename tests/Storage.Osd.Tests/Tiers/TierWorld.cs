@@ -7,7 +7,8 @@ using Xunit;
 
 namespace Storage.Osd.Tests;
 
-/// <summary>A pool whose tiers lie on disks of their own, three for each tier, with the objects of one volume.</summary>
+/// <summary>A pool whose tiers lie on disks of their own, three for each tier, with the objects of one
+/// volume.</summary>
 internal sealed class TierWorld
 {
     public const int ObjectBytes = 64 << 10;
@@ -24,16 +25,10 @@ internal sealed class TierWorld
     /// <param name="capacities">For each tier but the slowest: the objects that would fill its disks.</param>
     /// <param name="directory">Which tier the pool's own PGs are.</param>
     /// <param name="slowCode">The code of the slowest tier; null for copies.</param>
-    /// <param name="configure">Changes the OSDs' settings.</param>
-    public TierWorld(
-        int[] capacities,
-        int directory = 0,
-        StripeLayout? slowCode = null,
-        Func<OsdOptions, OsdOptions>? configure = null
-    )
+    public TierWorld(int[] capacities, int directory = 0, StripeLayout? slowCode = null)
     {
         int tiers = capacities.Length + 1;
-        Cluster = new OsdCluster(tiers * DisksPerTier, configure: configure);
+        Cluster = new OsdCluster(tiers * DisksPerTier);
         CrushMap crush = Cluster.Monitor.Map.Crush;
         for (int osd = 0; osd < tiers * DisksPerTier; osd++)
         {
@@ -53,30 +48,36 @@ internal sealed class TierWorld
             increment.Crush = crush.Encode();
             increment.Configuration["global/" + TierTime.Setting] = FormattableString.Invariant($"{Scale}");
             increment.Pools.AddRange(
-                Tiers.Select((id, tier) =>
-                    new PoolInfo
-                    {
-                        Id = id,
-                        Name = $"pool{id}",
-                        TierOf = id == Owner ? 0 : Owner,
-                        Tiering = tiers == 1
-                            ? null
-                            : new PoolTiering
-                            {
-                                Tiers = [.. Tiers.Select(pool => new PoolTier(pool, $"tier{pool}"))],
-                                Directory = Owner,
-                                Changed = increment.Epoch,
-                            },
-                        Layout = tier == tiers - 1 ? slowCode : null,
-                        RuleId = crush.FindRule($"rule{tier}"),
-                        PgCount = 8,
-                        Created = increment.Epoch,
-                    }
+                Tiers.Select(
+                    (id, tier) =>
+                        new PoolInfo
+                        {
+                            Id = id,
+                            Name = $"pool{id}",
+                            TierOf = id == Owner ? 0 : Owner,
+                            Tiering =
+                                tiers == 1
+                                    ? null
+                                    : new PoolTiering
+                                    {
+                                        Tiers = [.. Tiers.Select(pool => new PoolTier(pool, $"tier{pool}"))],
+                                        Directory = Owner,
+                                        Changed = increment.Epoch,
+                                    },
+                            Layout = tier == tiers - 1 ? slowCode : null,
+                            RuleId = crush.FindRule($"rule{tier}"),
+                            PgCount = 8,
+                            Created = increment.Epoch,
+                        }
                 )
             );
         });
+        Began = Cluster.Loop.Now;
         Cluster.RunUntil(
-            () => Tiers.All(tier => Enumerable.Range(0, 8).All(seed => Cluster.StateOf(new PgId(tier, (uint)seed)) == "active+clean")),
+            () =>
+                Tiers.All(tier =>
+                    Enumerable.Range(0, 8).All(seed => Cluster.StateOf(new PgId(tier, (uint)seed)) == "active+clean")
+                ),
             "all tiers clean"
         );
     }
@@ -85,6 +86,9 @@ internal sealed class TierWorld
 
     public OsdCluster Cluster { get; }
 
+    /// <summary>When the pool was created.</summary>
+    public TimeSpan Began { get; }
+
     /// <summary>The tiers' pools, fastest first.</summary>
     public long[] Tiers { get; }
 
@@ -92,14 +96,6 @@ internal sealed class TierWorld
     public long Moves => Tiers.SelectMany(Reports).Sum(one => one.Promoted.Objects + one.Demoted.Objects);
 
     public static string NameOf(int index) => $"{VolumeObjects.DataPrefix}{VolumeObjects.IdOf(Volume)}.{index:x16}";
-
-    /// <summary>The shares of requests by rank, for Zipf's law with the exponent 0.9.</summary>
-    public static double[] Zipf(int objects)
-    {
-        double[] weights = [.. Enumerable.Range(1, objects).Select(rank => Math.Pow(rank, -0.9))];
-        double sum = weights.Sum();
-        return Array.ConvertAll(weights, weight => weight / sum);
-    }
 
     public IEnumerable<TierStatistics> Reports(long pool) =>
         Cluster.Monitor.Statistics.Values.Select(osd => osd.Tiers.GetValueOrDefault(pool)).OfType<TierStatistics>();
@@ -117,7 +113,9 @@ internal sealed class TierWorld
     {
         PgId group = ClusterMap.GroupOf(Cluster.Monitor.Map.FindPool(pool)!, Placement.HashName(name));
         var collection = new ObjectStore.CollectionId(group);
-        return Cluster.Store(Cluster.Primary(group)).TryStat(collection, Placement.ObjectOf(name), out long size) ? size : -1;
+        return Cluster.Store(Cluster.Primary(group)).TryStat(collection, Placement.ObjectOf(name), out long size)
+            ? size
+            : -1;
     }
 
     public void EditTiers(Func<PoolTiering, PoolTiering> edit, bool isChange = true) =>
@@ -171,7 +169,9 @@ internal sealed class TierWorld
                     Enumerable
                         .Range(0, Batch)
                         .Select(_ => ~Array.BinarySearch(bounds, _random.NextDouble() * sum))
-                        .Select(index => ExecuteAsync(NameOf(index), new ObjectOperation().Add(OperationCode.Read, offset, 512), use))
+                        .Select(index =>
+                            ExecuteAsync(NameOf(index), new ObjectOperation().Add(OperationCode.Read, offset, 512), use)
+                        )
                 )
             );
             TimeSpan ahead = start + TimeSpan.FromSeconds(seconds * (done + Batch) / requests) - Cluster.Loop.Now;
@@ -179,8 +179,8 @@ internal sealed class TierWorld
         }
     }
 
-    /// <summary>The share of a load that the fastest tier would serve as the objects lie now.</summary>
-    public double HitRate(double[] shares) => shares.Where((_, index) => TierOf(index) == 0).Sum();
+    /// <summary>How many of the first objects lie in a tier.</summary>
+    public int Count(int tier, int objects) => Enumerable.Range(0, objects).Count(index => TierOf(index) == tier);
 
     /// <summary>Lets the OSDs report.</summary>
     public void AwaitReports() => Cluster.Loop.RunFor(TimeSpan.FromSeconds(4.5));
@@ -197,7 +197,12 @@ internal sealed class TierWorld
 
     private async Task ExecuteAsync(string name, ObjectOperation operation, DataUsage use)
     {
-        using OperationResult result = await Cluster.Client.ExecuteAsync(Owner, name, operation, new OperationContext { Use = use });
+        using OperationResult result = await Cluster.Client.ExecuteAsync(
+            Owner,
+            name,
+            operation,
+            new OperationContext { Use = use }
+        );
         operation.Clear();
         Assert.Equal(ResultCode.Ok, result.Result);
     }

@@ -40,8 +40,8 @@ internal static class HeatRules
     /// <param name="now">Now.</param>
     public static float CertainHeat(in HeatCounter counter, PoolHeat pool, uint now)
     {
-        // Requests that come in bursts vary more than single ones.
-        float spread = float.Sqrt(Math.Max(1, counter.BusiestVisit / 2)),
+        // Requests that come in bursts vary more than single ones. Up to three fall into one visit by chance.
+        float spread = float.Sqrt(Math.Max(1, counter.BusiestVisit - 2)),
             root = float.Sqrt(counter.SteadyAt(now));
         double mean = pool.Heat * counter.Bytes / Math.Max(pool.StoredBytes, counter.Bytes);
         bool standsOut = root - Math.Sqrt(Math.Max(0, mean)) > StandingOut * spread;

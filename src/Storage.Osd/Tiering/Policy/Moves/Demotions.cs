@@ -19,7 +19,12 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
     private const uint RestAfterFailure = 60;
     private const float Tolerance = 1.5f;
 
+    // In this time the other primaries notice that a disk is too full, take samples, and tell of them.
+    private static readonly TimeSpan s_agreement = TimeSpan.FromSeconds(3);
+
+    private readonly OsdState _state = state;
     private List<Resident> _coldest = [];
+    private TimeSpan _relaxedAt;
     private LedGroup? _sampled;
     private int _nextGroup;
     private int _samplesOwed;
@@ -42,6 +47,7 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
     /// <summary>Keeps what other OSDs are told up to date.</summary>
     public void Tick()
     {
+        _relaxedAt = groups.All.Exists(IsPressed) ? _relaxedAt : _state.Now;
         if (_coldest.Count > 0)
         {
             Sort();
@@ -58,10 +64,7 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
         }
 
         Sort();
-        if (
-            FindColdestPressed() is not { } coldest
-            || DensityOf(coldest) > room.ColdestOfOthers(coldest.Group.State).Pressed * Tolerance
-        )
+        if (FindColdestPressed() is not { } coldest || !IsItsTurn(coldest))
         {
             // The disks may be full of what cannot move, or another primary has colder objects and goes first.
             if (meter.Clock.Now - _searchedAt >= MinutesBetweenVainSearches)
@@ -156,14 +159,24 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
 
     private bool IsPressed(LedGroup group) => MayDemote(group) && room.IsPressed(group.State);
 
+    private bool IsItsTurn(Resident resident)
+    {
+        (ColdestObjects others, float own) = (room.ColdestOfOthers(resident.Group.State), DensityOf(resident));
+        return _state.Now - _relaxedAt >= s_agreement
+            ? own <= others.Pressed * Tolerance
+            : float.IsFinite(others.Any) && own <= others.Any * Tolerance;
+    }
+
     private Resident? FindColdestPressed() => _coldest.Find(resident => IsPressed(resident.Group));
 
     private float DensityOf(Resident? resident) =>
-        resident is null ? float.PositiveInfinity : HeatRules.DensityOf(
-            meter.HeatOf(resident.Group.KeyOf(resident.Id)),
-            meter.Clock.CoverageSince(resident.Group.Since),
-            resident.Bytes
-        );
+        resident is null
+            ? float.PositiveInfinity
+            : HeatRules.DensityOf(
+                meter.HeatOf(resident.Group.KeyOf(resident.Id)),
+                meter.Clock.CoverageSince(resident.Group.Since),
+                resident.Bytes
+            );
 
     // By the heat of this moment. What has just moved goes last, and only from disks without headroom.
     private void Sort() =>

@@ -85,12 +85,17 @@ internal sealed class Promotions(OsdState state, HeatMeter meter, LedGroups grou
         if (outcome == MoveOutcome.Refused)
         {
             Bar before = _bars.GetValueOrDefault(pool);
-            (int refusals, float density) = (before.Refusals + 1, move.Claim.CertainHeat / move.Bytes * BarAboveRefused);
+            (int refusals, float density) = (
+                before.Refusals + 1,
+                move.Claim.CertainHeat / move.Bytes * BarAboveRefused
+            );
             uint minutes =
                 refusals < RefusalsInARow
                     ? 0
                     : ShortestBarMinutes << Math.Min(refusals - RefusalsInARow, MostDoublings);
-            _bars[pool] = new Bar(refusals, refusals > 1 ? Math.Min(before.Density, density) : density,
+            _bars[pool] = new Bar(
+                refusals,
+                refusals > 1 ? Math.Min(before.Density, density) : density,
                 meter.Clock.Now + minutes
             );
         }
