@@ -74,7 +74,7 @@ class SlowOsd:
         self.processes = contextlib.ExitStack()
         words = ["osd", "mkfs", "--data", self.folder, "--cluster", cluster.data, "--listen", f"127.0.0.1:{port}"]
         words += ["--size", f"{size // MIB}MiB", "--device-class", "hdd", "--host", "localhost"]
-        made = subprocess.run([cluster.binary, *words], capture_output=True, text=True)
+        made = subprocess.run([cluster.binary, *words], capture_output=True, text=True, check=False)
         if made.returncode:
             raise SystemExit(f"storage osd mkfs: {made.stderr.strip()}")
 
