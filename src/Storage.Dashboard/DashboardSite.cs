@@ -24,6 +24,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         ["/"] = typeof(Overview),
         ["/machines"] = typeof(Machines),
         ["/osd"] = typeof(OsdPage),
+        ["/pool"] = typeof(PoolPage),
         ["/pgs"] = typeof(Groups),
         ["/pg"] = typeof(GroupPage),
         ["/volumes"] = typeof(VolumeList),

@@ -26,8 +26,15 @@ internal static class Show
 
     public static string Share(double part) => $"{part * 100:0.#} %";
 
-    /// <summary>For example <c>3 copies</c> or <c>4+2 erasure code</c>.</summary>
-    public static string RedundancyOf(PoolInfo pool) => RedundancyOf(pool.Size, pool.DataChunks);
+    /// <summary>For example <c>3 copies</c> or <c>4+2 erasure code</c>; of a pool with tiers, that of each.</summary>
+    public static string RedundancyOf(PoolInfo pool) =>
+        pool.Tiers.Count == 0
+            ? RedundancyOf(pool.Size, pool.DataChunks)
+            : string.Join("; ", pool.Tiers.Select(tier => $"{tier.Name}: {RedundancyOf(tier)}"));
+
+    /// <summary>The same of one tier.</summary>
+    public static string RedundancyOf(PoolTierInfo tier) =>
+        long.TryParse(tier.Redundancy, out long copies) ? RedundancyOf(copies, 0) : $"{tier.Redundancy} erasure code";
 
     /// <param name="members">Copies, or shards.</param>
     /// <param name="dataShards">0 for copies.</param>

@@ -22,6 +22,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/machines", "osd.1 down, in"),
         ("/osd?id=1", "down, in"),
         ("/pgs", "undersized"),
+        ("/pool?name=volumes", "Heat"),
         ("/pg?id=1.0", "osd.1, for a copy"),
         ("/volumes", "demo"),
         ("/volume?name=demo", "reconnect-delay"),

@@ -38,6 +38,7 @@ public sealed partial class MonitoringTests(ClusterFixture cluster)
             MetricName()
                 .Matches(asked)
                 .Select(name => name.Value)
+                .Where(name => !name.Contains("_tier_") && !name.Contains("_read_cache_")) // this cluster has neither
                 .Except(before.Keys.Select(series => series.Split('{')[0]))
         );
 

@@ -46,4 +46,40 @@ public sealed class PoolMetricsTests
         Assert.Contains(cephLabels, page.ToString());
         Assert.Contains($"ceph_pool_stored_raw{{pool_id=\"1\"}} {rawBytes}\n", page.ToString());
     }
+
+    [Fact]
+    public void TiersAppearUnderTheirPoolWithEveryMetricThatAlertsAndBoardsAskFor()
+    {
+        var pool = new PoolInfo
+        {
+            Name = "vms",
+            Tiers =
+            {
+                new PoolTierInfo
+                {
+                    Name = "ssd",
+                    StoredBytes = 10,
+                    HitRate = 0.75,
+                },
+                new PoolTierInfo { Name = "hdd", PromotedBytes = 7 },
+            },
+        };
+        var page = new MetricPage();
+
+        TierMetrics.Write(page, pool);
+
+        string text = page.ToString();
+        Assert.Contains("storage_pool_tier_stored_bytes{pool=\"vms\",tier=\"ssd\"} 10\n", text);
+        Assert.Contains("storage_pool_tier_hit_ratio{pool=\"vms\",tier=\"ssd\"} 0.75\n", text);
+        Assert.Contains("_moved_bytes_total{pool=\"vms\",tier=\"hdd\",direction=\"up\"} 7\n", text);
+        string asked = PrometheusFiles.Rules() + string.Concat(GrafanaBoards.All.Select(board => board.Board));
+        string[] names =
+        [
+            .. asked
+                .Split(['(', '{', '[', ' ', '\n'])
+                .Where(word => word.StartsWith("storage_pool_tier_", StringComparison.Ordinal)),
+        ];
+        Assert.NotEmpty(names);
+        Assert.All(names, name => Assert.Contains($"\n{name}{{", text));
+    }
 }

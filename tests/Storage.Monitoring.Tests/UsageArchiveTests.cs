@@ -43,7 +43,10 @@ public sealed class UsageArchiveTests
                             2L << 30,
                             [],
                             0
-                        ),
+                        )
+                        {
+                            Tiers = [new TierUsage("ssd", 1L << 29), new TierUsage("hdd", 3L << 29)],
+                        },
                     ],
                     []
                 )
@@ -65,6 +68,16 @@ public sealed class UsageArchiveTests
         Assert.Empty(await UsageLedger.ReadAsync(_client, Pool, default));
         Assert.Equal((12, 15, 3), await SumAsync(s_january, s_february.AddHours(30)));
         Assert.Equal((0, 300, 60), await SumAsync(s_february, s_february.AddHours(30)));
+    }
+
+    [Fact]
+    public async Task TheHoursInEachTierAreKeptInTheRecordsAndAddUp()
+    {
+        await WriteAsync(new UsageLedger(_client, "gateway"), s_made, 5);
+        await Archive.CloseAsync(s_february, default);
+        List<UsageRecord> all = await Archive.ReadAsync(s_january, s_february, s_february, default).ToListAsync();
+        UsageRecord sum = all.Aggregate((one, other) => one.Plus(other));
+        Assert.Equal([new("hdd", 2.25), new("ssd", 0.75)], sum.Tiers.ToArray());
     }
 
     [Fact]

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Monitoring;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -42,27 +43,6 @@ internal static class HeatCommand
         );
     }
 
-    /// <summary>Says what the fast tier can serve now, and with more flash.</summary>
-    internal static IEnumerable<string> Advise(PoolHeatReply heat)
-    {
-        string flash = Amount.Bytes(heat.MoreFlashBytes);
-        string more =
-            $"hold the hottest {Amount.Bytes(heat.WithMoreFlash.Bytes)} and serve up to "
-            + $"{TierCommands.Percent(heat.WithMoreFlash.RequestShare)} of the requests";
-        if (heat.Tiers.Where(tier => !tier.Draining).ToArray() is not [var fastest, _, ..])
-        {
-            yield return $"A faster tier of three copies on {flash} of flash would {more}.";
-            yield break;
-        }
-
-        yield return $"Tier {fastest.Name} serves {TierCommands.Percent(fastest.HitRate)} of the requests. It has room "
-            + $"for the hottest {Amount.Bytes(heat.Best.Bytes)}, which get "
-            + $"{TierCommands.Percent(heat.Best.RequestShare)}.";
-        yield return heat.WithMoreFlash.RequestShare - heat.Best.RequestShare < 0.005
-            ? $"Another {flash} of flash would bring nothing."
-            : $"With another {flash} of flash it would {more}.";
-    }
-
     private static void Show(IAnsiConsole console, PoolHeatReply heat)
     {
         console.WriteLine(
@@ -79,9 +59,9 @@ internal static class HeatCommand
             foreach (HeatPoint point in heat.Curve)
             {
                 curve.Row(
-                    TierCommands.Percent(point.DataShare),
+                    HeatAdvice.Percent(point.DataShare),
                     Amount.Bytes(point.Bytes),
-                    TierCommands.Percent(point.RequestShare),
+                    HeatAdvice.Percent(point.RequestShare),
                     new string('#', (int)Math.Round(point.RequestShare * BarWidth))
                 );
             }
@@ -92,11 +72,7 @@ internal static class HeatCommand
 
         console.Write(TierCommands.TableOf(heat.Tiers, heat.Paused));
         console.WriteLine();
-        foreach (
-            string line in heat.Curve.Count > 0
-                ? Advise(heat)
-                : ["The OSDs have seen no requests to its data lately: run this again when the pool has been in use."]
-        )
+        foreach (string line in HeatAdvice.SentencesOf(heat))
         {
             console.WriteLine(line);
         }

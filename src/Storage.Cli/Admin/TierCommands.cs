@@ -1,7 +1,7 @@
 using System.CommandLine;
-using System.Globalization;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Monitoring;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -37,9 +37,6 @@ internal static class TierCommands
     /// <summary>The line on a pool's drain or conversion.</summary>
     public static string ActivityOf(PoolInfo pool) => $"Pool {pool.Name} {pool.TierActivity}.";
 
-    /// <summary>A share from 0 to 1, in percent.</summary>
-    public static string Percent(double share) => string.Create(CultureInfo.InvariantCulture, $"{share * 100:0.#} %");
-
     /// <summary>The table of a pool's tiers.</summary>
     public static Table TableOf(IReadOnlyCollection<PoolTierInfo> tiers, bool isPaused)
     {
@@ -71,7 +68,7 @@ internal static class TierCommands
                 Amount.Count(tier.Objects),
                 Amount.Bytes(tier.StoredBytes),
                 Amount.Bytes(tier.AvailableBytes),
-                tiers.Any(one => one.HitRate > 0) ? Percent(tier.HitRate) : "-",
+                tiers.Any(one => one.HitRate > 0) ? HeatAdvice.Percent(tier.HitRate) : "-",
                 Amount.Bytes(tier.MovingBytes),
                 Amount.Bytes(tier.PromotedBytes),
                 Amount.Bytes(tier.DemotedBytes),

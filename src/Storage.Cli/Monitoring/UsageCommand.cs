@@ -50,12 +50,13 @@ internal static class UsageCommand
                     using var progress = new Commands.Progress("reading");
                     rows = await UsageBill.MakeAsync(client, month, grouping, progress.Report, cancellation);
                 });
-                Print(run, rows, ColumnsOf(grouping), run.Get(csv));
+                Print(run, rows, ColumnsOf(grouping, rows), run.Get(csv));
             }
         );
     }
 
-    private static FieldDescriptor[] ColumnsOf(BillGrouping grouping) =>
+    // Each tier has a column behind the others, so a cluster without tiers has the same columns as ever.
+    private static Column[] ColumnsOf(BillGrouping grouping, List<BillRow> rows) =>
         [
             .. BillRow
                 .Descriptor.Fields.InDeclarationOrder()
@@ -64,12 +65,19 @@ internal static class UsageCommand
                     {
                         BillRow.HourFieldNumber => grouping == BillGrouping.Hour,
                         BillRow.NameFieldNumber => grouping != BillGrouping.Tenant,
-                        _ => true,
+                        _ => !field.IsMap,
                     }
-                ),
+                )
+                .Select(field => new Column(field.Name, field.FieldType == FieldType.String, field.Accessor.GetValue)),
+            .. rows.SelectMany(row => row.TierGibHours.Keys)
+                .Distinct()
+                .Order(StringComparer.Ordinal)
+                .Select(tier => new Column($"tier_{tier}_gib_hours", false, row =>
+                    row.TierGibHours.GetValueOrDefault(tier)
+                )),
         ];
 
-    private static void Print(Invocation run, List<BillRow> rows, FieldDescriptor[] columns, bool asCsv)
+    private static void Print(Invocation run, List<BillRow> rows, Column[] columns, bool asCsv)
     {
         if (asCsv)
         {
@@ -84,7 +92,7 @@ internal static class UsageCommand
         {
             Table table = Terminal.Table([
                 .. columns.Select(column =>
-                    (column.FieldType == FieldType.String ? "" : ">") + column.Name.Replace('_', ' ').ToUpperInvariant()
+                    (column.IsText ? "" : ">") + column.Name.Replace('_', ' ').ToUpperInvariant()
                 ),
             ]);
             rows.ForEach(row => table.Row([.. columns.Select(column => TextOf(column, row))]));
@@ -92,8 +100,8 @@ internal static class UsageCommand
         });
     }
 
-    private static string TextOf(FieldDescriptor column, BillRow row) =>
-        column.Accessor.GetValue(row) switch
+    private static string TextOf(Column column, BillRow row) =>
+        column.ValueIn(row) switch
         {
             long bytes when column.Name.StartsWith("bytes_", StringComparison.Ordinal) => Amount.Bytes(bytes),
             double hours => hours.ToString("0.000", CultureInfo.InvariantCulture),
@@ -101,8 +109,8 @@ internal static class UsageCommand
         };
 
     // Never with an exponent, which not every program reads.
-    private static string ExactOf(FieldDescriptor column, BillRow row) =>
-        column.Accessor.GetValue(row) switch
+    private static string ExactOf(Column column, BillRow row) =>
+        column.ValueIn(row) switch
         {
             double hours => hours.ToString("0.#########", CultureInfo.InvariantCulture),
             var value => FormattableString.Invariant($"{value}"),
@@ -113,4 +121,6 @@ internal static class UsageCommand
         text is ['=' or '+' or '-' or '@', ..] ? CsvOf("'" + text)
         : text.AsSpan().ContainsAny(",\"\r\n") ? $"\"{text.Replace("\"", "\"\"")}\""
         : text;
+
+    private sealed record Column(string Name, bool IsText, Func<BillRow, object> ValueIn);
 }

@@ -11,6 +11,7 @@ internal static class BucketButtons
         new("s3 bucket create", Privilege.Buckets, "{name} --owner={owner}", CreateAsync),
         new("s3 bucket rm", Privilege.Buckets, "!{bucket}", RemoveAsync),
         new("s3 bucket recount", Privilege.Buckets, "{bucket}", RecountAsync),
+        new("s3 bucket set", Privilege.Buckets, "{bucket} --tier={tier}", SetTierAsync),
         new("s3 bucket rm-object", Privilege.Buckets, "!{bucket} {%key}", RemoveObjectAsync),
         VolumeButtons.Proof(ProofSubject.Bucket, "bucket"),
         new("s3 user create", Privilege.Admin, "{name}", CreateUserAsync) { Kind = WorkKind.Data },
@@ -30,6 +31,13 @@ internal static class BucketButtons
         var request = new RemoveBucketRequest { Bucket = run.Subject, MustExist = true };
         await run.CallAsync(all => all.Buckets.RemoveAsync(request, run.Caller, default));
         return $"bucket {request.Bucket} removed";
+    }
+
+    private static async Task<string> SetTierAsync(ChangeRun run)
+    {
+        var request = new SetBucketTierRequest { Bucket = run.Subject, Tier = run.Change.Option("tier") };
+        BucketInfo bucket = await run.CallAsync(all => all.Wishes.SetOfBucketAsync(request, run.Caller, default));
+        return $"bucket {bucket.Name}: tier {request.Tier}";
     }
 
     private static async Task<string> RecountAsync(ChangeRun run)

@@ -12,6 +12,7 @@ internal static class VolumeButtons
     [
         new("volume create", Privilege.Volumes, "{name} --size={size}", CreateAsync),
         new("volume resize", Privilege.Volumes, "{volume} --size={size}", ResizeAsync),
+        new("volume set", Privilege.Volumes, "{volume} --tier={tier}", SetTierAsync),
         new("volume rm", Privilege.Volumes, "!{volume} --with-snapshots", RemoveAsync),
         new("volume clone", Privilege.Volumes, "{snapshot} {+name}", CloneAsync),
         new("volume snapshot create", Privilege.Volumes, "{volume}@{name}", TakeSnapshotAsync),
@@ -55,6 +56,13 @@ internal static class VolumeButtons
         };
         Volume volume = await run.CallAsync(all => all.Volumes.CreateAsync(request, run.Caller, default));
         return $"volume {volume.FullName} has {Amount.Bytes(volume.Size)}";
+    }
+
+    private static async Task<string> SetTierAsync(ChangeRun run)
+    {
+        var request = new SetVolumeTierRequest { Volume = run.Subject, Tier = run.Change.Option("tier") };
+        Volume volume = await run.CallAsync(all => all.Wishes.SetOfVolumeAsync(request, run.Caller, default));
+        return $"volume {volume.FullName}: tier {(volume.HasTierWish ? volume.TierWish : "auto")}";
     }
 
     private static async Task<string> ResizeAsync(ChangeRun run)

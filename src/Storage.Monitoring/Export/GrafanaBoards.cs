@@ -54,6 +54,19 @@ public static class GrafanaBoards
                 Sum("Memory", "bytes", "daemon", "storage_daemon_memory_bytes" + Osd)
             ),
             Board(
+                "tiers",
+                "tiers",
+                null,
+                Sum("Stored", "bytes", "pool, tier", "storage_pool_tier_stored_bytes{#}"),
+                Sum("Available", "bytes", "pool, tier", "storage_pool_tier_available_bytes{#}"),
+                Sum("Hit rate", "percentunit", "pool, tier", "storage_pool_tier_hit_ratio{#}"),
+                Rate("Requests", "iops", "pool, tier", "storage_pool_tier_requests_total{#}"),
+                Rate("Moved", "binBps", "pool, direction", "storage_pool_tier_moved_bytes_total{#}"),
+                Sum("Waiting to move out", "bytes", "pool, tier", "storage_pool_tier_moving_bytes{#}"),
+                Sum("Volumes", "bytes", "pool, namespace, volume, tier", "storage_volume_tier_bytes{#}"),
+                Rate("Read caches of OSDs", "ops", "result", "storage_osd_read_cache_lookups_total{#}")
+            ),
+            Board(
                 "volumes",
                 "volumes and buckets",
                 null,

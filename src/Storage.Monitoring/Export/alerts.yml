@@ -121,6 +121,18 @@ groups:
         annotations:
           summary: "At the last day's pace, pool {{ $labels.pool }} is full within five days"
           description: Add OSDs, or delete data.
+      - alert: StorageTiersThrash
+        # A drain moves all of a tier, which may be far more than the others hold.
+        expr: >
+          sum by (cluster, pool) (increase(storage_pool_tier_moved_bytes_total{direction="up"}[1d]))
+          > 3 * max by (cluster, pool) (max_over_time(storage_pool_tier_stored_bytes[1d])
+          and on (cluster, pool, tier) storage_pool_tier_info{rank="0"})
+          unless on (cluster, pool) max_over_time(storage_pool_tier_draining[1d]) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "Pool {{ $labels.pool }} has moved three times its fast tier's content up within a day"
+          description: "Its hot data does not fit into that tier. 'storage pool heat' tells what more flash brings."
       - alert: StorageNotVerified
         expr: >
           max by (cluster) (storage_pgs_unverified) > 0

@@ -55,6 +55,7 @@ public sealed record Census(
                     one.Volume.UsableSize,
                     one.TotalBytes - one.RemovedBytes
                 )
+                    ?.SpreadOver(one.Tiers)
             )
             .Concat(
                 Buckets.Select(one =>
@@ -97,6 +98,11 @@ public sealed record Census(
                 .Add(usage.Bytes, [.. of, ("kind", "live")])
                 .Add(usage.Snapshots.Sum(one => one.Bytes), [.. of, ("kind", "snapshots")])
                 .Add(usage.RemovedBytes, [.. of, ("kind", "freeing")]);
+            foreach (TierUsage tier in usage.Tiers)
+            {
+                page.Gauge("storage_volume_tier_bytes", "One copy of all that it has in a tier of its pool")
+                    .Add(tier.Bytes, [.. of, ("tier", tier.Name)]);
+            }
         }
 
         foreach ((OwnedBucket bucket, S3Usage holds) in Buckets)

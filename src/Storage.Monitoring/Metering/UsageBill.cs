@@ -90,6 +90,7 @@ public static class UsageBill
             Deletes = record.Counts.Deletes,
             BytesIn = record.Counts.BytesIn,
             BytesOut = record.Counts.BytesOut,
+            TierGibHours = { record.Tiers.ToDictionary(tier => tier.Key, tier => Math.Round(tier.Value, 9)) },
         };
         if (by == BillGrouping.Hour)
         {

@@ -1,6 +1,8 @@
+using System.Collections.Immutable;
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Storage.Client;
+using Storage.Volumes;
 
 namespace Storage.Monitoring;
 
@@ -11,7 +13,17 @@ namespace Storage.Monitoring;
 /// <param name="Used">GiB-hours of stored data, one copy, with snapshots and older versions.</param>
 internal sealed record UsageRecord(UsageKey Key, UsageCounts Counts, double Allocated = 0, double Used = 0)
 {
+    private const string TiersField = "tier_gib_hours";
+
     private static readonly string[] s_counts = ["reads", "writes", "lists", "deletes", "bytes_in", "bytes_out"];
+    private static readonly ImmutableSortedDictionary<string, double> s_noTiers = ImmutableSortedDictionary.Create<
+        string,
+        double
+    >(StringComparer.Ordinal);
+
+    /// <summary>How <see cref="Used"/> is spread over tiers, by their names. It is empty for buckets, and for volumes
+    /// in pools with one tier.</summary>
+    public ImmutableSortedDictionary<string, double> Tiers { get; init; } = s_noTiers;
 
     /// <summary>Reads what <see cref="ToJson"/> has written.</summary>
     /// <exception cref="FormatException">A field is missing, or of another type.</exception>
@@ -27,16 +39,41 @@ internal sealed record UsageRecord(UsageKey Key, UsageCounts Counts, double Allo
             UsageCounts.Of([.. s_counts.Select(Field<long>)]),
             Field<double>("allocated_gib_hours"),
             Field<double>("used_gib_hours")
-        );
+        )
+        {
+            Tiers = json![TiersField] is JsonObject tiers
+                ? s_noTiers.AddRange(tiers.Select(tier => KeyValuePair.Create(tier.Key, Read<double>(tiers, tier.Key))))
+                : s_noTiers,
+        };
 
-        T Field<T>(string name) =>
+        T Field<T>(string name) => Read<T>(json, name);
+
+        static T Read<T>(JsonNode? json, string name) =>
             (json as JsonObject)?[name] is JsonValue value && value.TryGetValue(out T? read)
                 ? read
                 : throw new FormatException($"a record of usage lacks a right '{name}'");
     }
 
     public UsageRecord Plus(UsageRecord other) =>
-        new(Key, Counts.Plus(other.Counts), Allocated + other.Allocated, Used + other.Used);
+        new(Key, Counts.Plus(other.Counts), Allocated + other.Allocated, Used + other.Used)
+        {
+            Tiers = Tiers.SetItems(
+                other.Tiers.Select(tier =>
+                    KeyValuePair.Create(tier.Key, tier.Value + Tiers.GetValueOrDefault(tier.Key))
+                )
+            ),
+        };
+
+    /// <summary>Spreads <see cref="Used"/> as a volume's bytes are spread. Those include what waits to be freed, which
+    /// no bill counts.</summary>
+    public UsageRecord SpreadOver(IReadOnlyList<TierUsage> tiers)
+    {
+        double all = Math.Max(1, tiers.Sum(tier => tier.Bytes));
+        return this with
+        {
+            Tiers = s_noTiers.AddRange(tiers.Select(tier => KeyValuePair.Create(tier.Name, Used * tier.Bytes / all))),
+        };
+    }
 
     public JsonObject ToJson()
     {
@@ -52,6 +89,13 @@ internal sealed record UsageRecord(UsageKey Key, UsageCounts Counts, double Allo
         foreach ((string name, long count) in s_counts.Zip(Counts.All))
         {
             json[name] = count;
+        }
+
+        if (!Tiers.IsEmpty)
+        {
+            json[TiersField] = new JsonObject(
+                Tiers.Select(tier => KeyValuePair.Create(tier.Key, (JsonNode?)Math.Round((decimal)tier.Value, 9)))
+            );
         }
 
         return json;

@@ -57,6 +57,7 @@ public static class ClusterMetrics
         foreach (PoolInfo pool in cluster.Pools)
         {
             Write(page, pool);
+            TierMetrics.Write(page, pool);
         }
     }
 
