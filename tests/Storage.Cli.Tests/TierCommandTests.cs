@@ -1,6 +1,7 @@
 using Storage.Cli.Admin;
 using Storage.Cli.Local;
 using Storage.Coding;
+using Storage.Monitoring;
 using Storage.Rpc.Admin;
 using Xunit;
 
@@ -44,11 +45,12 @@ public sealed class TierCommandTests
     {
         var heat = new PoolHeatReply
         {
+            Curve = { new HeatPoint() },
             Tiers = { Enumerable.Repeat(new PoolTierInfo(), tiers) },
             Best = new HeatPoint { RequestShare = best },
             WithMoreFlash = new HeatPoint { Bytes = 2UL << 30, RequestShare = 0.9 },
             MoreFlashBytes = 1UL << 40,
         };
-        Assert.StartsWith(advice, HeatCommand.Advise(heat).Last());
+        Assert.StartsWith(advice, HeatAdvice.SentencesOf(heat).Last());
     }
 }
