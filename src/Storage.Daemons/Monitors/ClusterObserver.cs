@@ -25,6 +25,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
 {
     private static readonly TimeSpan s_look = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_young = TimeSpan.FromHours(1);
+    private static readonly TimeSpan s_betweenReconcilings = TimeSpan.FromMinutes(10);
     private static readonly TimeSpan s_scheduleGrace = new ScheduleOptions().Grace;
 
     private readonly CancellationTokenSource _ending = new();
@@ -33,6 +34,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     private Task _chores = Task.CompletedTask;
     private Task<MonitorDataClient>? _client;
     private long _closedBefore;
+    private long _reconciledAt = Stopwatch.GetTimestamp();
     private volatile bool _wantsCensus;
 
     /// <summary>The monitor's process: its log, folder and identity.</summary>
@@ -71,7 +73,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the census", s_look, CountAsync),
             RepeatAsync("the list of uncounted buckets", TimeSpan.FromMinutes(1), PollUncountedAsync),
             RepeatAsync("the health of jobs and schedules", TimeSpan.FromSeconds(20), PollJobsAsync),
-            RepeatAsync("the wishes for tiers", TimeSpan.FromMinutes(10), ReconcileWishesAsync),
+            RepeatAsync("the wishes for tiers", TimeSpan.FromSeconds(10), ReconcileWishesAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
         );
 
@@ -209,8 +211,13 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
 
     private async Task ReconcileWishesAsync(CancellationToken cancellation)
     {
-        if (daemon.IsLeader && TierWishService.NeedsReconciling(Map))
+        if (
+            daemon.IsLeader
+            && Stopwatch.GetElapsedTime(_reconciledAt) > s_betweenReconcilings * TierTime.ScaleOf(Map)
+            && TierWishService.NeedsReconciling(Map)
+        )
         {
+            _reconciledAt = Stopwatch.GetTimestamp();
             await (await OpenClientAsync(cancellation)).CallAsync(async services =>
             {
                 await services.Wishes.ReconcileAsync(

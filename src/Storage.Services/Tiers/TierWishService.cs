@@ -10,6 +10,8 @@ namespace Storage.Services;
 /// takes room from the pool's other tenants, so a tenant gets that only if its namespace has the wish.</summary>
 public sealed class TierWishService
 {
+    private static readonly TimeSpan s_poolPatience = TimeSpan.FromMinutes(5);
+
     private readonly ServiceContext _context;
     private readonly S3Context _s3;
 
@@ -93,27 +95,36 @@ public sealed class TierWishService
 
     /// <summary>Removes the wishes of what no longer exists, and enters those that guarantees and namespaces imply.
     /// The leading monitor calls this now and then.</summary>
-    /// <param name="failed">Told of each subject that cannot be read.</param>
+    /// <param name="failed">Told of each pool or subject that cannot be read.</param>
     /// <param name="cancellation">Gives up.</param>
     public async Task ReconcileAsync(Action<string> failed, CancellationToken cancellation)
     {
         ClusterMap map = await _context.Client.ConfirmMapAsync(cancellation);
         foreach (PoolInfo pool in PoolsToReconcile(map))
         {
-            await Wishes.ReconcileAsync(pool, failed, cancellation);
+            await TryAsync($"pool {pool.Name}", patience => Wishes.ReconcileAsync(pool, failed, patience));
         }
 
-        List<WishChange> gone = [];
-        foreach (WishSubject subject in map.TierWishes.Subjects.Where(subject => subject.Kind == WishKind.Bucket))
+        await TryAsync("buckets", patience => ForgetRemovedBucketsAsync(map.TierWishes, patience));
+
+        // A pool that does not answer must not keep the others waiting for ever.
+        async Task TryAsync(string what, Func<CancellationToken, ValueTask> work)
         {
-            string name = map.TierWishes.LabelOf(subject);
-            if (!await Task.Run(() => _s3.Buckets.ExistsAsync(name, subject.Name, cancellation), cancellation))
+            using var limit = new CancellationTokenSource(s_poolPatience, _context.Time);
+            using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation, limit.Token);
+            try
             {
-                gone.Add(new WishChange(subject, TierWish.Auto, name));
+                await work(patience.Token);
+            }
+            catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+            {
+                failed($"{what}: not done within {s_poolPatience.TotalMinutes} minutes");
+            }
+            catch (Exception e) when (Failures.Describe(e) is { } reason)
+            {
+                failed($"{what}: {reason}");
             }
         }
-
-        await Wishes.ChangeAsync(gone, cancellation);
     }
 
     /// <summary>Whether <see cref="ReconcileAsync"/> has anything to look at.</summary>
@@ -181,6 +192,21 @@ public sealed class TierWishService
 
     private static TierWish Parse(string text) =>
         TierWishes.Parse(text) ?? throw new ServiceException(ErrorCode.Invalid, "the tier is auto, fast or slow");
+
+    private async ValueTask ForgetRemovedBucketsAsync(TierWishes wishes, CancellationToken cancellation)
+    {
+        List<WishChange> gone = [];
+        foreach (WishSubject subject in wishes.Subjects.Where(subject => subject.Kind == WishKind.Bucket))
+        {
+            string name = wishes.LabelOf(subject);
+            if (!await Task.Run(() => _s3.Buckets.ExistsAsync(name, subject.Name, cancellation), cancellation))
+            {
+                gone.Add(new WishChange(subject, TierWish.Auto, name));
+            }
+        }
+
+        await Wishes.ChangeAsync(gone, cancellation);
+    }
 
     // A command's own identity is judged by the monitors too, but their refusal could not name the way out.
     private bool WritesPool(Caller caller, long pool)
