@@ -33,6 +33,10 @@ public sealed class CoreTests(ITestOutputHelper output)
         new FuzzRun("osd-shard-peers", output).RunAsync(new OsdPeerFuzzer(s_code));
 
     [Fact]
+    [Trait("Port", "osd-mover")]
+    public Task OsdsOutliveAnyStepsOfAMover() => new FuzzRun("osd-mover", output).RunAsync(new MoverFuzzer(s_code));
+
+    [Fact]
     [Trait("Port", "monitor-core")]
     public Task NoRequestOrReportEndsAMonitor() =>
         new FuzzRun("monitor-core", output).RunAsync(new MonitorCoreFuzzer());
