@@ -8,13 +8,14 @@ using Xunit.Abstractions;
 namespace Storage.EndToEnd.Tests.Models;
 
 /// <summary>All features of buckets in random combinations, through two real gateways, against a model of their
-/// versions. Requests also run two at once, and a gateway is killed in the middle of one.</summary>
+/// versions. Requests also run two at once, and a gateway is killed in the middle of one. The source's data moves
+/// between two tiers all the time.</summary>
 [Collection(ClusterCollection.Name)]
 public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper output)
 {
     private const string Source = "model-source";
     private const string Replica = "model-replica";
-    private const string CodedPool = "model-coded"; // for the source; the replica keeps copies
+    private const string TieredPool = "model-tiered"; // for the source: copies above a code. The replica has one tier
     private const int MostVersions = 60;
     private const int MostForEver = 6;
     private const int SmallestPart = 5 << 20;
@@ -25,6 +26,8 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
     private SecondS3Gateway _second = null!;
     private AmazonS3Client[] _gateways = [];
     private BucketModel _model = null!;
+    private volatile bool _keepsMoving = true;
+    private Task _mover = Task.CompletedTask;
 
     private AmazonS3Client Gateway => _model.AnyGateway;
 
@@ -37,7 +40,19 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
         using AmazonS3Client other = cluster.S3Client($"http://{second.Address}");
         _gateways = [one, other];
         _model = new BucketModel(_run, Source, _gateways);
-        await _run.RunAsync(
+        try
+        {
+            await RunAsync();
+        }
+        finally
+        {
+            _keepsMoving = false;
+            await _mover;
+        }
+    }
+
+    private Task RunAsync() =>
+        _run.RunAsync(
             BeginAsync,
             [
                 new(40, PutAsync),
@@ -59,7 +74,6 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
             ],
             EndAsync
         );
-    }
 
     private async Task BeginAsync()
     {
@@ -71,18 +85,36 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
             );
         }
 
-        string[] coded = ["--redundancy", "2+1", "--application", "object", "--pg-num", "4"];
-        (await cluster.StorageAsync(["pool", "create", CodedPool, .. coded])).Expect();
-        (await cluster.StorageAsync("s3", "bucket", "set-pool", Source, CodedPool)).Expect();
+        (await cluster.StorageAsync("config", "set", "global", "tier_time_scale", "0.001")).Expect();
+        string[] tiers = ["--tier", "any:3", "--tier", "any:2+1", "--application", "object", "--pg-num", "4"];
+        (await cluster.StorageAsync(["pool", "create", TieredPool, .. tiers])).Expect();
+        (await cluster.StorageAsync("s3", "bucket", "set-pool", Source, TieredPool)).Expect();
         await _requests.ReplicateAsync(Gateway, Replica);
+        _mover = KeepMovingAsync();
         for (int i = 0; i < 20; i++)
         {
             await PutAsync();
         }
     }
 
+    // Each change of the wish sends all of the bucket's data to the other tier.
+    private async Task KeepMovingAsync()
+    {
+        for (bool isSlow = true; _keepsMoving; isSlow = !isSlow)
+        {
+            (await cluster.StorageAsync("s3", "bucket", "set", Source, "--tier", isSlow ? "slow" : "fast")).Expect();
+            await Task.Delay(TimeSpan.FromSeconds(2));
+        }
+    }
+
     private async Task EndAsync()
     {
+        await ModelRun.WaitAsync("a move in each direction", async () =>
+            JsonElement.Parse((await cluster.StorageAsync("pool", "tier", "ls", TieredPool, "--json")).Expect().Output)
+                is var tiers
+            && tiers[0].GetProperty("demoted_objects").ToString() != "0"
+            && tiers[1].GetProperty("promoted_objects").ToString() != "0"
+        );
         await _model.CheckAsync("");
         foreach (ModelVersion version in Objects())
         {
@@ -91,8 +123,9 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
 
         await CheckReplicasAsync();
         await RecountAsync();
+        (await cluster.StorageAsync("config", "rm", "global", "tier_time_scale")).Expect();
         (await cluster.StorageAsync("config", "rm", "s3", "s3_lifecycle_day")).Expect();
-        (await cluster.StorageAsync("pool", "rm", CodedPool, "--yes-i-really-mean-it")).Expect();
+        (await cluster.StorageAsync("pool", "rm", TieredPool, "--yes-i-really-mean-it")).Expect();
     }
 
     // A count is exact while a client writes, and finds that no race and no kill has left the counters wrong.
