@@ -158,9 +158,12 @@ internal sealed class UnfoundObjects
             peer.IsActivated && peer.Held.TryGetValue(id, out PgVersion held) && held == version
         );
 
-    // Whether what this OSD has of an unfound object can become its next version.
+    // Whether what this OSD has of an unfound object can become its next version. A copy that was still arriving from
+    // another tier may be half written, and so is nothing that the object ever was.
     private bool CanRevert(ObjectId id) =>
-        !_state.Damaged.Contains(id) && (_state.Layout is null || DecodableVersionOf(id) == _store.VersionOf(id));
+        !_state.Damaged.Contains(id)
+        && !_snapshots.Peek(id).Record.IsArriving
+        && (_state.Layout is null || DecodableVersionOf(id) == _store.VersionOf(id));
 
     private struct GivenUp
     {
