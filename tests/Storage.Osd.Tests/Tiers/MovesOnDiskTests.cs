@@ -2,11 +2,6 @@ using System.Buffers.Binary;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
-using Storage.ObjectStore;
-using Storage.ObjectStore.Device;
-using Storage.ObjectStore.Disk;
-using Storage.Reactor;
-using Storage.Reactor.Virtual;
 using Storage.Tests.Kit.Osd;
 using Xunit;
 using static Storage.Tests.Kit.Osd.OsdCluster;
@@ -21,26 +16,14 @@ public sealed class MovesOnDiskTests : IDisposable
     private const int Block = 4096;
     private const int Snapshots = 4;
     private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(60);
-    private static readonly DiskStoreOptions s_options = new()
-    {
-        JournalBytes = 2 << 20,
-        CheckpointInterval = TimeSpan.Zero,
-        InlineCheckpoints = true,
-        InlineCompression = true,
-    };
-    private readonly string _folder = Directory.CreateTempSubdirectory("moves-").FullName;
-    private readonly DiskObjectStore[] _stores = new DiskObjectStore[3];
+    private readonly DiskStores _stores = new(3);
 
-    public void Dispose()
-    {
-        Array.ForEach(_stores, store => store?.Abandon());
-        Directory.Delete(_folder, recursive: true);
-    }
+    public void Dispose() => _stores.Dispose();
 
     [Fact]
     public void Scattered_blocks_stay_shared_with_clones_on_every_member_and_after_a_crash()
     {
-        var cluster = new OsdCluster(_stores.Length, openStore: Create);
+        var cluster = new OsdCluster(_stores.All.Length, openStore: _stores.Create);
         cluster.EditPool(pool => pool with { SnapshotSequence = Snapshots });
         for (int version = 0; version <= Snapshots; version++)
         {
@@ -61,15 +44,15 @@ public sealed class MovesOnDiskTests : IDisposable
         Assert.Equal(changes, DescribeChanges(cluster));
         Assert.Equal(copied, SumOfData(copies));
 
-        for (int osd = 0; osd < _stores.Length; osd++)
+        for (int osd = 0; osd < _stores.All.Length; osd++)
         {
             cluster.Crash(osd);
-            _stores[osd].Abandon();
+            _stores.All[osd].Abandon();
         }
 
-        for (int osd = 0; osd < _stores.Length; osd++)
+        for (int osd = 0; osd < _stores.All.Length; osd++)
         {
-            Open(cluster.Loop, osd);
+            _stores.Open(cluster.Loop, osd);
         }
 
         Assert.Equal(copied, SumOfData(copies));
@@ -113,50 +96,10 @@ public sealed class MovesOnDiskTests : IDisposable
         Assert.Equal(MoveOutcome.Moved, cluster.Loop.Run(() => mover.MoveAsync(Pool, Name, from, to), s_limit).Outcome);
 
     private void Checkpoint(OsdCluster cluster) =>
-        Array.ForEach(_stores, store => cluster.Loop.Run(store.CheckpointAsync, s_limit));
+        Array.ForEach(_stores.All, store => cluster.Loop.Run(store.CheckpointAsync, s_limit));
 
     private long SumOfData(long pool) =>
-        _stores.Sum(store =>
+        _stores.All.Sum(store =>
             store.ListCollections().Where(one => one.Group.Pool == pool).Sum(one => store.GetUse(one).DataBytes)
         );
-
-    private DiskObjectStore Create(VirtualLoop loop, int osd)
-    {
-        DiskObjectStore.Format(Path.Combine(_folder, $"{osd}"), 64 << 20, Guid.NewGuid(), s_options);
-        DiskObjectStore store = Open(loop, osd);
-        OsdDaemon.Format(store, MapAuthority.Fsid, new OsdId(osd), new Guid(osd + 1, 0, 0, new byte[8]));
-        return store;
-    }
-
-    private DiskObjectStore Open(VirtualLoop loop, int osd)
-    {
-        string folder = Path.Combine(_folder, $"{osd}");
-        var device = new InlineDevice(loop, BlockFile.Open(Path.Combine(folder, DiskObjectStore.BlockFileName)));
-        return _stores[osd] = loop.Run(
-            () =>
-                DiskObjectStore.OpenAsync(loop, device, Path.Combine(folder, DiskObjectStore.DatabaseName), s_options),
-            s_limit
-        );
-    }
-
-    /// <summary>A file that is read and written on the loop, so that virtual time does not run ahead of it.</summary>
-    private sealed class InlineDevice(IEventLoop loop, BlockFile file) : IBlockDevice
-    {
-        public long Length => file.Length;
-
-        public void Read(long offset, BufferSegment destination, BlockCompletion completion) =>
-            Complete(completion, file.Read(offset, destination));
-
-        public void Write(long offset, BufferSegment source, bool durable, BlockCompletion completion) =>
-            Complete(completion, file.Write(offset, source, durable: false));
-
-        public void Flush(BlockCompletion completion) => Complete(completion, 0);
-
-        public void Discard(long offset, long length, BlockCompletion completion) => Complete(completion, 0);
-
-        public void Dispose() => file.Dispose();
-
-        private void Complete(BlockCompletion completion, int result) =>
-            loop.Post(_ => completion.OnDone(result), null);
-    }
 }

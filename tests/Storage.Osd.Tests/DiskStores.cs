@@ -1,0 +1,81 @@
+using Storage.Cluster;
+using Storage.ObjectStore.Device;
+using Storage.ObjectStore.Disk;
+using Storage.Reactor;
+using Storage.Reactor.Virtual;
+using Storage.Tests.Kit.Osd;
+
+namespace Storage.Osd.Tests;
+
+/// <summary>Production stores with read caches, in a temporary folder, for the OSDs of an
+/// <see cref="OsdCluster"/>.</summary>
+internal sealed class DiskStores(int count) : IDisposable
+{
+    private static readonly TimeSpan s_limit = TimeSpan.FromSeconds(60);
+    private static readonly DiskStoreOptions s_options = new()
+    {
+        JournalBytes = 2 << 20,
+        CheckpointInterval = TimeSpan.Zero,
+        InlineCheckpoints = true,
+        InlineCompression = true,
+    };
+    private readonly string _folder = Directory.CreateTempSubdirectory("stores-").FullName;
+
+    public DiskObjectStore[] All { get; } = new DiskObjectStore[count];
+
+    public void Dispose()
+    {
+        Array.ForEach(All, store => store?.Abandon());
+        Directory.Delete(_folder, recursive: true);
+    }
+
+    public DiskObjectStore Create(VirtualLoop loop, int osd)
+    {
+        DiskObjectStore.Format(Path.Combine(_folder, $"{osd}"), 64 << 20, Guid.NewGuid(), s_options);
+        DiskObjectStore store = Open(loop, osd);
+        OsdDaemon.Format(store, MapAuthority.Fsid, new OsdId(osd), new Guid(osd + 1, 0, 0, new byte[8]));
+        return store;
+    }
+
+    public DiskObjectStore Open(VirtualLoop loop, int osd)
+    {
+        string folder = Path.Combine(_folder, $"{osd}");
+        BlockFile cache = BlockFile.Open(Path.Combine(folder, "cache"), create: true);
+        cache.Allocate(4 << 20);
+        var device = new InlineDevice(loop, BlockFile.Open(Path.Combine(folder, DiskObjectStore.BlockFileName)));
+        return All[osd] = loop.Run(
+            () =>
+                DiskObjectStore.OpenAsync(
+                    loop,
+                    device,
+                    Path.Combine(folder, DiskObjectStore.DatabaseName),
+                    s_options with
+                    {
+                        OpenReadCache = () => new InlineDevice(loop, cache),
+                    }
+                ),
+            s_limit
+        );
+    }
+
+    /// <summary>A file that is read and written on the loop, so that virtual time does not run ahead of it.</summary>
+    private sealed class InlineDevice(IEventLoop loop, BlockFile file) : IBlockDevice
+    {
+        public long Length => file.Length;
+
+        public void Read(long offset, BufferSegment destination, BlockCompletion completion) =>
+            Complete(completion, file.Read(offset, destination));
+
+        public void Write(long offset, BufferSegment source, bool durable, BlockCompletion completion) =>
+            Complete(completion, file.Write(offset, source, durable: false));
+
+        public void Flush(BlockCompletion completion) => Complete(completion, 0);
+
+        public void Discard(long offset, long length, BlockCompletion completion) => Complete(completion, 0);
+
+        public void Dispose() => file.Dispose();
+
+        private void Complete(BlockCompletion completion, int result) =>
+            loop.Post(_ => completion.OnDone(result), null);
+    }
+}
