@@ -16,6 +16,7 @@ public sealed partial class MonitorClusterTests
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease";
+    private const string Buckets = "TierWishSet"; // a request that names no pool is about a bucket
     private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge OsdMove OsdSetDevice";
     private const string Changes =
         "OsdDown OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
@@ -29,7 +30,7 @@ public sealed partial class MonitorClusterTests
     // A method that is added to admin.proto fails this until it stands in one of the lists.
     [Theory]
     [InlineData("cluster r", $"{ForKnown} {Looks}")]
-    [InlineData("cluster rw", $"{ForKnown} {Looks} {Volumes} {Osds} {Changes}")]
+    [InlineData("cluster rw", $"{ForKnown} {Looks} {Volumes} {Buckets} {Osds} {Changes}")]
     [InlineData("volumes r", ForKnown)]
     [InlineData("volumes rw", $"{ForKnown} {Data}")]
     [InlineData("profile rbd pool=vms", $"{ForKnown} {Data}")]
@@ -37,10 +38,10 @@ public sealed partial class MonitorClusterTests
     [InlineData("volumes rw pool=vms namespace=acme", ForKnown)]
     [InlineData("objects r", ForKnown)]
     [InlineData("objects rw", $"{ForKnown} {Data}")]
-    [InlineData("s3 rw", ForKnown)]
-    [InlineData("node", $"{ForKnown} {Looks} {Data} {Osds} NodeProbe")]
-    [InlineData("admin", $"{ForKnown} {Looks} {Data} {Osds} {Changes} {Trusts}")]
-    [InlineData("monitor", $"{ForKnown} {Looks} {Data} {Osds} {Changes} {Trusts} NodeProbe")]
+    [InlineData("s3 rw", $"{ForKnown} {Buckets}")]
+    [InlineData("node", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} NodeProbe")]
+    [InlineData("admin", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} {Changes} {Trusts}")]
+    [InlineData("monitor", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} {Changes} {Trusts} NodeProbe")]
     public void EachCapabilityAllowsItsVerbsAndNoOthers(string capability, string allowed)
     {
         ByteString key = IdentityTests.NewKey();
