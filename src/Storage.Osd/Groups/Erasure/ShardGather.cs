@@ -175,6 +175,29 @@ internal sealed class ShardGather : ILinked<ShardGather>
             : Progress.Stuck;
     }
 
+    /// <summary>
+    /// For a gather that is stuck: adds a piece of one row for each doubtful source that has not been asked. An OSD
+    /// that is being filled with a new shard still has its former shard of the objects that were not copied yet. No
+    /// plan asks it while another OSD has the new shard, and only its answer tells which shard it has.
+    /// </summary>
+    /// <returns>Whether there was such a source.</returns>
+    public bool TryProbeDoubtfulSources()
+    {
+        int known = PieceCount,
+            row = AllWanted.First;
+        for (int source = 0; source < Sources.Count; source++)
+        {
+            if (Sources[source] is { IsDoubtful: true, HasFailed: false } && !IsAsked(source))
+            {
+                AddPiece(source, new RowRange(row, row + 1));
+            }
+        }
+
+        return PieceCount > known;
+    }
+
+    private bool IsAsked(int source) => _pieces.Take(PieceCount).Any(piece => piece.Source == source);
+
     private void TakeWhatIsHere()
     {
         for (int shard = 0; shard < Layout.Shards; shard++)

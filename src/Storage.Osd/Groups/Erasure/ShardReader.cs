@@ -165,7 +165,7 @@ internal sealed class ShardReader(
     {
         if (progress == ShardGather.Progress.Stuck)
         {
-            return state.IsPrimary && TryAddSources(gather);
+            return (state.IsPrimary && TryAddSources(gather)) || gather.TryProbeDoubtfulSources();
         }
 
         bool isAnswered = false;
