@@ -1,7 +1,6 @@
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Invariants;
-using Storage.Messaging;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Histories;
@@ -115,7 +114,7 @@ internal sealed class SnapshotWorkload : Workload
         {
             await _client.ListObjectsAsync(group.Pool, group.Seed, null, 1);
         }
-        catch (ObjectOperationException e) when (e.Result == ResultCode.NoSuchPool && _cluster.Tiers is not null)
+        catch (ObjectOperationException) when (!_cluster.Groups.In(_client.Map).Contains(group))
         {
             _cluster.Coverage.Count("tier.removed_under_snapshot"); // it has no objects any more
         }
