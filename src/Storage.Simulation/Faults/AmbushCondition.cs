@@ -206,4 +206,8 @@ internal enum AmbushStrike
 
     /// <summary>The leading monitor dies.</summary>
     CrashLeader,
+
+    /// <summary>Its answers do not reach clients for a while, and then their connections break. So clients repeat
+    /// writes that were carried out.</summary>
+    LoseAnswers,
 }

@@ -205,6 +205,8 @@ internal sealed partial class FaultDriver
         AmbushStrike.CutToOther,
         AmbushStrike.SlowSender,
         AmbushStrike.MarkDown,
+        AmbushStrike.LoseAnswers,
+        AmbushStrike.LoseAnswers,
     ];
 
     private static readonly AmbushStrike[] s_whileLeading =
@@ -447,6 +449,15 @@ internal sealed partial class FaultDriver
                 if (other is OsdNode asked)
                 {
                     After(TimeSpan.FromMilliseconds(random.Next(1500)), () => MarkDown(asked));
+                }
+
+                break;
+            case AmbushStrike.LoseAnswers:
+                TimeSpan lost = length + TimeSpan.FromMilliseconds(300);
+                foreach (SimulatedNode client in _clients)
+                {
+                    Block(self, client, lost);
+                    After(lost * 0.99, () => _cluster.Network.BreakConnections(self.Host, client.Host));
                 }
 
                 break;
