@@ -8,7 +8,8 @@ namespace Storage.Simulation.Tiers;
 
 /// <summary>
 /// Moves and settles objects with no regard for the OSDs' own movers, and gives up at any step. An OSD that has lost
-/// its PGs without knowing it does the same, but seldom.
+/// its PGs without knowing it does the same, but seldom. Right after some steps a client reads, writes, removes or
+/// rolls back the same object.
 /// </summary>
 /// <param name="node">An idle client that runs.</param>
 internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cluster.NextRandom())
@@ -18,9 +19,16 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
     protected override async Task LaneAsync()
     {
         SimulatedCluster cluster = node.Cluster;
+        var calls = new List<Task>();
+        string name = "";
         var mover = new ObjectMover(node.Client!, Draws, step =>
-            cluster.Coverage.Count("rival." + Coverage.NameOf(step)["osd.".Length..])
-        );
+        {
+            cluster.Coverage.Count("rival." + Coverage.NameOf(step)["osd.".Length..]);
+            if (Draws.Next(step is RarePath.MoveCopied or RarePath.MoveCaughtUp ? 2 : 8) == 0)
+            {
+                calls.Add(MeetAsync(name));
+            }
+        });
         while (!IsStopped)
         {
             await PauseAsync(cluster.Scenario.ThinkTime / 2);
@@ -30,6 +38,7 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
             }
 
             (ObjectId id, SortedDictionary<long, StoredStay> stays) = objects.ElementAt(Draws.Next(objects.Count));
+            name = id.Name;
             long from = stays.FirstOrDefault(stay => stay.Value.Record.Generation != 0).Key;
             long[] others =
             [
@@ -42,14 +51,14 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
             {
                 if (from == 0 || others.Length == 0 || Draws.Next(4) == 0)
                 {
-                    await mover.SettleAsync(cluster.Pool, id.Name, patience.Token);
+                    await mover.SettleAsync(cluster.Pool, name, patience.Token);
                 }
                 else
                 {
                     long to = others[Draws.Next(others.Length)];
                     MoveResult move = await mover.MoveAsync(
                         cluster.Pool,
-                        id.Name,
+                        name,
                         from,
                         to,
                         new MoveClaim(MoveReason.Urgent),
@@ -62,6 +71,21 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
             {
                 cluster.Coverage.Count("rival.abandoned");
             }
+        }
+
+        await Task.WhenAll(calls);
+    }
+
+    // Calls at drawn times seldom fall between two steps of a move, which are a millisecond apart.
+    private async Task MeetAsync(string name)
+    {
+        int index = Enumerable.Range(0, node.Cluster.Scenario.Objects).FirstOrDefault(i => ObjectWorkload.NameOf(i) == name, -1);
+        if (index >= 0)
+        {
+            var due = new TaskCompletionSource();
+            Loop.Schedule(TimeSpan.FromMilliseconds(Draws.NextDouble() * 1.5), _ => due.SetResult(), null);
+            await due.Task;
+            await node.Workload!.CallAnyAsync(index);
         }
     }
 }

@@ -72,6 +72,38 @@ internal sealed class ObjectWorkload : Workload
     public Task ReadAsync(string objectName, ulong snapshot = 0) =>
         CallAsync(objectName, ReadAll() with { ReadSnapshot = snapshot }, CancellationToken.None);
 
+    /// <summary>Draws a call, makes it, and records it.</summary>
+    /// <param name="index">The number of its object.</param>
+    /// <returns>When it is answered or given up.</returns>
+    public async Task CallAnyAsync(int index)
+    {
+        string name = NameOf(index);
+        if (_striped is not null && Draws.Next(12) == 0)
+        {
+            await CallTogetherAsync(name, _striped.DrawSequence());
+            return;
+        }
+
+        ObjectCall call =
+            Draws.Next(100) < 40 ? DrawRead()
+            : index == 0 && Draws.Next(2) == 0 ? DrawTurn()
+            : _striped is not null && Draws.Next(2) == 0 ? _striped.DrawWrite()
+            : DrawWrite();
+        call = _snapshots is null ? call : await WithSnapshotsAsync(call);
+        if (Draws.Next(25) != 0)
+        {
+            await CallAsync(name, call, CancellationToken.None);
+            return;
+        }
+
+        // An impatient caller: what becomes of its write is not known to it.
+        using var patience = new CancellationTokenSource(
+            TimeSpan.FromMilliseconds(Draws.Next(1, 3000)),
+            Loop.TimeProvider
+        );
+        await CallAsync(name, call, patience.Token);
+    }
+
     /// <summary>Removes an object, if there is one.</summary>
     /// <param name="objectName">The object.</param>
     /// <returns>When it is gone.</returns>
@@ -129,32 +161,7 @@ internal sealed class ObjectWorkload : Workload
                 break;
             }
 
-            int index = Draws.Next(_scenario.Objects);
-            string name = NameOf(index);
-            if (_striped is not null && Draws.Next(12) == 0)
-            {
-                await CallTogetherAsync(name, _striped.DrawSequence());
-                continue;
-            }
-
-            ObjectCall call =
-                Draws.Next(100) < 40 ? DrawRead()
-                : index == 0 && Draws.Next(2) == 0 ? DrawTurn()
-                : _striped is not null && Draws.Next(2) == 0 ? _striped.DrawWrite()
-                : DrawWrite();
-            call = _snapshots is null ? call : await WithSnapshotsAsync(call);
-            if (Draws.Next(25) != 0)
-            {
-                await CallAsync(name, call, CancellationToken.None);
-                continue;
-            }
-
-            // An impatient caller: what becomes of its write is not known to it.
-            using var patience = new CancellationTokenSource(
-                TimeSpan.FromMilliseconds(Draws.Next(1, 3000)),
-                Loop.TimeProvider
-            );
-            await CallAsync(name, call, patience.Token);
+            await CallAnyAsync(Draws.Next(_scenario.Objects));
         }
     }
 
