@@ -79,7 +79,9 @@ internal sealed class RivalMoves(ClientNode node) : Workload(node.Loop!, node.Cl
     // Calls at drawn times seldom fall between two steps of a move, which are a millisecond apart.
     private async Task MeetAsync(string name)
     {
-        int index = Enumerable.Range(0, node.Cluster.Scenario.Objects).FirstOrDefault(i => ObjectWorkload.NameOf(i) == name, -1);
+        int index = Enumerable
+            .Range(0, node.Cluster.Scenario.Objects)
+            .FirstOrDefault(i => ObjectWorkload.NameOf(i) == name, -1);
         if (index >= 0)
         {
             var due = new TaskCompletionSource();
