@@ -49,6 +49,11 @@ internal sealed class SnapshotChanges(IGroupEnvironment host, GroupState state, 
             : host.Store.TryStat(state.Collection, id, out _) ? snapshots.Peek(id).ToSet().Resolve(since)
             : 0;
         ObjectId older = shown == ObjectId.NoSnapshot ? id : id.WithSnapshot(shown);
+        if (namesClone && state.Missing.ContainsKey(older))
+        {
+            return ResultCode.NotFound; // the mover tries later: a copy of everything would share nothing, for good
+        }
+
         if (older != target && state.Missing.ContainsKey(older))
         {
             _changes.Add(new DataExtent(0, long.MaxValue)); // it has yet to be brought here
