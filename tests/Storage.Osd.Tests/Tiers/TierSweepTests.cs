@@ -75,9 +75,10 @@ public sealed class TierSweepTests
     }
 
     [Fact]
-    public void The_copy_of_a_mover_that_has_died_elsewhere_is_cleared_away()
+    public void The_copy_of_a_mover_that_has_died_elsewhere_is_cleared_away_and_a_wish_is_then_met()
     {
         var world = new TierWorld([100]);
+        world.Cluster.Monitor.ChangeNow(increment => increment.Configuration["global/" + TierTime.Setting] = "0.02");
         world.Fill(1);
         world.AwaitReports();
         using var death = new CancellationTokenSource();
@@ -97,8 +98,9 @@ public sealed class TierSweepTests
         Assert.True(move.IsCanceled);
         world.Cluster.RunFor(3);
         Assert.Equal(ObjectBytes, world.Stored(world.Tiers[1], NameOf(0))); // the move might still go on
-        world.Cluster.RunUntil(() => world.Stored(world.Tiers[1], NameOf(0)) < 0, "no copy");
-        Assert.Equal(0, world.TierOf(0));
+        world.Wish(TierWish.Slow); // its sweep finds the object leaving, and cannot move it
+        world.Cluster.RunUntil(() => world.TierOf(0) == 0, "no copy");
+        world.Cluster.RunUntil(() => world.TierOf(0) == 1, "the wish is met", seconds: 15);
     }
 
     [Fact]

@@ -54,7 +54,7 @@ internal sealed class TierPolicy
         [
             new MoveLane(_moves, _demotions, () => _demotions.IsUrgent ? MovePace.Ordered : MovePace.ByHeat),
             new MoveLane(_moves, _sweeper, () => MovePace.Ordered),
-            new MoveLane(_moves, promotions, () => MovePace.ByHeat),
+            new MoveLane(_moves, promotions, () => MovePace.OfPromotions(_moves.ClientDepth)),
         ];
         Requests = new RequestCounter(state, groups, peers, _meter, promotions);
         _report = new TierReport(state, groups, _groups, _meter, _moves, _watch);
@@ -74,7 +74,7 @@ internal sealed class TierPolicy
             && _state.Map!.FindPool(operation.Pool) is { } pool
         )
         {
-            _moves.LastClientAt = operation.Arrived;
+            _moves.OnServed(operation.Arrived);
             Requests.OnServed(operation, pool, answer);
         }
     }
@@ -174,6 +174,7 @@ internal sealed class TierPolicy
         _tickedAt = _state.Now;
         _meter.Advance(elapsed, _scale);
         _room.Tick(elapsed);
+        _moves.Tick(elapsed);
         _groups.Refresh();
         if (_state.IsUp)
         {

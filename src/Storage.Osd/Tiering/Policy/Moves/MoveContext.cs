@@ -10,6 +10,8 @@ internal sealed class MoveContext(OsdState state, BackgroundWork work, TierServi
     private static readonly TimeSpan s_activeFor = TimeSpan.FromSeconds(2);
 
     private readonly Dictionary<long, MoveCounts> _counts = [];
+    private TimeSpan _lastClientAt = GroupState.Never;
+    private TimeSpan _clientTime; // of the operations that were answered since the last tick
 
     public OsdState State => state;
 
@@ -17,14 +19,32 @@ internal sealed class MoveContext(OsdState state, BackgroundWork work, TierServi
 
     public TierServices Tiers => tiers;
 
-    /// <summary>When this OSD last served a client. The scheduler cannot tell: it takes movers for clients.</summary>
-    public TimeSpan LastClientAt { get; set; } = GroupState.Never;
+    /// <summary>Whether this OSD has served a client lately. The scheduler cannot tell: it takes the copies of a
+    /// mover's writes for those of a client's.</summary>
+    public bool AreClientsActive => state.Now - _lastClientAt < s_activeFor;
 
-    public bool AreClientsActive => state.Now - LastClientAt < s_activeFor;
+    /// <summary>How many operations of clients were under way here, at the mean of the last seconds.</summary>
+    public double ClientDepth { get; private set; }
 
     public IReadOnlyDictionary<long, MoveCounts> Counts => _counts;
 
     public void Pump() => pump();
+
+    /// <summary>A client's operation that arrived at some time has been served.</summary>
+    public void OnServed(TimeSpan arrived)
+    {
+        _lastClientAt = state.Now;
+        _clientTime += _lastClientAt - arrived;
+    }
+
+    public void Tick(TimeSpan elapsed)
+    {
+        if (elapsed > TimeSpan.Zero)
+        {
+            ClientDepth += ((_clientTime / elapsed) - ClientDepth) * (1 - Math.Exp(-(elapsed / s_activeFor)));
+            _clientTime = TimeSpan.Zero;
+        }
+    }
 
     public MoveCounts CountsOf(long pool)
     {

@@ -28,8 +28,18 @@ internal interface IMoveSource
 /// <param name="PauseFactor">Beside clients, a move is followed by a pause of so many times its duration.</param>
 internal sealed record MovePace(WorkClass Class, int AtOnceIdle, int AtOnceBusy, int PauseFactor)
 {
-    /// <summary>Heat changes over hours, so its moves take a fifth of the time.</summary>
+    /// <summary>Heat changes over hours, so its moves take a fifth of the time at most.</summary>
     public static MovePace ByHeat { get; } = new(WorkClass.Trim, 2, 1, 4);
+
+    /// <summary>Behind a long queue, clients hardly feel one more request, and the disk needs relief soon. Beside a
+    /// short queue, a move may double their latency, so it must meet few of them. Demotions follow at the same
+    /// rate.</summary>
+    /// <param name="depth">See <see cref="MoveContext.ClientDepth"/>.</param>
+    public static MovePace OfPromotions(double depth) =>
+        ByHeat with
+        {
+            PauseFactor = (int)Math.Clamp(40 / Math.Max(1, depth * depth), ByHeat.PauseFactor, 40),
+        };
 
     /// <summary>Somebody waits for the end of a drain or a wish, as for a backfill.</summary>
     public static MovePace Ordered { get; } = new(WorkClass.Backfill, 8, 4, 1);
@@ -44,7 +54,7 @@ internal sealed record MovePace(WorkClass Class, int AtOnceIdle, int AtOnceBusy,
 /// <param name="pace">The pace that holds now.</param>
 internal sealed class MoveLane(MoveContext context, IMoveSource source, Func<MovePace> pace)
 {
-    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_longestPause = TimeSpan.FromSeconds(15);
 
     // A tier that refuses an ordered move makes room by demotions, which takes a moment.
     private static readonly TimeSpan s_pauseAfterRefusal = TimeSpan.FromMilliseconds(500);

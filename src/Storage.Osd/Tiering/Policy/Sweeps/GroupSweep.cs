@@ -12,9 +12,8 @@ internal sealed class GroupSweep
     private const int MostRefusalsInARow = 16;
     private const uint LongestDrainBackoff = 16;
     private const uint LongestBackoff = 24 * 60;
-    private const uint MinutesAfterMisplacement = 60;
 
-    // A sweep for wishes is followed by a pause of so many times its duration.
+    // Wishes and misplaced objects get their sweep after a pause of so many times the last one's duration.
     private const int PauseFactor = 4;
 
     private Epoch? _tiersSwept;
@@ -24,6 +23,7 @@ internal sealed class GroupSweep
     private uint? _againAt;
     private uint _backoff;
     private bool _waitsForMoves;
+    private bool _hasMisplaced;
 
     // Of the sweep that is under way.
     private TierSweep _found;
@@ -57,7 +57,7 @@ internal sealed class GroupSweep
         Epoch tiers = state.Pool.Tiering!.Changed;
         ulong wishes = state.Map.TierWishes.StampOf(state.Map.OwnerOf(state.Pool));
         bool isDue =
-            (wishes != _wishesSwept && clock.HasReached(_wishesFrom))
+            ((wishes != _wishesSwept || (_hasMisplaced && _againAt is null)) && clock.HasReached(_wishesFrom))
             || (_againAt is { } again && clock.HasReached(again))
             || (_waitsForMoves && group.MayMove);
         if (tiers != _tiersSwept || (isDue && !_isOpen))
@@ -65,7 +65,7 @@ internal sealed class GroupSweep
             _backoff = tiers != _tiersSwept || wishes != _wishesSwept ? 0 : _backoff;
             (_tiersSwept, _wishesSwept, _beganAt, _againAt, _waitsForMoves) = (tiers, wishes, clock.Now, null, false);
             (_isOpen, IsListing, Cursor, _hasMoved, _hasFailed, _refusals) = (true, true, null, false, false, 0);
-            _found = new TierSweep(state.Map.Epoch, 0, 0, 0, 0);
+            (_found, _hasMisplaced) = (new TierSweep(state.Map.Epoch, 0, 0, 0, 0), false);
         }
     }
 
@@ -102,8 +102,8 @@ internal sealed class GroupSweep
             : _refusals;
     }
 
-    /// <summary>An object has come to lie where it does not belong, most likely because its tier was full.</summary>
-    public void OnMisplaced(HeatClock clock) => _againAt ??= clock.Now + Math.Max(_backoff, MinutesAfterMisplacement);
+    /// <summary>An object lies where it does not belong: its tier was full, or its move was called off.</summary>
+    public void OnMisplaced() => _hasMisplaced = true;
 
     /// <summary>Records that have to be looked at were too many to be remembered.</summary>
     public void OnOverflow(HeatClock clock) => _againAt = clock.Now;

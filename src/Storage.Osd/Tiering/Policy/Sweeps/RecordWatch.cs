@@ -130,7 +130,7 @@ internal sealed class RecordWatch(OsdState state, BackgroundWork work, HeatClock
         }
         else if (found.IsMovable && TierChoice.TargetsOf(group.State.Pool, found.Wish).Length > 0)
         {
-            group.Sweep.OnMisplaced(clock);
+            group.Sweep.OnMisplaced();
         }
     }
 
