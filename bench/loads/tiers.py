@@ -117,7 +117,8 @@ class Setup:
 
         cluster.storage("config", "set", "osd", "osd_memory_target", "256MiB")  # or memory would be the fast tier
         self.set_time_scale(args.time_scale)
-        self.slow = [SlowOsd(cluster, i, args.port_base + 40 + i, self.size * 9 // 10) for i in range(DISKS)]
+        slow_bytes = self.size * 11 // 10  # even one that gets a copy of every PG is not full
+        self.slow = [SlowOsd(cluster, i, args.port_base + 40 + i, slow_bytes) for i in range(DISKS)]
         for osd in self.slow:
             cleanup.callback(osd.processes.close)
             osd.start()
