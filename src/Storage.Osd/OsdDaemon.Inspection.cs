@@ -20,6 +20,9 @@ public sealed partial class OsdDaemon
     /// <summary>PGs whose split has left work for the background.</summary>
     public int SplitsUnderWay => _splits.Count;
 
+    /// <summary>Objects that it has begun to move between tiers, or to settle.</summary>
+    public int MovesUnderWay => _tiers.BusyCount;
+
     /// <summary>Background work that had not ended after seconds; counted since the start.</summary>
     public long OverdueWork => _work.Overdue;
 

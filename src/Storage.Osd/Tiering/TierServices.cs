@@ -28,6 +28,9 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
 
     public TierPolicy Policy { get; set; } = null!;
 
+    /// <summary>The objects that this OSD is moving or settling.</summary>
+    public int BusyCount => _running.Count;
+
     /// <summary>Whether a move or a settling of this OSD is under way for an object.</summary>
     public bool IsBusy(PoolInfo pool, ObjectId id) => _running.ContainsKey((pool.OwnerId, id.Name));
 

@@ -102,6 +102,9 @@ internal sealed class OsdNode : SimulatedNode
     /// <summary>PGs whose split has left work for its process.</summary>
     public int SplitsUnderWay => _daemon?.SplitsUnderWay ?? 0;
 
+    /// <summary>Objects that its process has begun to move between tiers, or to settle.</summary>
+    public int MovesUnderWay => _daemon?.MovesUnderWay ?? 0;
+
     /// <summary>The collection that an object of a PG lies in, as far as a process runs that knows it.</summary>
     public CollectionId Locate(CollectionId group, ObjectId id) => _daemon?.Locate(group, id) ?? group;
 

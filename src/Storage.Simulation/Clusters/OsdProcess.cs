@@ -101,6 +101,9 @@ internal sealed class OsdProcess
     /// <summary>PGs whose split has left work for the background.</summary>
     public int SplitsUnderWay => _daemon.SplitsUnderWay;
 
+    /// <summary>Objects that it has begun to move between tiers, or to settle.</summary>
+    public int MovesUnderWay => _daemon.MovesUnderWay;
+
     /// <summary>Lists what it has not ended, once everything is at rest.</summary>
     public void ListLeftovers(List<string> left) => _daemon.ListLeftovers(left);
 

@@ -164,6 +164,12 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
             return why;
         }
 
+        // A move that was ordered before the pause may still be waiting for a monitor, and has left no record yet.
+        if (Array.Find(cluster.Osds, osd => osd.MovesUnderWay > 0) is { } mover)
+        {
+            return $"{mover.Name} has a move under way";
+        }
+
         foreach ((ObjectId id, SortedDictionary<long, StoredStay> stays) in StoredStays.Read(cluster))
         {
             if (!IsAtRest(stays, Owner.DirectoryId))
