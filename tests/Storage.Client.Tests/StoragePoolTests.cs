@@ -1,4 +1,5 @@
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Client;
 using Xunit;
@@ -111,6 +112,43 @@ public sealed class StoragePoolTests
         Assert.Equal(Bytes(3), await _pool.GetAsync("a"));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task ALongWriteGoesOnAfterAMoveBetweenTiersButNotAfterAnotherWrite(bool isStream)
+    {
+        AddTier();
+        byte[] data = Bytes(StoragePool.LongestWrite + 5);
+        byte[] first = data[..StoragePool.LongestWrite];
+        RewriteBeforeSecondPiece(first);
+        await PutAsync();
+        byte[] stored = await _pool.GetAsync("a");
+        Assert.True(data.AsSpan().SequenceEqual(stored));
+
+        first[^1]++;
+        RewriteBeforeSecondPiece(first);
+        await Assert.ThrowsAsync<ObjectConflictException>(PutAsync);
+
+        Task PutAsync() => isStream ? _pool.PutAsync("a", new MemoryStream(data)) : _pool.PutAsync("a", data);
+    }
+
+    [Fact]
+    public async Task ACopyToAStreamGoesOnAfterAMoveBetweenTiersButNotAfterAWrite()
+    {
+        AddTier();
+        byte[] data = Bytes(9 << 20);
+        await _pool.PutAsync("a", data);
+        RewriteBeforeSecondPiece(data);
+        using var copy = new MemoryStream();
+        ObjectStat stat = await _pool.GetAsync("a", copy);
+        Assert.True(data.AsSpan().SequenceEqual(copy.ToArray()));
+        await _pool.WriteAsync("a", 0, data.AsMemory(0, 1), WriteCondition.IfVersion(stat.Version));
+
+        data[7]++;
+        RewriteBeforeSecondPiece(data);
+        await Assert.ThrowsAsync<ObjectConflictException>(() => _pool.GetAsync("a", Stream.Null));
+    }
+
     [Fact]
     public async Task ListsNamesThatBeginWithAPrefix()
     {
@@ -133,6 +171,37 @@ public sealed class StoragePoolTests
 
         Assert.Equal(ResultCode.NoSpace, refusal.Result);
         Assert.Contains("'a' of pool scratch", refusal.Message, StringComparison.Ordinal);
+    }
+
+    private void AddTier()
+    {
+        ClusterMap map = _client.Map!;
+        PoolInfo owner = map.FindPool(_pool.Id)!;
+        var tiering = new PoolTiering
+        {
+            Tiers = [new PoolTier(owner.Id, "ssd"), new PoolTier(owner.Id + 1, "hdd")],
+            Directory = owner.Id,
+            Changed = map.Epoch.Next,
+        };
+        var increment = new ClusterMapIncrement { Epoch = map.Epoch.Next };
+        increment.Pools.Add(owner with { Tiering = tiering });
+        increment.Pools.Add(owner with { Id = owner.Id + 1, Name = "scratch:hdd", TierOf = owner.Id });
+        _client.Map = map.Apply(increment);
+    }
+
+    // With the same bytes, a client sees what it sees of a move: only the version changes.
+    private void RewriteBeforeSecondPiece(byte[] content)
+    {
+        int operations = 0;
+        _client.Fault = (_, name, _) =>
+        {
+            if (++operations == 2)
+            {
+                _pool.PutAsync(name, content).GetAwaiter().GetResult();
+            }
+
+            return ResultCode.Ok;
+        };
     }
 
     private static byte[] Bytes(int length)

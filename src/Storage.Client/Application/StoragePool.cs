@@ -39,6 +39,8 @@ public sealed class StoragePool
     /// <summary>Its name when it was opened.</summary>
     public string Name { get; }
 
+    private bool HasSeveralTiers => _client.Map?.FindPool(Id) is { Tiering.HasSeveral: true };
+
     /// <summary>Stores an object, in place of what had that name. Up to <see cref="LongestWrite"/> bytes it is all or
     /// nothing. A longer one is written in pieces: meanwhile, and if that is interrupted, it is shorter; two writers
     /// never leave a mixture.</summary>
@@ -58,16 +60,12 @@ public sealed class StoragePool
     {
         int length = Math.Min(data.Length, LongestWrite);
         PgVersion version = await StoreAsync(name, data[..length], condition, cancellation).ConfigureAwait(false);
+        using var written = new ObjectPrefix(length < data.Length && HasSeveralTiers);
         for (int offset = length; offset < data.Length; offset += length)
         {
+            written.Append(data.Span[(offset - length)..offset]);
             length = Math.Min(data.Length - offset, LongestWrite);
-            version = await WriteAsync(
-                    name,
-                    offset,
-                    data.Slice(offset, length),
-                    WriteCondition.IfVersion(version),
-                    cancellation
-                )
+            version = await WriteNextAsync(name, written, version, data.Slice(offset, length), cancellation)
                 .ConfigureAwait(false);
         }
 
@@ -96,18 +94,14 @@ public sealed class StoragePool
             Memory<byte> memory = buffer.Memory[..LongestWrite];
             int length = await ReadAsync().ConfigureAwait(false);
             PgVersion version = await StoreAsync(name, memory[..length], condition, cancellation).ConfigureAwait(false);
-            for (long offset = length; length == LongestWrite; offset += length)
+            using var written = new ObjectPrefix(length == LongestWrite && HasSeveralTiers);
+            while (length == LongestWrite)
             {
+                written.Append(memory.Span);
                 length = await ReadAsync().ConfigureAwait(false);
                 if (length > 0)
                 {
-                    version = await WriteAsync(
-                            name,
-                            offset,
-                            memory[..length],
-                            WriteCondition.IfVersion(version),
-                            cancellation
-                        )
+                    version = await WriteNextAsync(name, written, version, memory[..length], cancellation)
                         .ConfigureAwait(false);
                 }
             }
@@ -152,17 +146,24 @@ public sealed class StoragePool
     {
         ArgumentNullException.ThrowIfNull(destination);
         ObjectStat? known = null;
-        for (long offset = 0; known is null || offset < known.Value.Size; )
+        using var copied = new ObjectPrefix(HasSeveralTiers);
+        while (true)
         {
-            using OperationResult result = await ReadPieceAsync(name, offset, ReadPiece, known, cancellation)
+            using OperationResult result = await ContinueAsync(name, copied, known, ReadNextAsync, cancellation)
                 .ConfigureAwait(false);
             known ??= result.StatOf(0);
             BufferSegment data = result.DataOf(1);
             await destination.WriteAsync(data.Memory, cancellation).ConfigureAwait(false);
-            offset += data.Length;
+            if (copied.Length + data.Length >= known.Value.Size)
+            {
+                return known.Value;
+            }
+
+            copied.Append(data.Span);
         }
 
-        return known.Value;
+        Task<OperationResult> ReadNextAsync(ObjectStat? now) =>
+            ReadPieceAsync(name, copied.Length, ReadPiece, known = now, cancellation);
     }
 
     /// <summary>Reads a range of an object, as it was at one moment.</summary>
@@ -358,6 +359,68 @@ public sealed class StoragePool
         using OperationResult result = await RunAsync(name, operation, action, cancellation, condition)
             .ConfigureAwait(false);
         return result.Version;
+    }
+
+    private Task<PgVersion> WriteNextAsync(
+        string name,
+        ObjectPrefix written,
+        PgVersion version,
+        ReadOnlyMemory<byte> piece,
+        CancellationToken cancellation
+    ) =>
+        ContinueAsync(
+            name,
+            written,
+            new ObjectStat(written.Length, version),
+            now => WriteAsync(name, written.Length, piece, WriteCondition.IfVersion(now!.Value.Version), cancellation),
+            cancellation
+        );
+
+    /// <summary>Writes or reads the next piece of an object, which is guarded by the object's version. If the object
+    /// has only moved to another tier, it repeats that with the new version.</summary>
+    private async Task<T> ContinueAsync<T>(
+        string name,
+        ObjectPrefix done,
+        ObjectStat? known,
+        Func<ObjectStat?, Task<T>> next,
+        CancellationToken cancellation
+    )
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                return await next(known).ConfigureAwait(false);
+            }
+            catch (ObjectConflictException) when (done.MayMove && attempt < ReadAttempts)
+            {
+                ObjectStat? now = await RetryAsync(() => CompareAsync(name, done, cancellation)).ConfigureAwait(false);
+                if (now is null || now.Value.Size != known?.Size)
+                {
+                    throw;
+                }
+
+                known = now;
+            }
+        }
+    }
+
+    /// <summary>Reads an object's beginning again.</summary>
+    /// <returns>The object's length and version; null if it begins with other bytes now.</returns>
+    private async Task<ObjectStat?> CompareAsync(string name, ObjectPrefix expected, CancellationToken cancellation)
+    {
+        ObjectStat? known = null;
+        using var found = new ObjectPrefix(mayMove: true);
+        for (long offset = 0; offset < expected.Length; offset += ReadPiece)
+        {
+            int length = (int)Math.Min(ReadPiece, expected.Length - offset);
+            using OperationResult result = await ReadPieceAsync(name, offset, length, known, cancellation)
+                .ConfigureAwait(false);
+            known ??= result.StatOf(0);
+            found.Append(result.DataOf(1).Span);
+        }
+
+        return found.Matches(expected) ? known : null;
     }
 
     private static async Task<T> RetryAsync<T>(Func<Task<T>> read)
