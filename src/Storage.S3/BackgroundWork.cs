@@ -25,7 +25,7 @@ internal sealed class BackgroundWork
         (Pool pool, TimeProvider time) = (stack.IndexPool.For(DataUsage.Background), stack.Time);
         ObjectData data = stack.Data.Cold;
         _stack = stack;
-        var mover = new ObjectMover(stack.Index, data, time);
+        var mover = new StorageClassMover(stack.Index, data, time);
         _lifecycle = new LifecycleRunner(pool, stack.Changes, stack.Uploads, mover, stack.Classes, time, logger);
         _reports =
         [

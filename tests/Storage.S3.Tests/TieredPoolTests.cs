@@ -84,11 +84,15 @@ public sealed class TieredPoolTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task ATransitionCopiesOnlyWhatLiesInAnotherPool()
+    public async Task ATransitionCopiesOnlyWhatLiesInAnotherPoolAndLeavesArchivesAlone()
     {
+        var classes = new ClusterMapIncrement { Epoch = _world.Cluster.Map!.Epoch.Next };
+        classes.Configuration["s3/s3_storage_classes"] = $"{S3World.Cold}=cold,STANDARD_IA=cold";
+        _world.Cluster.Map = _world.Cluster.Map.Apply(classes);
         AddTier();
         await PutAsync("standard", null);
         await PutAsync("tiny", null);
+        await PutAsync("infrequent", "STANDARD_IA");
         await PutAsync("glacier", S3World.Cold);
         string chunk = Assert.Single(_world.Cluster.Names(DataPool));
         await SetRuleAsync();
@@ -97,7 +101,7 @@ public sealed class TieredPoolTests : IAsyncLifetime
         Assert.Equal("read Background, write Stream", _uses.Take());
 
         await _world.CollectAllAsync();
-        foreach (string key in (string[])["standard", "tiny", "glacier"])
+        foreach (string key in (string[])["standard", "tiny", "infrequent"])
         {
             Assert.Equal(Tiering, await ClassAsync(key));
             Assert.Equal(key, await S3World.ReadAsync(_client, Bucket, key));
@@ -105,7 +109,8 @@ public sealed class TieredPoolTests : IAsyncLifetime
 
         Assert.Contains(chunk, _world.Cluster.Names(DataPool));
         Assert.Equal(2, _world.Cluster.Names(DataPool).Length);
-        Assert.Empty(_world.Cluster.Names(ColdPool));
+        Assert.Equal(S3World.Cold, await ClassAsync("glacier"));
+        Assert.Single(_world.Cluster.Names(ColdPool));
         LeakCheck.Run(_world.Cluster);
     }
 

@@ -15,7 +15,7 @@ internal sealed partial class LifecycleRunner(
     Pool pool,
     ObjectChanges changes,
     Multipart uploads,
-    ObjectMover mover,
+    StorageClassMover mover,
     StorageClasses classes,
     TimeProvider time,
     ILogger logger
@@ -136,7 +136,7 @@ internal sealed partial class LifecycleRunner(
                 storage is not null
                 && entry is { IsMarker: false, IsRemote: false }
                 && classes.Find(storage, run.Bucket) is { } target
-                && target.Name != entry.StorageClass
+                && target.TakesTransitionFrom(entry.StorageClass)
                 && run.AreRulesInForce
                 && !ReplicationStatus.HasFailed(run.Bucket.Settings, key, entry)
                 && await ReplicationStatus.OfAsync(changes.Index, run.Bucket, key, entry, cancellation) != "PENDING"

@@ -13,7 +13,7 @@ namespace Storage.S3.Objects;
 /// meanwhile wins, and the copy is removed. What a crash leaves is noted as garbage. Data that lies in
 /// the bucket's own pool already only gets the new class's name.
 /// </summary>
-internal sealed class ObjectMover(BucketIndex index, ObjectData data, TimeProvider time)
+internal sealed class StorageClassMover(BucketIndex index, ObjectData data, TimeProvider time)
 {
     /// <summary>Moves a version.</summary>
     /// <param name="bucket">The bucket.</param>

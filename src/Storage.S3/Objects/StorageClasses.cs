@@ -8,7 +8,15 @@ namespace Storage.S3.Objects;
 /// <param name="Name">Its name; null for STANDARD.</param>
 /// <param name="Pool">The pool that the data of its objects goes to; 0 if that depends on the bucket
 /// (<see cref="BucketPools"/>).</param>
-internal readonly record struct StorageClass(string? Name, long Pool);
+internal readonly record struct StorageClass(string? Name, long Pool)
+{
+    /// <summary>Whether a lifecycle rule moves objects of a class (null for STANDARD) to this one. As at AWS, a rule
+    /// for INTELLIGENT_TIERING leaves colder classes alone: it would bring whole archives back into the bucket's
+    /// pool.</summary>
+    internal bool TakesTransitionFrom(string? source) =>
+        source != Name
+        && (this is not { Name: StorageClasses.IntelligentTiering, Pool: 0 } || source is null or "STANDARD_IA");
+}
 
 /// <summary>The storage classes that there are: the cluster's setting <c>s3_storage_classes</c> names each with its
 /// pool, as <c>STANDARD_IA=cold,GLACIER=archive</c>. Data that is stored stays where it is when that changes.
