@@ -91,7 +91,8 @@ internal static class StoreCommands
         return new Verb(
             "list",
             "Lists placement groups with their objects' number, or the objects of one with the sizes that they have "
-                + "here. A third column tells shards of erasure-coded pools from whole copies.",
+                + "here. A third column tells shards of erasure-coded pools from whole copies, and a last one marks "
+                + "the stubs of objects that lie in another tier.",
             "storage store list --data osd.3",
             "storage store list 2.1f --data osd.3"
         )
@@ -108,6 +109,7 @@ internal static class StoreCommands
                         {
                             store.TryStat(collection, id, out long size);
                             string what = isShard ? "\t" + StoredShards.Describe(store, collection, id) : "";
+                            what += StoredTiers.Describe(store, collection, id) is { } note ? "\t" + note : "";
                             Console.Out.WriteLine(
                                 string.Create(CultureInfo.InvariantCulture, $"{Describe(id)}\t{size}{what}")
                             );
@@ -157,6 +159,14 @@ internal static class StoreCommands
                     );
                     ObjectId target = found
                         ?? throw new OperatorException($"{collection} has no object '{run.Get(name)}'.");
+                    if (run.Get(output) is not null && StoredTiers.FindForward(store, collection, target) is { } tier)
+                    {
+                        throw new OperatorException(
+                            $"{collection} has only a stub of '{run.Get(name)}', which lies in another tier. Look for "
+                                + $"it in the PGs whose ids begin with '{tier}.'."
+                        );
+                    }
+
                     if (
                         run.Get(output) is not null
                         && !run.Get(shard)

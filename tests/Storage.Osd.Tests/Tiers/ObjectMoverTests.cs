@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.ObjectStore;
 using Storage.Tests.Kit.Osd;
 using Xunit;
 using static Storage.Tests.Kit.Osd.OsdCluster;
@@ -67,6 +68,30 @@ public sealed class ObjectMoverTests
         Assert.Equal(MoveOutcome.Moved, Run(cluster, () => mover.MoveAsync(Pool, Name, tier, Pool)).Outcome);
         Assert.Equal(before, Describe(cluster));
         Assert.Equal([Pool], cluster.TiersWith(Name));
+    }
+
+    [Fact]
+    public void Tools_for_a_stopped_osd_tell_a_stub_from_an_object()
+    {
+        var cluster = new OsdCluster(3);
+        cluster.Write(Name, Bytes(1, 5000));
+        long tier = cluster.AddTier();
+        ObjectMover mover = cluster.NewMover(20);
+        Assert.Null(NoteIn(Pool));
+
+        Run(cluster, () => mover.MoveAsync(Pool, Name, Pool, tier));
+        Assert.Equal($"stub: the object lies in a PG of pool {tier}", NoteIn(Pool));
+        Assert.Null(NoteIn(tier));
+
+        string? NoteIn(long pool)
+        {
+            PgId group = ClusterMap.GroupOf(cluster.Monitor.Map.FindPool(pool)!, Placement.HashName(Name));
+            return StoredTiers.Describe(
+                cluster.Store(cluster.Primary(group)),
+                new CollectionId(group),
+                Placement.ObjectOf(Name)
+            );
+        }
     }
 
     [Theory]
