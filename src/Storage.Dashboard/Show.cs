@@ -24,8 +24,6 @@ internal static class Show
 
     public static string Speed(double bytes) => $"{Amount.Bytes(Math.Round(bytes))}/s";
 
-    public static string Share(double part) => $"{part * 100:0.#} %";
-
     /// <summary>For example <c>3 copies</c> or <c>4+2 erasure code</c>; of a pool with tiers, that of each.</summary>
     public static string RedundancyOf(PoolInfo pool) =>
         pool.Tiers.Count == 0

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Storage.Coding;
 using Storage.Rpc.Admin;
 
@@ -19,21 +18,18 @@ public static class HeatAdvice
         string flash = Amount.Bytes(heat.MoreFlashBytes);
         string more =
             $"hold the hottest {Amount.Bytes(heat.WithMoreFlash.Bytes)} and serve up to "
-            + $"{Percent(heat.WithMoreFlash.RequestShare)} of the requests";
+            + $"{Amount.Share(heat.WithMoreFlash.RequestShare)} of the requests";
         if (heat.Tiers.Where(tier => !tier.Draining).ToArray() is not [var fastest, _, ..])
         {
             yield return $"A faster tier of three copies on {flash} of flash would {more}.";
             yield break;
         }
 
-        yield return $"Tier {fastest.Name} serves {Percent(fastest.HitRate)} of the requests. It has room "
+        yield return $"Tier {fastest.Name} serves {Amount.Share(fastest.HitRate)} of the requests. It has room "
             + $"for the hottest {Amount.Bytes(heat.Best.Bytes)}, which get "
-            + $"{Percent(heat.Best.RequestShare)}.";
+            + $"{Amount.Share(heat.Best.RequestShare)}.";
         yield return heat.WithMoreFlash.RequestShare - heat.Best.RequestShare < 0.005
             ? $"Another {flash} of flash would bring nothing."
             : $"With another {flash} of flash it would {more}.";
     }
-
-    /// <summary>A share from 0 to 1, in percent.</summary>
-    public static string Percent(double share) => string.Create(CultureInfo.InvariantCulture, $"{share * 100:0.#} %");
 }

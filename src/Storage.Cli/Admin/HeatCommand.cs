@@ -59,9 +59,9 @@ internal static class HeatCommand
             foreach (HeatPoint point in heat.Curve)
             {
                 curve.Row(
-                    HeatAdvice.Percent(point.DataShare),
+                    Amount.Share(point.DataShare),
                     Amount.Bytes(point.Bytes),
-                    HeatAdvice.Percent(point.RequestShare),
+                    Amount.Share(point.RequestShare),
                     new string('#', (int)Math.Round(point.RequestShare * BarWidth))
                 );
             }

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Monitoring;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;
@@ -68,7 +67,7 @@ internal static class TierCommands
                 Amount.Count(tier.Objects),
                 Amount.Bytes(tier.StoredBytes),
                 Amount.Bytes(tier.AvailableBytes),
-                tiers.Any(one => one.HitRate > 0) ? HeatAdvice.Percent(tier.HitRate) : "-",
+                tiers.Any(one => one.HitRate > 0) ? Amount.Share(tier.HitRate) : "-",
                 Amount.Bytes(tier.MovingBytes),
                 Amount.Bytes(tier.PromotedBytes),
                 Amount.Bytes(tier.DemotedBytes),

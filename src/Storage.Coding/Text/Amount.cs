@@ -100,6 +100,9 @@ public static class Amount
     public static string Percent(ulong part, ulong whole) =>
         whole == 0 ? "-" : (100.0 * part / whole).ToString("0.00", CultureInfo.InvariantCulture);
 
+    /// <summary>A share from 0 to 1 in percent, with the sign.</summary>
+    public static string Share(double share) => string.Create(CultureInfo.InvariantCulture, $"{share * 100:0.#} %");
+
     /// <summary>A moment, by the clock on this machine's wall.</summary>
     public static string LocalTime(long unixMilliseconds) =>
         DateTimeOffset

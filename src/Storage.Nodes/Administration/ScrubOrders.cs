@@ -48,7 +48,10 @@ public static class ScrubOrders
         if (pools.Count > 0)
         {
             PoolListReply known = await admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation);
-            if (pools.Find(name => known.Pools.All(pool => pool.Name != name)) is { } missing)
+            IEnumerable<string> names = known.Pools.SelectMany(pool =>
+                pool.Tiers.Select(tier => $"{pool.Name}:{tier.Name}").Append(pool.Name)
+            );
+            if (pools.Except(names).FirstOrDefault() is { } missing)
             {
                 throw new OperatorException(
                     $"'{missing}' is no PG (as in 2.1f), no pool, no OSD (as in osd.3) and not 'all'."

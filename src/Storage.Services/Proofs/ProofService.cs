@@ -147,15 +147,11 @@ public sealed class ProofService(ServiceContext context)
     {
         var buckets = new OperatorBuckets(context.SharedClient, TimeProvider.System, NullLogger.Instance);
         await buckets.FindAsync(name, cancellation);
-        ClusterMap map = context.SharedClient.Map!;
-        HashSet<long> used = [.. buckets.Pools.Select(pool => pool.OwnerId)];
         return
         [
-            .. map
-                .Pools.Where(pool => used.Contains(pool.OwnerId))
-                .SelectMany(pool =>
-                    Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString())
-                ),
+            .. buckets.Pools.SelectMany(pool =>
+                Enumerable.Range(0, pool.PgCount).Select(seed => new PgId(pool.Id, (uint)seed).ToString())
+            ),
         ];
     }
 

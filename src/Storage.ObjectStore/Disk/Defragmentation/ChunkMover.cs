@@ -5,7 +5,7 @@ using Storage.Reactor;
 namespace Storage.ObjectStore.Disk;
 
 /// <summary>How the move of a chunk has ended.</summary>
-internal enum MoveOutcome
+internal enum ChunkMoveOutcome
 {
     /// <summary>Its blocks lie in one run, but for those that changed meanwhile.</summary>
     Moved,
@@ -48,7 +48,7 @@ internal sealed class ChunkMover(
     private const int MostAllocations = 4;
     private readonly List<(int Block, long Unit, uint Checksum)> _blocks = new(Chunk.Blocks);
     private readonly List<(long Start, uint Length)> _shortRuns = new(MostAllocations);
-    private Action<MoveOutcome>? _ended;
+    private Action<ChunkMoveOutcome>? _ended;
     private ChunkName _name;
     private PageBuffer? _buffer;
     private long _checkpoints;
@@ -86,7 +86,7 @@ internal sealed class ChunkMover(
     /// <param name="leastGain">Runs that the move has to save, 1 or more.</param>
     /// <param name="ended">Called later, unless the store is closed or fails.</param>
     /// <returns>False if nothing was begun.</returns>
-    public bool TryBegin(ChunkName name, int leastGain, Action<MoveOutcome> ended)
+    public bool TryBegin(ChunkName name, int leastGain, Action<ChunkMoveOutcome> ended)
     {
         if (Find(name) is not { } chunk)
         {
@@ -131,11 +131,11 @@ internal sealed class ChunkMover(
         }
         else if (!checkpointer.IsIdle || checkpointer.Count != _checkpoints)
         {
-            End(MoveOutcome.Interrupted);
+            End(ChunkMoveOutcome.Interrupted);
         }
         else if (result != _expectedBytes)
         {
-            End(MoveOutcome.Damaged);
+            End(ChunkMoveOutcome.Damaged);
         }
         else if (_read < _blocks.Count)
         {
@@ -169,7 +169,7 @@ internal sealed class ChunkMover(
         {
             if (Crc32C.Compute(_buffer!.Span.Slice(i * BlockSize, BlockSize)) != _blocks[i].Checksum)
             {
-                End(MoveOutcome.Damaged);
+                End(ChunkMoveOutcome.Damaged);
                 return;
             }
         }
@@ -177,7 +177,7 @@ internal sealed class ChunkMover(
         _target = AllocateRun((uint)_blocks.Count);
         if (_target == 0)
         {
-            End(MoveOutcome.NoRoom);
+            End(ChunkMoveOutcome.NoRoom);
             return;
         }
 
@@ -251,10 +251,10 @@ internal sealed class ChunkMover(
         }
 
         writeBack.Resume();
-        End(MoveOutcome.Moved);
+        End(ChunkMoveOutcome.Moved);
     }
 
-    private void End(MoveOutcome outcome)
+    private void End(ChunkMoveOutcome outcome)
     {
         _buffer!.Release();
         _buffer = null;

@@ -100,7 +100,7 @@ internal sealed class Defragmenter(
         }
         else
         {
-            OnEnded(MoveOutcome.Interrupted);
+            OnEnded(ChunkMoveOutcome.Interrupted);
         }
     }
 
@@ -155,9 +155,9 @@ internal sealed class Defragmenter(
         }
     }
 
-    private void OnEnded(MoveOutcome outcome)
+    private void OnEnded(ChunkMoveOutcome outcome)
     {
-        if (outcome is MoveOutcome.Interrupted or MoveOutcome.NoRoom)
+        if (outcome is ChunkMoveOutcome.Interrupted or ChunkMoveOutcome.NoRoom)
         {
             _chunks.Add(_moving!.Value, writtenAt: TimeSpan.Zero);
         }
@@ -166,6 +166,6 @@ internal sealed class Defragmenter(
         TimeSpan pause =
             (loop.Now - _beganAt) * (speed.ClientOperations == _clientOperations ? PauseAlone : PauseBesideClients);
         _clientOperations = speed.ClientOperations;
-        StepAfter(outcome == MoveOutcome.NoRoom ? s_pauseWithoutRoom : s_shortestPause + pause);
+        StepAfter(outcome == ChunkMoveOutcome.NoRoom ? s_pauseWithoutRoom : s_shortestPause + pause);
     }
 }
