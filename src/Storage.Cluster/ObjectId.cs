@@ -26,7 +26,7 @@ public sealed class ObjectId : IEquatable<ObjectId>, IComparable<ObjectId>
 
     /// <summary>Creates an id.</summary>
     /// <param name="name">The object's name; at most <see cref="LongestName"/> bytes of UTF-8.</param>
-    /// <param name="hash">rjenkins hash of the name (or of its locator key).</param>
+    /// <param name="hash">rjenkins hash of the name.</param>
     /// <param name="snapshot">A snapshot id for a clone, else <see cref="NoSnapshot"/>.</param>
     public ObjectId(string name, uint hash, ulong snapshot = NoSnapshot)
     {

@@ -26,6 +26,11 @@ public static class Placement
     /// <returns>The id.</returns>
     public static ObjectId ObjectOf(string name) => new(name, HashName(name));
 
+    /// <summary>Whether an id is what <see cref="ObjectOf"/> makes of its name, as in all that this project's clients
+    /// write.</summary>
+    /// <param name="id">The id.</param>
+    public static bool HasHashOfName(ObjectId id) => id.Hash == HashName(id.Name);
+
     /// <summary>Hash of an object's name.</summary>
     /// <param name="name">The name; at most <see cref="ObjectId.LongestName"/> bytes of UTF-8.</param>
     /// <returns>The hash that decides the PG.</returns>

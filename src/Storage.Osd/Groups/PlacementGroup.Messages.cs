@@ -330,9 +330,14 @@ internal sealed partial class PlacementGroup
             return false;
         }
 
+        operation.Target = _snapshots.Resolve(operation);
+        if (operation.Target != operation.Object && _store.HasGarbledMap(operation.Target))
+        {
+            return false;
+        }
+
         _host.Reached(RarePath.DirectRead);
         _host.Counters.DirectReads++;
-        operation.Target = _snapshots.Resolve(operation);
         CarryOut(operation);
         return true;
     }

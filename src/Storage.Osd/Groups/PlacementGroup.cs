@@ -182,6 +182,7 @@ internal sealed partial class PlacementGroup
             host,
             _state,
             _store,
+            _faults,
             _snapshots,
             _recoveries,
             gate,
@@ -279,6 +280,13 @@ internal sealed partial class PlacementGroup
 
     private void CarryOut(ClientOperation operation)
     {
+        ObjectId used = operation.IsWrite ? operation.Object : operation.Target;
+        if (_state.Layout is not null && _state.IsPrimary && used.Name.Length > 0 && _faults.MarkIfGarbled(used))
+        {
+            _operations.WaitFor(operation, used);
+            return;
+        }
+
         if (
             _state.Pool.Tiering is not null
             && _state.IsPrimary

@@ -14,8 +14,10 @@ internal sealed class Operations(Extremes random, ClusterMap map, PoolInfo pool,
     private readonly (byte[] Name, uint Hash)[] _objects =
     [
         ("a"u8.ToArray(), Placement.HashName("a")),
-        ("b"u8.ToArray(), (uint)random.Number()),
-        (NameOf(random), (uint)random.Number()),
+        ("b"u8.ToArray(), random.OneIn(4) ? (uint)random.Number() : Placement.HashName("b")),
+        NameOf(random) is var name && random.OneIn(4)
+            ? (name, (uint)random.Number())
+            : (name, Crush.CrushHash.StringHash(name)),
     ];
 
     /// <summary>The number of the last operation.</summary>

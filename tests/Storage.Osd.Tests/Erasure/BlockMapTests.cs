@@ -33,6 +33,7 @@ public sealed class BlockMapTests
             packed = Write(packed, (long)first * Block, count * Block, tag);
             tags.AsSpan(first, count).Fill(tag);
             Assert.Equal(tags, TagsOf(packed, tags.Length));
+            Assert.False(BlockMap.IsGarbled(packed));
             var map = new BlockMap(packed);
             int from = random.Next(map.Blocks);
             Assert.Equal(
@@ -56,6 +57,7 @@ public sealed class BlockMapTests
             changed[random.Next(changed.Length)] = (byte)random.Next(256);
             Exception? error = Record.Exception(() => TagsOf(changed, 64));
             Assert.True(error is null or MalformedDataException, error?.ToString());
+            Assert.True(error is null || BlockMap.IsGarbled(changed));
             refused += error is null ? 0 : 1;
         }
 

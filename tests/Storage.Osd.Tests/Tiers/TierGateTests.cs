@@ -87,11 +87,17 @@ public sealed class TierGateTests
         Assert.Empty(cluster.TiersWith(Name));
     }
 
-    [Fact]
-    public void Nobody_creates_an_object_that_no_mover_could_find_by_its_name()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Nobody_creates_an_object_that_no_mover_could_find_by_its_name(bool hasTiers)
     {
         var cluster = new OsdCluster(3);
-        cluster.AddTier();
+        if (hasTiers)
+        {
+            cluster.AddTier();
+        }
+
         cluster.WaitClean();
         var body = new WireWriter();
         new OperationRequest

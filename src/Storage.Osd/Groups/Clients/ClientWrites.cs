@@ -13,6 +13,7 @@ internal sealed class ClientWrites
     private readonly IPlacementGroupHost _host;
     private readonly GroupState _state;
     private readonly GroupStore _store;
+    private readonly ObjectFaults _faults;
     private readonly SnapshotClones _snapshots;
     private readonly RecoveryOperations _recoveries;
     private readonly WriteGate _gate;
@@ -26,6 +27,7 @@ internal sealed class ClientWrites
         IPlacementGroupHost host,
         GroupState state,
         GroupStore store,
+        ObjectFaults faults,
         SnapshotClones snapshots,
         RecoveryOperations recoveries,
         WriteGate gate,
@@ -37,6 +39,7 @@ internal sealed class ClientWrites
         _host = host;
         _state = state;
         _store = store;
+        _faults = faults;
         _snapshots = snapshots;
         _recoveries = recoveries;
         _gate = gate;
@@ -87,6 +90,14 @@ internal sealed class ClientWrites
         ResultCode result = evaluation.Run();
         bool isTiered = _state.Pool.Tiering is not null;
         bool creates = result == ResultCode.Ok && evaluation.Exists && evaluation.Prior == PgVersion.Zero;
+        if (creates && _state.Map.Level >= FormatLevel.Tiers && !Placement.HasHashOfName(operation.Object))
+        {
+            // Any pool may get tiers or another redundancy, and movers find objects by their names.
+            _replication.Recycle(write);
+            _waits.Refuse(operation, ResultCode.Invalid);
+            return;
+        }
+
         if (isTiered && creates && _tiers.TryPlaceElsewhere(operation))
         {
             _replication.Recycle(write);
@@ -123,7 +134,7 @@ internal sealed class ClientWrites
             return;
         }
 
-        if (evaluation.RollbackSource is { } source && !_gate.IsOpen(source))
+        if (evaluation.RollbackSource is { } source && (!_gate.IsOpen(source) || _faults.MarkIfGarbled(source)))
         {
             _replication.Recycle(write);
             _waits.WaitFor(operation, source);

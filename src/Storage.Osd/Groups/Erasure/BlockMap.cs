@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using System.Numerics;
 using System.Runtime.InteropServices;
@@ -29,6 +30,9 @@ internal readonly ref struct BlockMap
 
     private const byte FormatVersion = 1;
     private const int HeaderBytes = 9;
+
+    // By the number of tags, where a byte holds several indexes: the bytes that name only those tags.
+    private static readonly SearchValues<byte>[] s_validBytes = [.. Enumerable.Range(0, 16).Select(ValidBytesFor)];
 
     private readonly ReadOnlySpan<byte> _tags;
     private readonly ReadOnlySpan<byte> _indexes;
@@ -76,6 +80,28 @@ internal readonly ref struct BlockMap
         id is not null && store.TryGetAttribute(collection, id, Attribute, out ReadOnlyMemory<byte> packed)
             ? new BlockMap(packed.Span)
             : default;
+
+    /// <summary>As <see cref="Of"/>, but a garbled map counts as none. Only for sums, never for what a client
+    /// reads.</summary>
+    public static BlockMap OrNone(IObjectStore store, CollectionId collection, ObjectId? id) =>
+        id is null || IsGarbled(store, collection, id) ? default : Of(store, collection, id);
+
+    /// <summary>Whether an object has the attribute, and its bytes are no map.</summary>
+    public static bool IsGarbled(IObjectStore store, CollectionId collection, ObjectId id) =>
+        store.TryGetAttribute(collection, id, Attribute, out ReadOnlyMemory<byte> packed) && IsGarbled(packed.Span);
+
+    /// <summary>Whether some bytes are no map.</summary>
+    public static bool IsGarbled(ReadOnlySpan<byte> packed)
+    {
+        try
+        {
+            return new BlockMap(packed).NamesUnknownTag();
+        }
+        catch (MalformedDataException)
+        {
+            return true;
+        }
+    }
 
     /// <summary>The tag of blocks that are written now.</summary>
     /// <param name="sequence">The newest snapshot that the object has taken account of, or 0.</param>
@@ -269,6 +295,35 @@ internal readonly ref struct BlockMap
             <= 256 => 8,
             _ => 16,
         };
+
+    // Every operation asks this, so the indexes are compared in bulk. The bits behind the last index are zeroes.
+    private bool NamesUnknownTag()
+    {
+        int count = _tags.Length / sizeof(ulong);
+        if (_bits == 0 || count == 1 << _bits)
+        {
+            return false;
+        }
+
+        if (_bits == 16)
+        {
+            return MemoryMarshal.Cast<byte, ushort>(_indexes).ContainsAnyInRange((ushort)count, ushort.MaxValue);
+        }
+
+        return _bits == 8
+            ? _indexes.ContainsAnyInRange((byte)count, byte.MaxValue)
+            : _indexes.ContainsAnyExcept(s_validBytes[count]);
+    }
+
+    private static SearchValues<byte> ValidBytesFor(int count)
+    {
+        int bits = BitsFor(count);
+        return SearchValues.Create([
+            .. from value in Enumerable.Range(0, 256)
+            where Enumerable.Range(0, 8).All(place => ((value >> (place * bits)) & ((1 << bits) - 1)) < count)
+            select (byte)value,
+        ]);
+    }
 
     private int Find(ulong tag, int otherwise)
     {

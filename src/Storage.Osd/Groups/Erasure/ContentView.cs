@@ -50,8 +50,8 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
         long length = long.MaxValue
     )
     {
-        BlockMap map = BlockMap.Of(host.Store, collection, id);
-        BlockMap next = BlockMap.Of(host.Store, collection, newer);
+        BlockMap map = BlockMap.OrNone(host.Store, collection, id);
+        BlockMap next = BlockMap.OrNone(host.Store, collection, newer);
         long limit = (long)map.Blocks * BlockBytes,
             bytes = 0,
             own = 0;
@@ -69,6 +69,12 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes)
     {
         changes.Clear();
+        if (BlockMap.IsGarbled(host.Store, collection, id) || BlockMap.IsGarbled(host.Store, collection, older))
+        {
+            changes.Add(new DataExtent(0, StripeLayout.LargestObjectBytes));
+            return;
+        }
+
         BlockMap map = BlockMap.Of(host.Store, collection, id);
         BlockMap before = BlockMap.Of(host.Store, collection, older);
         for (var runs = new CommonRuns(map, before, 0, Math.Max(map.Blocks, before.Blocks)); runs.MoveNext(); )
@@ -85,8 +91,8 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
     {
         host.Store.TryGetAttribute(collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> set);
         bool isCloned = SnapSet.TryPeekNewestClone(set.Span, out ulong newest) && newest != 0;
-        BlockMap map = BlockMap.Of(host.Store, collection, id);
-        BlockMap clone = BlockMap.Of(host.Store, collection, isCloned ? id.WithSnapshot(newest) : null);
+        BlockMap map = BlockMap.OrNone(host.Store, collection, id);
+        BlockMap clone = BlockMap.OrNone(host.Store, collection, isCloned ? id.WithSnapshot(newest) : null);
         long bytes = 0;
         for (int block = (int)(offset / BlockBytes); block < StripeLayout.BlocksOf(offset + length); block++)
         {

@@ -78,7 +78,7 @@ internal sealed class ShardServer(IPlacementGroupHost host, GroupState state, Gr
             return state.IsReplicaActive && version > state.Info.LastUpdate ? ShardAnswer.NotYet : ShardAnswer.Absent;
         }
 
-        (int wanted, shard) = (shard, BlockMap.Of(host.Store, state.Collection, id).Shard);
+        (int wanted, shard) = (shard, BlockMap.OrNone(host.Store, state.Collection, id).Shard);
         return shard == wanted ? ShardAnswer.Rows
             : shard == PgInfo.NoShard ? ShardAnswer.Absent
             : ShardAnswer.OtherShard;

@@ -147,16 +147,25 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     /// <summary>As <see cref="VersionOf"/>, but Zero if the object is another shard than this copy is now.</summary>
     public PgVersion OwnVersionOf(ObjectId id)
     {
-        // A shard whose map a scrub found garbled has lost its version, so that map is not read.
         PgVersion version = VersionOf(id);
         return version != PgVersion.Zero && IsOtherShard(id) ? PgVersion.Zero : version;
     }
 
-    /// <summary>Whether an object has data, and is another shard than this copy is now.</summary>
+    /// <summary>Whether an object has data, and is another shard than this copy is now, or does not say
+    /// which.</summary>
     public bool IsOtherShard(ObjectId id) =>
         state.Layout is not null
-        && BlockMap.Of(host.Store, state.Collection, id).Shard is not PgInfo.NoShard and int shard
-        && shard != state.Info.Shard;
+        && (
+            HasGarbledMap(id)
+            || (
+                BlockMap.Of(host.Store, state.Collection, id).Shard is not PgInfo.NoShard and int shard
+                && shard != state.Info.Shard
+            )
+        );
+
+    /// <summary>Whether an object is a shard whose <see cref="BlockMap"/> cannot be read.</summary>
+    public bool HasGarbledMap(ObjectId id) =>
+        state.Layout is not null && BlockMap.IsGarbled(host.Store, state.Collection, id);
 
     public void SetVersion(Transaction transaction, ObjectId id, PgVersion version)
     {

@@ -84,6 +84,24 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
         host.StateChanged();
     }
 
+    /// <summary>Makes a shard count as missing if its <see cref="BlockMap"/> is garbled, so that it is rebuilt from the
+    /// others.</summary>
+    /// <returns>Whether it is garbled.</returns>
+    public bool MarkIfGarbled(ObjectId id)
+    {
+        if (!store.HasGarbledMap(id) || store.VersionOf(id) == PgVersion.Zero)
+        {
+            return false;
+        }
+
+        // Without its map no block of the shard can be used, so it is not mended in place as a damaged one is.
+        NoteDamaged(id);
+        Mark([new ScrubMark(id, store.VersionOf(id), IsDamaged: false)]);
+        store.SubmitMeta();
+        host.StateChanged();
+        return true;
+    }
+
     /// <summary>Our copy cannot be read; known also after a restart, so that nobody waits for it. Persisted by the
     /// caller.</summary>
     public void NoteDamaged(ObjectId id)

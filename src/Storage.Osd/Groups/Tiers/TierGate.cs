@@ -31,8 +31,6 @@ internal sealed class TierGate(
 
     private PoolTiering Tiering => state.Pool.Tiering!;
 
-    private bool IsDirectory => Tiering.Directory == state.Pool.Id;
-
     /// <summary>Whether clients wait for a mover at this object.</summary>
     public bool Blocks(ObjectId id) => _withMover.Contains(id) || _heldUntil.ContainsKey(id);
 
@@ -70,7 +68,7 @@ internal sealed class TierGate(
             return true;
         }
 
-        if (operation.Generation == 0 && IsDirectory)
+        if (operation.Generation == 0 && state.IsDirectory)
         {
             return AdmitsAtDirectory(operation, record);
         }
@@ -162,7 +160,11 @@ internal sealed class TierGate(
 
     private bool IsHere(ClientOperation operation, TierRecord record) =>
         record.Generation != 0
-        && (operation.Generation == 0 ? IsDirectory && !record.IsArriving : operation.Generation == record.Generation);
+        && (
+            operation.Generation == 0
+                ? state.IsDirectory && !record.IsArriving
+                : operation.Generation == record.Generation
+        );
 
     private bool AdmitsMover(ClientOperation operation, TierRecord record)
     {
@@ -183,7 +185,7 @@ internal sealed class TierGate(
         }
 
         // Movers find objects by their names, so one with another hash would keep its tier from ever being drained.
-        if (operation.IsWrite && operation.Object.Hash != Placement.HashName(operation.Object.Name))
+        if (operation.IsWrite && !Placement.HasHashOfName(operation.Object))
         {
             waits.Refuse(operation, ResultCode.Invalid);
             return false;

@@ -226,13 +226,13 @@ internal sealed class UsageCounters(IPlacementGroupHost host, GroupState state)
             return false;
         }
 
-        BlockMap before = BlockMap.Of(store, state.Collection, id);
+        BlockMap before = BlockMap.OrNone(store, state.Collection, id);
         var after = new BlockMap(packed);
         long filled = (long)(after.CountData() - before.CountData()) * BlockSize;
         Add(transaction, id, new VolumeSum(volume, ObjectId.NoSnapshot, 0, filled));
         if (clone != 0)
         {
-            BlockMap newest = BlockMap.Of(store, state.Collection, id.WithSnapshot(clone));
+            BlockMap newest = BlockMap.OrNone(store, state.Collection, id.WithSnapshot(clone));
             Add(transaction, id, new VolumeSum(volume, clone, 0, BlockMapChange.UnsharedBytes(newest, before, after)));
         }
 
