@@ -19,6 +19,9 @@ public sealed record PoolTiering
     /// <summary>The most tiers of one pool.</summary>
     public const int MostTiers = 4;
 
+    /// <summary>While one of these flags is set, no object moves in the background.</summary>
+    public const ClusterFlags StoppingFlags = ClusterFlags.NoRebalance | ClusterFlags.NoBackfill | ClusterFlags.Pause;
+
     /// <summary>The tiers, fastest first; at least one.</summary>
     public required IReadOnlyList<PoolTier> Tiers { get; init; }
 

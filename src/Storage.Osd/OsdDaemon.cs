@@ -97,7 +97,7 @@ public sealed partial class OsdDaemon
         _inbound = new InboundPeers(_accepted);
         _boot = new BootRequests(_state, _membership, _monitor, _peers, _database);
         _reports = new StatisticsReports(_state, _monitor, _groups, _space, _database, _operations, policy);
-        _orders = new MonitorOrders(_state, _groups, _scrubs, _reports, _operations);
+        _orders = new MonitorOrders(_state, _groups, _scrubs, _reports, _operations, policy);
         _host = new GroupHost(
             _state,
             _maps,

@@ -15,7 +15,10 @@ public sealed class TierStatisticsTests
         Promoted = new TierMoves(4, 5),
         Demoted = new TierMoves(6, 7),
         Moving = new TierMoves(8, 9),
-        Sweeps = new Dictionary<uint, TierSweep> { [5] = new(new Epoch(10), 11, 12, 13, 14) },
+        Sweeps = new Dictionary<uint, TierSweep>
+        {
+            [5] = new(new Epoch(10), 11, 12, 13, 14) { Stuck = new(DrainObstacle.TooLarge, "large") },
+        },
     };
 
     [Fact]

@@ -70,6 +70,7 @@ public sealed class HealthTests
             { "POOL_NO_REDUNDANCY", "pool 'p' has size 1" },
             { "POOL_TOO_FEW_PGS", "pool 'p' has 4 pgs and should have" },
             { "TIER_DRAIN_NO_ROOM", "pool 'p' converts from 3 to 2+1: osd.0 needs" },
+            { "TIER_DRAIN_STALLED", "a flag stops all moves: run 'storage osd unset norebalance'" },
             { "TIER_MOVES_PAUSED", "pool 'p' moves no objects" },
             { "POOL_UNPROTECTED", "pool 'p' has a storage class" },
         };
@@ -309,6 +310,10 @@ public sealed class HealthTests
                 PoolCreateRequest onAnyOsds = ErasurePoolTests.Request("2+1");
                 onAnyOsds.FailureDomain = "osd";
                 _core.Admin("PoolCreate", onAnyOsds);
+                break;
+            case "TIER_DRAIN_STALLED":
+                BringAbout("TIER_DRAIN_NO_ROOM");
+                _core.Admin("OsdSetFlag", new OsdFlagRequest { Flag = "norebalance" });
                 break;
             case "TIER_DRAIN_NO_ROOM" or "TIER_MOVES_PAUSED":
                 foreach (string value in code == "TIER_MOVES_PAUSED" ? ["2+1", "pause"] : (string[])["2+1"])

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Rpc.Admin;
 using Xunit;
 
@@ -64,6 +65,22 @@ public sealed class TierDrainTests
         _cluster.Do("PoolTierPause", new PoolTierPauseRequest { Pool = "vms" });
         _cluster.Pass(4);
         Assert.Null(_cluster.Map.FindPool(Slow));
+    }
+
+    [Fact]
+    public void HealthNamesAnObjectThatHoldsADrainUpUntilTheDrainIsCancelled()
+    {
+        _cluster.Drain("hdd");
+        var stuck = new StuckObject(DrainObstacle.Disputed, "two\nlines");
+        _cluster.Sweep = (group, empty) => group == s_group ? empty with { Objects = 1, Stuck = stuck } : empty;
+        _cluster.Pass(1);
+
+        string line = _cluster.Health().Single(finding => finding.Code == "TIER_DRAIN_STALLED").Detail[0];
+        Assert.Contains("object 'two?lines' of pg 2.3 exists in two tiers", line);
+        Assert.Contains("'storage pg mark-unfound-lost 2.3 delete'", line);
+
+        _cluster.Drain("hdd", cancel: true);
+        Assert.DoesNotContain("TIER_DRAIN_STALLED", _cluster.HealthCodes());
     }
 
     [Fact]

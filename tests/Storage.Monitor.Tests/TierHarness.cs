@@ -139,10 +139,16 @@ internal sealed class TierHarness
     public Rpc.Admin.PoolInfo Listed(string name = "vms") =>
         Listing().List(new PoolListRequest { Name = name }).Pools.Single();
 
-    public IEnumerable<string> HealthCodes() =>
-        HealthReport
-            .Make(Core.State, Core.Leader.Statistics, new(["a"], ["a"], "a", 1, Core.Now), Core.Leader.Policy, Core.Now)
-            .Select(finding => finding.Code);
+    public IEnumerable<string> HealthCodes() => Health().Select(finding => finding.Code);
+
+    public IEnumerable<HealthFinding> Health() =>
+        HealthReport.Make(
+            Core.State,
+            Core.Leader.Statistics,
+            new(["a"], ["a"], "a", 1, Core.Now),
+            Core.Leader.Policy,
+            Core.Now
+        );
 
     /// <summary>Lets time pass while the OSDs report.</summary>
     public void Pass(double seconds)

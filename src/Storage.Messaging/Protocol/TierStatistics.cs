@@ -20,13 +20,48 @@ public readonly record struct HeatBucket(int Level, long Bytes, long RequestsPer
 /// <param name="Bytes">Their data, as it was written.</param>
 public readonly record struct TierMoves(long Objects, long Bytes);
 
+/// <summary>Why an object does not leave a tier that drains. The later ones do not pass by themselves.</summary>
+public enum DrainObstacle : byte
+{
+    /// <summary>Nothing is in the way.</summary>
+    None,
+
+    /// <summary>Its moves ran out of time, or it changed too much during them.</summary>
+    Unfinished,
+
+    /// <summary>No other tier takes it.</summary>
+    Refused,
+
+    /// <summary>It cannot be read, or not be stored in the other tier.</summary>
+    Failed,
+
+    /// <summary>It is larger than an object in an erasure code may be.</summary>
+    TooLarge,
+
+    /// <summary>It is stored under a hash that is not that of its name, so no mover finds it.</summary>
+    WrongHash,
+
+    /// <summary>Two tiers have an object of its name, because its stub was given up as lost.</summary>
+    Disputed,
+}
+
+/// <summary>An object that keeps a PG from being drained; the default if there is none.</summary>
+/// <param name="Obstacle">Why it stays.</param>
+/// <param name="Name">Its name, as a client has chosen it.</param>
+public readonly record struct StuckObject(DrainObstacle Obstacle, string? Name);
+
 /// <summary>What a primary found when it last went through all objects of its PG.</summary>
 /// <param name="Began">The epoch of the primary's map when the sweep began.</param>
 /// <param name="Objects">Objects whose content lies in this PG: a live object, or clones.</param>
 /// <param name="Unsettled">Records of moves that have not ended, or that nobody has cleared away yet.</param>
 /// <param name="Stubs">Settled stubs, which only say in which other tier an object lies.</param>
 /// <param name="Records">Names of any kind, those above included. It is 0 if the PG holds nothing at all.</param>
-public readonly record struct TierSweep(Epoch Began, long Objects, long Unsettled, long Stubs, long Records);
+public readonly record struct TierSweep(Epoch Began, long Objects, long Unsettled, long Stubs, long Records)
+{
+    /// <summary>In a tier that drains: one of the objects that several sweeps in a row have failed to move, while no
+    /// other object moved.</summary>
+    public StuckObject Stuck { get; init; }
+}
 
 /// <summary>
 /// What one OSD says of the PGs that it leads in one pool of the map: a tier, or a pool without tiers. The figures of
@@ -36,7 +71,7 @@ public readonly record struct TierSweep(Epoch Began, long Objects, long Unsettle
 public sealed record TierStatistics
 {
     private const int BucketBytes = sizeof(byte) + (2 * sizeof(long));
-    private const int SweepBytes = (2 * sizeof(uint)) + (4 * sizeof(long));
+    private const int SweepBytes = (2 * sizeof(uint)) + (4 * sizeof(long)) + sizeof(byte);
     private const int LeastBytes = (10 * sizeof(long)) + (2 * sizeof(int));
 
     // The monitors add this up over all levels and OSDs.
@@ -118,6 +153,11 @@ public sealed record TierStatistics
             writer.WriteInt64(sweep.Unsettled);
             writer.WriteInt64(sweep.Stubs);
             writer.WriteInt64(sweep.Records);
+            writer.WriteByte((byte)sweep.Stuck.Obstacle);
+            if (sweep.Stuck.Obstacle != DrainObstacle.None)
+            {
+                writer.WriteString(sweep.Stuck.Name!);
+            }
         }
     }
 
@@ -163,7 +203,12 @@ public sealed record TierStatistics
                 reader.ReadTally(),
                 reader.ReadTally(),
                 reader.ReadTally()
-            );
+            )
+            {
+                Stuck = (DrainObstacle)reader.ReadByte() is not DrainObstacle.None and var obstacle
+                    ? new StuckObject(obstacle, reader.ReadString())
+                    : default,
+            };
         }
 
         return sweeps;

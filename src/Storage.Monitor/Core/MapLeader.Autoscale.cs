@@ -48,7 +48,7 @@ public sealed partial class MapLeader
                 new MapChange(
                     (draft, _) =>
                     {
-                        PoolInfo? drafted = draft.Pools.FirstOrDefault(known => known.Id == pool.Id);
+                        PoolInfo? drafted = draft.FindPool(pool.Id);
                         if (
                             drafted is not { Autoscale: PgAutoscale.On, PlacedPgCount: 0 }
                             || drafted.PgCount != pool.PgCount

@@ -156,6 +156,14 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
                 .Leader.Statistics.Views(context.Map!, context.Loop.Now, context.Leader.Policy.StaleAfter)
                 .Where(view => view.Group == group)
                 .Sum(view => view.Report?.UnfoundObjects ?? 0);
+            Tiers.TierEdits.Require(
+                unfound > 0
+                    || command != PgCommand.DeleteUnfound
+                    || Tiers.DrainStalls.Find(context.Map!, context.Leader.Statistics, group).Obstacle
+                        != DrainObstacle.Disputed,
+                $"objects of pg {group} exist in two tiers. This keeps what clients read now, and drops the other "
+                    + "copies for good, with the data from before the loss; confirm (--yes-i-really-mean-it)"
+            );
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,
                 $"this gives up acknowledged writes for good: {unfound} objects of pg {group} have no known copy of "

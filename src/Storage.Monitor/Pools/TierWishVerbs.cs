@@ -79,7 +79,7 @@ internal sealed class TierWishVerbs(MapLeader leader)
             );
         }
 
-        if (pool != 0 && !draft.Pools.Any(known => known.Id == pool && known.TierOf == 0))
+        if (pool != 0 && draft.FindPool(pool) is not { TierOf: 0 })
         {
             return change.Refuse(RefusalReason.NotFound, $"there is no pool with id {pool}");
         }

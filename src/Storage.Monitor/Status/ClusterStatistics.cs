@@ -128,6 +128,14 @@ public sealed class ClusterStatistics
         RecordGroups(statistics, map, now);
     }
 
+    /// <summary>The last sweep of a PG of a tier, as its present primary has reported it; null if there is
+    /// none.</summary>
+    public TierSweep? SweepOf(ClusterMap map, PgId group) =>
+        Of(map.Locate(group).Primary)?.Tiers.GetValueOrDefault(group.Pool) is { } figures
+        && figures.Sweeps.TryGetValue(group.Seed, out TierSweep sweep)
+            ? sweep
+            : null;
+
     /// <summary>Clients' operations in a pool, with all its tiers, since this monitor leads.</summary>
     public Traffic TrafficOf(long pool) => _pools.GetValueOrDefault(pool);
 

@@ -61,6 +61,7 @@ public static class HealthReport
         "SITE_LOST",
         "SLOW_OPS",
         "TIER_DRAIN_NO_ROOM",
+        "TIER_DRAIN_STALLED",
         "TIER_MOVES_PAUSED",
         "TOO_FEW_OSDS",
     ];

@@ -1,5 +1,4 @@
 using Storage.Cluster;
-using Storage.Messaging;
 using Storage.Monitor.Core;
 using Storage.Monitor.Status;
 
@@ -65,8 +64,7 @@ internal sealed class DrainFinisher(MapLeader leader, string name)
                 || view.ReportEpoch < tiering.Changed
                 || view.Report is not { Objects: 0, UnfoundObjects: 0 } report
                 || !report.Acting.SequenceEqual(view.Mapping.Acting)
-                || leader.Statistics.Of(view.Mapping.Primary)?.Tiers.GetValueOrDefault(store.Id) is not { } figures
-                || !figures.Sweeps.TryGetValue(seed, out TierSweep sweep)
+                || leader.Statistics.SweepOf(map, view.Group) is not { } sweep
                 || sweep.Began < tiering.Changed
                 || sweep is not { Objects: 0, Unsettled: 0 }
                 || (store.Id != tiering.Directory && sweep.Records > 0)

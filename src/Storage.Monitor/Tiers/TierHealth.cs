@@ -45,6 +45,24 @@ internal static class TierHealth
             stuck,
             "add OSDs or delete data; or run 'storage pool tier cancel POOL TIER', or set the old redundancy again"
         );
+        string[][] stalled =
+        [
+            .. map
+                .Pools.Where(store => DrainSpace.IsDraining(store) && !store.Tiering!.IsPaused)
+                .Select(store =>
+                    DrainStalls.Describe(map, statistics, store, space.FindShortage(store) is not null).ToArray()
+                )
+                .Where(lines => lines.Length > 0),
+        ];
+        HealthReport.Add(
+            findings,
+            "TIER_DRAIN_STALLED",
+            HealthLevel.Warn,
+            $"{HealthReport.Plural(stalled.Length, "drain")} of tiers or conversions without progress",
+            [.. stalled.SelectMany(lines => lines)],
+            "do what each line says, and the OSDs try again within about 20 minutes; or run 'storage pool tier cancel "
+                + "POOL TIER', or set the old redundancy again"
+        );
     }
 
     /// <summary>Whether writes that meet a full OSD in a tier go on elsewhere: in a slower tier, or for a tier that

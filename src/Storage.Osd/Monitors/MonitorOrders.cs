@@ -10,7 +10,8 @@ internal sealed class MonitorOrders(
     HostedGroups groups,
     ScrubTurns scrubs,
     StatisticsReports reports,
-    OperationsUnderWay operations
+    OperationsUnderWay operations,
+    TierPolicy tiers
 )
 {
     /// <summary>Answers a question about a PG.</summary>
@@ -95,6 +96,9 @@ internal sealed class MonitorOrders(
                 );
             case PgCommand.ListInconsistent:
                 text = group.Report.ListInconsistent();
+                return true;
+            case PgCommand.DeleteUnfound when group.State.Unfound.Count == 0 && tiers.TryEndDisputes(id):
+                text = $"pg {id} drops the copies that clients do not find, and its drain goes on";
                 return true;
             case PgCommand.RevertUnfound or PgCommand.DeleteUnfound:
                 return group.TryGiveUpUnfound(command == PgCommand.RevertUnfound, out text);

@@ -21,6 +21,10 @@ public enum MoveOutcome
 
     /// <summary>The object cannot be read, or the other tier cannot store an object of its size.</summary>
     Failed,
+
+    /// <summary>Two tiers have an object of this name. It does not move until
+    /// <see cref="ObjectMover.EndDisputeAsync"/> has dropped one.</summary>
+    Disputed,
 }
 
 /// <summary>The end of a move.</summary>
@@ -81,10 +85,11 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
         // Unless a client's write has confirmed the copy first, the records are known without asking.
         bool isSettled =
             outcome == MoveOutcome.Moved
-            && await SucceedsAsync(() => FollowAsync(at, move.Records(at.Tiering.Directory)));
+            && await TryAsync(() => FollowAsync(at, move.Records(at.Tiering.Directory))) == MoveOutcome.Moved;
         if (move.NeedsSettling && !isSettled)
         {
-            await SettleAsync(owner, name, cancellation);
+            MoveOutcome settling = await RunSettlingAsync(owner, name, endsDispute: false, cancellation);
+            outcome = outcome == MoveOutcome.GaveWay && settling == MoveOutcome.Disputed ? settling : outcome;
         }
 
         return new MoveResult(outcome, move.Copy?.Bytes ?? 0);
@@ -133,17 +138,37 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
     /// <param name="cancellation">Gives up.</param>
     /// <returns>Whether the object was found at rest, or missing without a trace.</returns>
     /// <exception cref="OperationCanceledException">Cancelled.</exception>
-    public async Task<bool> SettleAsync(long owner, string name, CancellationToken cancellation = default)
+    public async Task<bool> SettleAsync(long owner, string name, CancellationToken cancellation = default) =>
+        await RunSettlingAsync(owner, name, endsDispute: false, cancellation) == MoveOutcome.Moved;
+
+    /// <summary>Settles an object, and drops each copy of it that clients do not find. Such a copy was left behind when
+    /// its stub was given up as lost, and may have data that exists nowhere else. Only an operator asks for
+    /// this.</summary>
+    /// <inheritdoc cref="SettleAsync"/>
+    public async Task<bool> EndDisputeAsync(long owner, string name, CancellationToken cancellation = default) =>
+        await RunSettlingAsync(owner, name, endsDispute: true, cancellation) == MoveOutcome.Moved;
+
+    // Moved stands for "at rest".
+    private async Task<MoveOutcome> RunSettlingAsync(
+        long owner,
+        string name,
+        bool endsDispute,
+        CancellationToken cancellation
+    )
     {
         for (int i = 0; i < MostSettlings && await FindAsync(owner, name, cancellation) is { } at; i++)
         {
-            if (await SucceedsAsync(() => TrySettleAsync(at)))
+            if (
+                await TryAsync(() => TrySettleAsync(at, endsDispute))
+                is (MoveOutcome.Moved or MoveOutcome.Disputed)
+                    and var end
+            )
             {
-                return true;
+                return end;
             }
         }
 
-        return false;
+        return MoveOutcome.GaveWay;
     }
 
     private static bool AreTiers(PoolTiering tiering, long from, long to) =>
@@ -165,9 +190,6 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
             };
         }
     }
-
-    private static async Task<bool> SucceedsAsync(Func<Task<bool>> work) =>
-        await TryAsync(async () => await work() ? MoveOutcome.Moved : MoveOutcome.GaveWay) == MoveOutcome.Moved;
 
     private ulong NewGeneration() => (ulong)random.NextInt64((long)ObjectPlace.Missing + 1, long.MaxValue);
 
@@ -281,11 +303,12 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
         return MoveOutcome.GaveWay;
     }
 
-    private async Task<bool> TrySettleAsync(TierObject at)
+    private async Task<MoveOutcome> TrySettleAsync(TierObject at, bool endsDispute)
     {
         // Records that are the same in two passes were all there at once.
         var records = new SortedDictionary<long, TierRecord>();
         var empty = new HashSet<long>();
+        var versions = new Dictionary<long, ulong>();
         for (int pass = 0; pass < 2; pass++)
         {
             foreach (PoolTier tier in at.Tiering.Tiers)
@@ -293,29 +316,34 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
                 ObjectOutline outline = await at.OutlineAsync(tier.Pool);
                 if (!records.TryAdd(tier.Pool, outline.Record) && records[tier.Pool] != outline.Record)
                 {
-                    return false;
+                    return MoveOutcome.GaveWay;
                 }
+
+                versions.TryAdd(tier.Pool, outline.Version.Number);
 
                 _ = outline.IsEmpty ? empty.Add(tier.Pool) : empty.Remove(tier.Pool);
             }
         }
 
-        return await FollowAsync(at, new Settlement(at.Tiering.Directory, records, empty));
+        return await FollowAsync(
+            at,
+            new Settlement(at.Tiering.Directory, records, empty) { DropsRivalsAt = endsDispute ? versions : null }
+        );
     }
 
-    private async Task<bool> FollowAsync(TierObject at, Settlement settlement)
+    private async Task<MoveOutcome> FollowAsync(TierObject at, Settlement settlement)
     {
         while (settlement.Next() is var (tier, swap, step))
         {
             if (!await StepAsync(at, tier, swap, step))
             {
-                return false;
+                return MoveOutcome.GaveWay;
             }
 
             settlement.Apply(tier, swap);
         }
 
-        return !settlement.IsDisputed;
+        return settlement.IsDisputed ? MoveOutcome.Disputed : MoveOutcome.Moved;
     }
 
     private sealed record Move(long From, ObjectPlace Target, MoveClaim Claim)

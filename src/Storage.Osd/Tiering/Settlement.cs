@@ -12,9 +12,13 @@ namespace Storage.Osd;
 /// <param name="empty">The tiers that had neither the live object nor a clone.</param>
 internal sealed class Settlement(long directory, SortedDictionary<long, TierRecord> records, HashSet<long> empty)
 {
-    /// <summary>Whether two tiers claim the object. Only giving up lost objects can lead to that, and nothing here
-    /// decides between them.</summary>
+    /// <summary>Whether two tiers claim the object. Only giving up lost objects can lead to that.</summary>
     public bool IsDisputed => records.Values.Count(record => record.Generation != 0) > 1;
+
+    /// <summary>Null leaves a dispute as it is. Else the copies that clients do not find are dropped, if their objects
+    /// still have these versions, by tier. A copy is written again only if the object that clients found was removed
+    /// meanwhile, and another settling has led them to the copy.</summary>
+    public IReadOnlyDictionary<long, ulong>? DropsRivalsAt { get; init; }
 
     /// <summary>The next step; null if there is none.</summary>
     public (long Tier, RecordSwap Swap, RarePath Step)? Next()
@@ -53,6 +57,16 @@ internal sealed class Settlement(long directory, SortedDictionary<long, TierReco
             {
                 return (tier, new RecordSwap(record, default), RarePath.LeftoverRemoved);
             }
+        }
+
+        if (
+            DropsRivalsAt is { } versions
+            && holder != 0
+            && records.FirstOrDefault(one => one.Key != holder && one.Value.Generation != 0) is { Key: not 0 } rival
+        )
+        {
+            var drop = new RecordSwap(rival.Value, default) { IfVersion = versions[rival.Key] };
+            return (rival.Key, drop, RarePath.LeftoverRemoved);
         }
 
         if (holder == 0 || !empty.Contains(holder))

@@ -40,12 +40,29 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
     /// <param name="to">The pool of another tier.</param>
     /// <param name="claim">Comes to <see cref="TierPolicy.Admits"/> there.</param>
     /// <param name="done">Called later, unless the daemon has ended.</param>
-    public void Move(PoolInfo from, ObjectId id, long to, MoveClaim claim, Action<MoveResult> done) =>
+    /// <param name="endsDispute">See <see cref="ObjectMover.EndDisputeAsync"/>.</param>
+    public void Move(
+        PoolInfo from,
+        ObjectId id,
+        long to,
+        MoveClaim claim,
+        Action<MoveResult> done,
+        bool endsDispute = false
+    ) =>
         Start(
             from,
             id,
             s_limit,
-            (mover, stop) => mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, claim, stop),
+            async (mover, stop) =>
+            {
+                MoveResult result = await mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, claim, stop);
+                return
+                    endsDispute
+                    && result.Outcome == MoveOutcome.Disputed
+                    && await mover.EndDisputeAsync(from.OwnerId, id.Name, stop)
+                    ? await mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, claim, stop)
+                    : result;
+            },
             done
         );
 

@@ -29,8 +29,6 @@ internal readonly record struct TieredObject(ObjectId Id, TierRecord Record, boo
 /// <param name="since">The <see cref="HeatClock"/>'s time since which this OSD has been the primary.</param>
 internal sealed class LedGroup(PlacementGroup group, PendingSplits splits, uint since)
 {
-    private const ClusterFlags StopsMoves = ClusterFlags.NoRebalance | ClusterFlags.NoBackfill | ClusterFlags.Pause;
-
     private readonly Epoch _interval = group.Interval;
     private readonly int _hashBits = group.State.HashBits;
 
@@ -56,7 +54,7 @@ internal sealed class LedGroup(PlacementGroup group, PendingSplits splits, uint 
         && State.CanWrite
         && !State.HasMissing
         && !State.Pool.Tiering!.IsPaused
-        && (State.Map.Flags & StopsMoves) == 0;
+        && (State.Map.Flags & PoolTiering.StoppingFlags) == 0;
 
     /// <summary>Whether objects may leave because of their heat.</summary>
     public bool MayMoveByHeat => MayMove && State.Acting.Length >= State.Pool.Size;

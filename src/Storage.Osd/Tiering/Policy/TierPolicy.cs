@@ -160,6 +160,9 @@ internal sealed class TierPolicy
         }
     }
 
+    /// <inheritdoc cref="GroupSweep.TryEndDisputes"/>
+    public bool TryEndDisputes(PgId group) => _groups.Find(group)?.Sweep.TryEndDisputes() ?? false;
+
     /// <summary>A new map has come.</summary>
     public void ApplySettings()
     {

@@ -75,7 +75,10 @@ internal sealed class TierReport(
             {
                 Unsettled = Math.Min(last.Unsettled, unsettled.GetValueOrDefault(group)),
             }
-            : last;
+            : last with
+            {
+                Stuck = group.Sweep.Stuck,
+            };
     }
 
     private bool IsLed(ulong key) =>

@@ -103,7 +103,9 @@ internal sealed class MoveLane(MoveContext context, IMoveSource source, Func<Mov
         }
 
         bool isUp = from.Tiering!.IndexOf(move.Targets[target]) < from.Tiering.IndexOf(from.Id);
-        context.Tiers.Move(from, move.Id, move.Targets[target], move.Claim, result =>
+        context.Tiers.Move(from, move.Id, move.Targets[target], move.Claim, OnDone, move.Group.Sweep.EndsDisputes);
+
+        void OnDone(MoveResult result)
         {
             if (result.Outcome == MoveOutcome.Moved)
             {
@@ -118,7 +120,7 @@ internal sealed class MoveLane(MoveContext context, IMoveSource source, Func<Mov
             {
                 End(turn, result.Outcome);
             }
-        });
+        }
     }
 
     private void End(Turn turn, MoveOutcome outcome)

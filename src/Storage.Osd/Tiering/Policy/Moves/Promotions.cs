@@ -106,8 +106,8 @@ internal sealed class Promotions(OsdState state, HeatMeter meter, LedGroups grou
         if (
             nominee.Id is not { } id
             || state.Map!.FindPool(nominee.Pool) is not { } pool
-            || !TierChoice.HasFaster(pool)
             || groups.Find(pool, id.Hash) is not { MayMoveByHeat: true } group
+            || !TierChoice.HasFaster(group.State.Pool)
             || TierChoice.WishOf(group.State, id.Name) == TierWish.Slow
         )
         {

@@ -11,6 +11,7 @@ internal sealed class GroupSweep
 {
     private const int MostRefusalsInARow = 16;
     private const uint LongestDrainBackoff = 16;
+    private const uint BackoffWhenStuck = 4; // reached by the third sweep in a row that moves nothing
     private const uint LongestBackoff = 24 * 60;
 
     // Wishes and misplaced objects get their sweep after a pause of so many times the last one's duration.
@@ -24,9 +25,11 @@ internal sealed class GroupSweep
     private uint _backoff;
     private bool _waitsForMoves;
     private bool _hasMisplaced;
+    private bool _isToldToEndDisputes;
 
     // Of the sweep that is under way.
     private TierSweep _found;
+    private StuckObject _stuck;
     private bool _isOpen;
     private bool _hasMoved;
     private bool _hasFailed;
@@ -35,6 +38,12 @@ internal sealed class GroupSweep
 
     /// <summary>What the last complete sweep has found; null if there was none.</summary>
     public TierSweep? Last { get; private set; }
+
+    /// <inheritdoc cref="TierSweep.Stuck"/>
+    public StuckObject Stuck { get; private set; }
+
+    /// <summary>Whether the moves of the sweep that is under way drop the copies that dispute their objects.</summary>
+    public bool EndsDisputes { get; private set; }
 
     /// <summary>Whether a sweep has begun and not yet seen all objects.</summary>
     public bool IsListing { get; private set; }
@@ -59,10 +68,19 @@ internal sealed class GroupSweep
         bool isDue =
             ((wishes != _wishesSwept || (_hasMisplaced && _againAt is null)) && clock.HasReached(_wishesFrom))
             || (_againAt is { } again && clock.HasReached(again))
-            || (_waitsForMoves && group.MayMove);
+            || ((_waitsForMoves || _isToldToEndDisputes) && group.MayMove);
         if (tiers != _tiersSwept || (isDue && !_isOpen))
         {
-            _backoff = tiers != _tiersSwept || wishes != _wishesSwept ? 0 : _backoff;
+            Stuck = tiers == _tiersSwept ? Stuck : default;
+            (EndsDisputes, _isToldToEndDisputes, _stuck) = (
+                _isToldToEndDisputes && tiers == _tiersSwept,
+                false,
+                default
+            );
+            _backoff =
+                tiers != _tiersSwept || (wishes != _wishesSwept && state.Pool.Tiering.IsOpen(state.Pool.Id))
+                    ? 0
+                    : _backoff;
             (_tiersSwept, _wishesSwept, _beganAt, _againAt, _waitsForMoves) = (tiers, wishes, clock.Now, null, false);
             (_isOpen, IsListing, Cursor, _hasMoved, _hasFailed, _refusals) = (true, true, null, false, false, 0);
             (_found, _hasMisplaced) = (new TierSweep(state.Map.Epoch, 0, 0, 0, 0), false);
@@ -95,6 +113,7 @@ internal sealed class GroupSweep
     {
         _movesUnderWay--;
         _hasMoved |= outcome == MoveOutcome.Moved;
+        Stuck = _hasMoved ? default : Stuck;
         _hasFailed |= outcome is not (MoveOutcome.Moved or MoveOutcome.NotThere);
         _refusals =
             outcome == MoveOutcome.Refused ? _refusals + 1
@@ -105,21 +124,32 @@ internal sealed class GroupSweep
     /// <summary>An object lies where it does not belong: its tier was full, or its move was called off.</summary>
     public void OnMisplaced() => _hasMisplaced = true;
 
+    /// <summary>An object that has to move has stayed. The worst obstacle of a sweep is kept.</summary>
+    public void OnObstacle(DrainObstacle obstacle, ObjectId id) =>
+        _stuck = obstacle > _stuck.Obstacle ? new StuckObject(obstacle, id.Name) : _stuck;
+
+    /// <summary>An operator gives up the copies that dispute this PG's objects. That holds for one sweep, which begins
+    /// as soon as it can.</summary>
+    /// <returns>False if no dispute holds a drain up here.</returns>
+    public bool TryEndDisputes() => _isToldToEndDisputes = Stuck.Obstacle == DrainObstacle.Disputed;
+
     /// <summary>Records that have to be looked at were too many to be remembered.</summary>
     public void OnOverflow(HeatClock clock) => _againAt = clock.Now;
 
     private void Close(GroupState state, HeatClock clock)
     {
-        _isOpen = false;
+        (_isOpen, EndsDisputes) = (false, false);
         _wishesFrom = clock.Now + (Math.Min(clock.Now - _beganAt, LongestBackoff) * PauseFactor);
         bool drains = !state.Pool.Tiering!.IsOpen(state.Pool.Id);
-        bool isLeft = drains && _found.Records > (state.Pool.DirectoryId == state.Pool.Id ? _found.Stubs : 0);
+        bool isLeft = drains && _found.Records > (state.IsDirectory ? _found.Stubs : 0);
+        Stuck = default;
         if (_waitsForMoves || !(isLeft || _hasFailed))
         {
             return;
         }
 
         _backoff = _hasMoved ? 0 : Math.Clamp(_backoff * 2, 1, drains ? LongestDrainBackoff : LongestBackoff);
+        Stuck = drains && _backoff >= BackoffWhenStuck ? _stuck : default;
         _againAt = _againAt is { } due && clock.HasReached(due) ? due : clock.Now + _backoff;
     }
 }

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.ObjectStore;
 
 namespace Storage.Osd;
@@ -39,7 +40,21 @@ internal sealed class Sweeper(OsdState state, BackgroundWork work, HeatMeter met
         return null;
     }
 
-    public void OnEnded(PlannedMove move, MoveOutcome outcome) => move.Group.Sweep.OnMoveEnded(outcome);
+    public void OnEnded(PlannedMove move, MoveOutcome outcome)
+    {
+        DrainObstacle obstacle = outcome switch
+        {
+            MoveOutcome.GaveWay => DrainObstacle.Unfinished,
+            MoveOutcome.Refused => DrainObstacle.Refused,
+            MoveOutcome.Disputed => DrainObstacle.Disputed,
+            MoveOutcome.Failed when move.Group.State.HasCodedTier && move.Bytes > StripeLayout.LargestObjectBytes =>
+                DrainObstacle.TooLarge,
+            MoveOutcome.Failed => DrainObstacle.Failed,
+            _ => DrainObstacle.None,
+        };
+        move.Group.Sweep.OnObstacle(obstacle, move.Id);
+        move.Group.Sweep.OnMoveEnded(outcome);
+    }
 
     protected override bool Prepare()
     {
@@ -85,7 +100,12 @@ internal sealed class Sweeper(OsdState state, BackgroundWork work, HeatMeter met
     private void Look(LedGroup group, in TieredObject found)
     {
         group.Sweep.Count(in found);
-        if (found.IsUnsettled)
+        if (!found.Record.IsStub && !Placement.HasHashOfName(found.Id))
+        {
+            // A mover would work on another object with the same name.
+            group.Sweep.OnObstacle(DrainObstacle.WrongHash, found.Id);
+        }
+        else if (found.IsUnsettled)
         {
             watch.OnFound(group, in found);
         }
