@@ -22,6 +22,7 @@ public static class StandardRuns
         ["osd.stray_piece"] =
             "a sender takes no confirmation of an earlier sending for one of the present, so that no piece leaves it "
             + "out of turn; the check behind it is a second line",
+        ["osd.move_timed_out"] = "needs a PG that does not serve for 10 s; the runs with tiers have shorter faults",
         ["osd.log_gap"] =
             "a primary sees from what members tell of themselves whose log overlaps, and fills the others anew; the "
             + "check behind it is a second line",
@@ -70,7 +71,7 @@ public static class StandardRuns
         ("breaks", 1, 40),
         ("calm", 1, 10),
         ("erasure", 1, 1000),
-        ("tiering", 1, 1500),
+        ("tiering", 1, 4000),
     ];
 
     /// <summary>Paths that have to be reached: every <see cref="RarePath"/> and every kind of fault, those apart that a
