@@ -115,8 +115,8 @@ public sealed class StripeLayoutTests
     }
 
     [Fact]
-    public void The_record_ends_with_k_and_the_default_unit_of_64_KiB() =>
-        Assert.Equal("0400000100", Convert.ToHexString(Encode(PoolWith(new StripeLayout(4, 2), 5))[^5..]));
+    public void The_record_has_k_and_the_default_unit_of_64_KiB_before_its_tiers() =>
+        Assert.Equal("0400000100", Convert.ToHexString(Encode(PoolWith(new StripeLayout(4, 2), 5))[^15..^10]));
 
     [Theory]
     [InlineData(1, 2, 65536, 2)]
