@@ -5,7 +5,7 @@ using Xunit.Abstractions;
 namespace Storage.EndToEnd.Tests.Models;
 
 /// <summary>All features of volumes in random combinations, through the real commands and gateways, against a model of
-/// their bytes. Commands also run two at once, and are killed.</summary>
+/// their bytes. Commands also run two at once, and are killed. In a soak, one pool is converted all the time.</summary>
 [Collection(ClusterCollection.Name)]
 public sealed class VolumeModelTests
 {
@@ -51,8 +51,9 @@ public sealed class VolumeModelTests
         );
         var away = new VolumeSite(_run, _cluster.Root, other.Data, other.NbdPort);
         _mirrors = new VolumeMirrorSteps(_run, _checker, _site, away);
+        await using var conversions = new PoolConversions(_site, VolumeCommands.Pools[1]);
         await _run.RunAsync(
-            () => BeginAsync(away),
+            () => BeginAsync(away, conversions),
             [
                 new(10, WriteAsync),
                 new(2, CreateAsync),
@@ -77,11 +78,11 @@ public sealed class VolumeModelTests
                 new(1, KillTheGatewayAsync),
                 new(1, StartOverAsync),
             ],
-            EndAsync
+            () => EndAsync(conversions)
         );
     }
 
-    private async Task BeginAsync(VolumeSite away)
+    private async Task BeginAsync(VolumeSite away, PoolConversions conversions)
     {
         foreach (string pool in VolumeCommands.Pools)
         {
@@ -89,6 +90,11 @@ public sealed class VolumeModelTests
             string redundancy = pool == VolumeCommands.Pools[0] ? "2+1" : "3";
             string line = $"pool create {pool} --redundancy {redundancy} --application block --pg-num 4";
             await Task.WhenAll(_site.RunAsync(line), away.RunAsync(line));
+        }
+
+        if (_run.IsSoak)
+        {
+            await conversions.StartAsync();
         }
 
         await File.WriteAllTextAsync(
@@ -105,9 +111,10 @@ public sealed class VolumeModelTests
         _checker.World = World.Change(first, volume => volume with { IsInGroup = true })!;
     }
 
-    private async Task EndAsync()
+    private async Task EndAsync(PoolConversions conversions)
     {
         await RemoveAllAsync();
+        await conversions.StopAsync();
         await _site.RunAsync("mirror peer rm model-away");
         await _site.RunAsync($"volume group rm {Group}");
         foreach (string pool in VolumeCommands.Pools)
