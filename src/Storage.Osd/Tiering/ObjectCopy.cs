@@ -15,10 +15,11 @@ namespace Storage.Osd;
 /// <param name="at">The object.</param>
 /// <param name="source">Where it lives.</param>
 /// <param name="target">The arriving copy.</param>
-internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace target)
+/// <param name="pieceBytes">The most data of one read or write; a multiple of 4 KiB. Pieces go one at a time, so a
+/// client waits behind one of them at most.</param>
+internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace target, int pieceBytes)
 {
-    // Clients' operations wait behind one piece at most; a piece is whole stripes of the usual codes.
-    private const int PieceBytes = 1 << 20;
+    private const int MostAttributeBytes = 1 << 20;
     private const int MostSteps = 256;
     private const int OmapPage = 1024;
     private const int Block = StoreLimits.BlockSize;
@@ -105,7 +106,7 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
         {
             if (
                 piece.Count == MostSteps
-                || (piece.Count > 0 && piece[0].Range.From / PieceBytes != range.From / PieceBytes)
+                || (piece.Count > 0 && piece[0].Range.From / pieceBytes != range.From / pieceBytes)
             )
             {
                 await CopyPieceAsync(clone, piece);
@@ -140,30 +141,30 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
     }
 
     // Divides the changed blocks into runs of data and of holes, in order. No run of data crosses the end of a piece.
-    private static IEnumerable<(TouchedRange Range, bool HasData)> Cut(
+    private IEnumerable<(TouchedRange Range, bool HasData)> Cut(
         List<TouchedRange> changes,
         List<TouchedRange> extents,
         long size
     )
     {
-        (long at, int next) = (0, 0);
+        (long from, int next) = (0, 0);
         foreach (TouchedRange change in changes.Where(change => !change.IsEmpty).OrderBy(change => change.From))
         {
             long end = Math.Min(size, (Math.Min(change.To, size) + Block - 1) / Block * Block);
-            for (at = Math.Max(at, change.From / Block * Block); at < end; )
+            for (from = Math.Max(from, change.From / Block * Block); from < end; )
             {
-                while (next < extents.Count && extents[next].To <= at)
+                while (next < extents.Count && extents[next].To <= from)
                 {
                     next++;
                 }
 
-                bool hasData = next < extents.Count && extents[next].From <= at;
+                bool hasData = next < extents.Count && extents[next].From <= from;
                 long to =
-                    hasData ? Math.Min(extents[next].To, ((at / PieceBytes) + 1) * PieceBytes)
+                    hasData ? Math.Min(extents[next].To, ((from / pieceBytes) + 1) * pieceBytes)
                     : next < extents.Count ? extents[next].From
                     : end;
-                yield return (new TouchedRange(at, Math.Min(to, end)), hasData);
-                at = Math.Min(to, end);
+                yield return (new TouchedRange(from, Math.Min(to, end)), hasData);
+                from = Math.Min(to, end);
             }
         }
     }
@@ -219,7 +220,7 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
 
             // One attribute may fill a message alone.
             int bytes = Encoding.UTF8.GetByteCount(name) + (value?.Length ?? 0);
-            if (write.Count >= MostSteps || write.EncodedSteps.Length + bytes > PieceBytes)
+            if (write.Count >= MostSteps || write.EncodedSteps.Length + bytes > MostAttributeBytes)
             {
                 await WriteAsync(write);
             }

@@ -52,6 +52,10 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
     private const int MostRounds = 4;
     private const int MostSettlings = 4;
 
+    // Both are whole stripes of 4+2. Nobody waits for a move by heat, so it keeps a disk from clients only briefly.
+    private const int PieceBytes = 1 << 20;
+    private const int SmallPieceBytes = 256 << 10;
+
     // Only a mover that dies makes clients wait this long.
     private static readonly TimeSpan s_hold = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_holdForOmap = TimeSpan.FromSeconds(10);
@@ -244,7 +248,8 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
         }
 
         known = await at.OutlineAsync(move.From);
-        move.Copy = new ObjectCopy(at, move.Source, target);
+        bool isByHeat = move.Claim.Reason is MoveReason.Promotion or MoveReason.Demotion;
+        move.Copy = new ObjectCopy(at, move.Source, target, isByHeat ? SmallPieceBytes : PieceBytes);
         await move.Copy.CopyAllAsync(known);
         reached(RarePath.MoveCopied);
         return await CatchUpAsync(at, move, known, new RecordSwap(leaving, new TierRecord { Forward = target }));
