@@ -44,7 +44,13 @@ internal static class DecodeCheck
                 long size = first.ShardOf(collection, id)?.ObjectSize ?? 0;
                 byte[] content = new ShardRows(layout, collection, id, members).Assemble(size)
                     ?? throw new SimulationFailedException($"pg {group}: a shard of {id} is damaged after repair");
-                if (id.Snapshot == ObjectId.NoSnapshot && size > 0)
+
+                // Where data was given up, nobody has waited for the copies that moves have left to be cleared away.
+                if (
+                    id.Snapshot == ObjectId.NoSnapshot
+                    && size > 0
+                    && StoredGroups.StayOf(first.Store, collection, id)?.Record.IsArriving != true
+                )
                 {
                     reads.Add(CompareAsync(reader, cluster.Pool, id, content));
                 }

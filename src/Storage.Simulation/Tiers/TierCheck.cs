@@ -116,7 +116,9 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
             byte[] since = new byte[sizeof(ulong)];
             BinaryPrimitives.WriteUInt64LittleEndian(since, stay.Snapshots[next - 1]);
             var context = new OperationContext(ReadSnapshot: next < stay.Snapshots.Count ? stay.Snapshots[next] : null);
-            ObjectOperation question = new ObjectOperation().Add(OperationCode.ListChanges, 0, 1 << 22, since);
+            ObjectOperation question = new ObjectOperation()
+                .Add(OperationCode.ListChanges, 0, 1 << 22, since)
+                .Add(OperationCode.Stat);
             using OperationResult result = await reader.Client!.ExecuteAsync(
                 cluster.Pool,
                 name,
@@ -133,6 +135,12 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
                 {
                     blocks.Add((stay.Snapshots[next - 1], at / Block));
                 }
+            }
+
+            // A rollback can shorten an object without writing its last block. A copy has to cut that block.
+            if (result.StatOf(1).Size is var size && size % Block != 0)
+            {
+                blocks.Remove((stay.Snapshots[next - 1], size / Block));
             }
         }
 
