@@ -220,8 +220,12 @@ public sealed class RemoteReplicaTests : IAsyncLifetime
     [Fact]
     public async Task NothingIsSentToABucketThatKeepsNoVersions()
     {
+        // On the world's fast clock, a gateway would stop waiting for the other store's answer within milliseconds.
+        using AmazonS3Client patient = _world.ClientOf(
+            new S3Gateway(_world.Cluster, _world.Options, TimeProvider.System, NullLogger.Instance)
+        );
         await _there.PutBucketAsync("plain");
-        Assert.Equal("InvalidRequest", await RefusalAsync(_here.SetReplicationAsync(Source, ("", "other:plain"))));
+        Assert.Equal("InvalidRequest", await RefusalAsync(patient.SetReplicationAsync(Source, ("", "other:plain"))));
 
         await _there.SetVersioningAsync("plain", VersionStatus.Enabled);
         await _here.SetReplicationAsync(Source, ("", "other:plain"));
