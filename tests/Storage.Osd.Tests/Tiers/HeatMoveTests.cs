@@ -31,6 +31,24 @@ public sealed class HeatMoveTests
     }
 
     [Fact]
+    public void Wished_objects_that_outgrow_the_fast_tier_leave_it_until_it_has_headroom()
+    {
+        var world = new TierWorld([100]);
+        world.Wish(TierWish.Fast);
+        for (int index = 0; index < 92; index++)
+        {
+            world.Execute(NameOf(index), new ObjectOperation().AddData(OperationCode.Write, 0, [1, 2, 3]));
+        }
+
+        Assert.Equal(92, world.Count(0, 92));
+        world.Fill(92);
+
+        world.Cluster.RunUntil(() => world.Count(0, 92) <= 84, "the fast tier has headroom");
+        world.Cluster.RunFor(20);
+        Assert.InRange(world.Count(0, 92), 70, 84);
+    }
+
+    [Fact]
     public void A_uniform_load_moves_nothing_once_the_fast_tier_is_full()
     {
         var world = new TierWorld([50]);

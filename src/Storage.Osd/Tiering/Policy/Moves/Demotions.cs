@@ -19,6 +19,9 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
     private const uint RestAfterFailure = 60;
     private const float Tolerance = 1.5f;
 
+    // Above that of any object without a wish, so that those leave first on all primaries.
+    private const float DensityOfWished = 1e30f;
+
     // In this time the other primaries notice that a disk is too full, take samples, and tell of them.
     private static readonly TimeSpan s_agreement = TimeSpan.FromSeconds(3);
 
@@ -141,7 +144,7 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
             group.SampleCursor = next;
             foreach (
                 TieredObject found in ids.Select(group.Inspect)
-                    .Where(one => one is { IsMovable: true, Wish: TierWish.Auto })
+                    .Where(one => one is { IsMovable: true, IsMetadata: false } && MayLeave(group, one.Wish))
             )
             {
                 samples++;
@@ -157,6 +160,12 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
 
     private static bool MayDemote(LedGroup group) => TierChoice.HasSlower(group.State.Pool) && group.MayMoveByHeat;
 
+    private static TierWish WishOf(Resident resident) => TierChoice.WishOf(resident.Group.State, resident.Id.Name);
+
+    // Objects grow after they were placed, so wished ones alone can fill a disk beyond the limit for its backfills.
+    private bool MayLeave(LedGroup group, TierWish wish) =>
+        wish == TierWish.Auto || (wish == TierWish.Fast && room.LacksHeadroom(group.State));
+
     private bool IsPressed(LedGroup group) => MayDemote(group) && room.IsPressed(group.State);
 
     private bool IsItsTurn(Resident resident)
@@ -170,13 +179,13 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
     private Resident? FindColdestPressed() => _coldest.Find(resident => IsPressed(resident.Group));
 
     private float DensityOf(Resident? resident) =>
-        resident is null
-            ? float.PositiveInfinity
-            : HeatRules.DensityOf(
-                meter.HeatOf(resident.Group.KeyOf(resident.Id)),
-                meter.Clock.CoverageSince(resident.Group.Since),
-                resident.Bytes
-            );
+        resident is null ? float.PositiveInfinity
+        : WishOf(resident) == TierWish.Fast ? DensityOfWished
+        : HeatRules.DensityOf(
+            meter.HeatOf(resident.Group.KeyOf(resident.Id)),
+            meter.Clock.CoverageSince(resident.Group.Since),
+            resident.Bytes
+        );
 
     // By the heat of this moment. What has just moved goes last, and only from disks without headroom.
     private void Sort() =>
@@ -185,7 +194,7 @@ internal sealed class Demotions(OsdState state, BackgroundWork work, HeatMeter m
                 .Select(resident => (Resident: resident, IsResting: meter.IsResting(resident.Group.KeyOf(resident.Id))))
                 .Where(one =>
                     MayDemote(one.Resident.Group)
-                    && TierChoice.WishOf(one.Resident.Group.State, one.Resident.Id.Name) == TierWish.Auto
+                    && MayLeave(one.Resident.Group, WishOf(one.Resident))
                     && (!one.IsResting || room.LacksHeadroom(one.Resident.Group.State))
                 )
                 .OrderBy(one => (one.IsResting, DensityOf(one.Resident)))
