@@ -30,6 +30,17 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     /// <summary>Begins to report; called when the gateway serves clients.</summary>
     public void Start() => Report();
 
+    /// <summary>Reports other portals from now on, and at once if the beacon has been started.</summary>
+    public void Announce(GatewayPortals portals)
+    {
+        _report = _report with { Portals = portals };
+        if (_timer is not null && !_report.IsStopping)
+        {
+            _timer.Cancel();
+            Report();
+        }
+    }
+
     /// <summary>Announces that the gateway stops, and waits up to 3 s until the map says so.</summary>
     /// <returns>False if the monitors have not confirmed it: they may report the gateway as down.</returns>
     public async Task<bool> StopAsync()

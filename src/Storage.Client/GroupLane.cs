@@ -11,7 +11,6 @@ internal sealed class GroupLane
     private PgMapping? _mapping;
     private int _size;
     private int _minSize;
-    private Epoch _tiersChanged;
     private ulong _primaryInstance;
     private Epoch _primaryUpFrom;
     private NodeAddress _primaryAddress;
@@ -89,14 +88,13 @@ internal sealed class GroupLane
             && mapping.Acting.AsSpan().SequenceEqual(_mapping.Acting)
             && pool.Size == _size
             && pool.MinSize == _minSize
-            && (pool.Tiering?.Changed ?? Epoch.None) == _tiersChanged
+            && pool.Tiering?.Changed == Pool.Tiering?.Changed
             && (primary?.Instance ?? 0) == _primaryInstance
             && (primary?.UpFrom ?? Epoch.None) == _primaryUpFrom
             && (primary?.Address ?? default) == _primaryAddress;
         _mapping = mapping;
         _size = pool.Size;
         _minSize = pool.MinSize;
-        _tiersChanged = pool.Tiering?.Changed ?? Epoch.None;
         Pool = pool;
         _primaryInstance = primary?.Instance ?? 0;
         _primaryUpFrom = primary?.UpFrom ?? Epoch.None;

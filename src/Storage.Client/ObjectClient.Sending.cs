@@ -144,7 +144,7 @@ public sealed partial class ObjectClient
         }
 
         route.OnRefused(operation, place, epoch);
-        if (route is { IsAstray: true, IsPaused: false })
+        if (route is { NeedsPause: true, IsPaused: false })
         {
             route.IsPaused = true;
             route.Pause = NextPause(route.Pause);

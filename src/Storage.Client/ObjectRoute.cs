@@ -18,6 +18,7 @@ internal sealed class ObjectRoute
     private int _out;
     private int _writesOut;
     private int _redirections;
+    private bool _isLedByDirectory;
     private ulong _firstRefused; // 0 unless operations are coming back
 
     /// <summary>The owner of the tiers, and the object's hash.</summary>
@@ -38,6 +39,10 @@ internal sealed class ObjectRoute
 
     /// <summary>Whether the redirections have led in a circle.</summary>
     public bool IsAstray => _redirections > MostRedirections;
+
+    /// <summary>Whether to pause after the last refusal. The directory's answer is followed at once, because the place
+    /// that it has prepared for a new object is cleared away if the write is slow to come.</summary>
+    public bool NeedsPause => IsAstray && !_isLedByDirectory;
 
     public bool IsEmpty => _operations.Count == 0;
 
@@ -124,6 +129,7 @@ internal sealed class ObjectRoute
     public void OnRefused(PendingOperation operation, ObjectPlace place, Epoch epoch)
     {
         _redirections += _firstRefused == 0 ? 1 : 0;
+        _isLedByDirectory = operation.Place?.Generation == 0 && place.Generation != 0;
         operation.WasFoundMissing = place.Generation == ObjectPlace.Missing;
         WaitFor = epoch > WaitFor ? epoch : WaitFor;
         if (_firstRefused == 0 || operation.Sequence < _firstRefused)

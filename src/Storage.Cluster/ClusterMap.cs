@@ -116,6 +116,9 @@ public sealed class ClusterMap
     /// (<see cref="PoolInfo.TierOf"/>).</summary>
     public IEnumerable<PoolInfo> Pools => _pools.Values.OrderBy(pool => pool.Id);
 
+    /// <summary>The pools that users know, in order of id: all but the hidden ones.</summary>
+    public IEnumerable<PoolInfo> VisiblePools => Pools.Where(pool => pool.TierOf == 0);
+
     /// <summary>Makes the first map of a cluster, with epoch 1.</summary>
     /// <param name="fsid">The cluster's identity.</param>
     /// <param name="createdUnixMilliseconds">Now.</param>

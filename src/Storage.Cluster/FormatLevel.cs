@@ -62,6 +62,9 @@ public static class FormatLevel
     /// <summary>Volumes may be attached to nodes; older gateways would refuse such volumes.</summary>
     public const byte Attachments = Gateways;
 
+    /// <summary>Volumes may be exported by iSCSI and NVMe; older OSDs would show the secrets to every reader.</summary>
+    public const byte BlockTargets = Gateways;
+
     /// <summary>Namespaces have tags, by which OSDs let their identities reach their volumes. Older OSDs would let a
     /// volume leave its namespace unnoticed.</summary>
     public const byte NamespaceTags = Gateways;
@@ -71,6 +74,9 @@ public static class FormatLevel
 
     /// <summary>Pools may have tiers; older OSDs would take an object that has moved for a missing one.</summary>
     public const byte Tiers = Gateways;
+
+    /// <summary>Volumes may have reservations, which older commands would drop when they move a volume.</summary>
+    public const byte Reservations = Gateways;
 
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;

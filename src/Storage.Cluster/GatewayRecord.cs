@@ -19,7 +19,7 @@ public enum GatewayState
 /// An NBD or S3 gateway as the cluster map knows it. Records are stored among the map's settings, which older releases
 /// keep without reading them:
 /// <code>
-/// gateway/NAME = STATE SINCE INSTANCE OWNER HOST ADDRESS BUILD
+/// gateway/NAME = STATE SINCE INSTANCE OWNER HOST ADDRESS BUILD [PORTAL-ID ISCSI NVME NVME-DISCOVERY PROBLEM OPENER]
 /// </code>
 /// The fields are percent-encoded and separated by one space. A reader ignores further fields.
 /// </summary>
@@ -52,6 +52,13 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
 
     /// <summary>The identity that runs it; empty in a cluster without identities.</summary>
     public string Owner { get; init; } = "";
+
+    /// <summary>Where it serves iSCSI and NVMe/TCP; null if it is not meant to serve either.</summary>
+    public GatewayPortals? Portals { get; init; }
+
+    /// <summary>The number by which hosts tell its <see cref="Portals"/> from those of other gateways. It stays for as
+    /// long as the record does. It is 0 if the gateway has no portals, or if no id was free.</summary>
+    public int PortalId { get; init; }
 
     /// <summary>Whether a text can name a gateway.</summary>
     /// <param name="name">The text.</param>
@@ -93,10 +100,14 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
     /// <param name="map">The map.</param>
     /// <returns>The records, ordered by name.</returns>
     public static IEnumerable<GatewayRecord> AllOf(ClusterMap map) =>
-        map
-            .Configuration.Where(entry => IsKey(entry.Key))
-            .Select(entry => Decode(entry.Key[Section.Length..], entry.Value))
-            .OfType<GatewayRecord>();
+        map.Configuration.Select(entry => OfSetting(entry.Key, entry.Value)).OfType<GatewayRecord>();
+
+    /// <summary>Reads a setting of the map.</summary>
+    /// <param name="key">The setting's name, with its section.</param>
+    /// <param name="value">Its value, or null.</param>
+    /// <returns>Null if the setting holds no gateway's record.</returns>
+    public static GatewayRecord? OfSetting(string key, string? value) =>
+        IsKey(key) ? Decode(key[Section.Length..], value) : null;
 
     /// <summary>Reads what <see cref="Encode"/> wrote.</summary>
     /// <param name="name">The gateway's name.</param>
@@ -104,7 +115,7 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
     /// <returns>Null if the value is no record.</returns>
     public static GatewayRecord? Decode(string name, string? value) =>
         value?.Split(' ').Select(Uri.UnescapeDataString).ToArray()
-            is [var state, var since, var instance, var owner, var host, var address, var build, ..]
+            is [var state, var since, var instance, var owner, var host, var address, var build, .. var rest]
         && IsName(name)
         && Enum.TryParse(state, out GatewayState knownState)
         && long.TryParse(since, CultureInfo.InvariantCulture, out long milliseconds)
@@ -115,14 +126,33 @@ public sealed record GatewayRecord(string Name, string Host, string Address, str
                 SinceUnixMilliseconds = milliseconds,
                 Instance = number,
                 Owner = owner,
-            }
+            }.WithPortals(rest)
             : null;
 
     /// <summary>Writes the record as the value of its setting.</summary>
     /// <returns>The value.</returns>
     public string Encode() =>
         string.Create(CultureInfo.InvariantCulture, $"{State} {SinceUnixMilliseconds} {Instance} ")
-        + string.Join(' ', ((string[])[Owner, Host, Address, Build]).Select(Uri.EscapeDataString));
+        + string.Join(' ', ((string[])[Owner, Host, Address, Build]).Select(Uri.EscapeDataString))
+        + (
+            Portals is var (iscsi, nvme, discovery, problem)
+                ? string.Create(CultureInfo.InvariantCulture, $" {PortalId} ")
+                    + string.Join(
+                        ' ',
+                        ((string[])[iscsi, nvme, discovery, problem, Portals.OpenerName]).Select(Uri.EscapeDataString)
+                    )
+                : ""
+        );
+
+    private GatewayRecord WithPortals(string[] fields) =>
+        fields is [var id, var iscsi, var nvme, var discovery, var problem, var opener, ..]
+        && byte.TryParse(id, CultureInfo.InvariantCulture, out byte portalId)
+            ? this with
+            {
+                PortalId = portalId,
+                Portals = new(iscsi, nvme, discovery, problem) { OpenerName = opener },
+            }
+            : this;
 
     private static bool IsNameCharacter(char c) => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' or '_' or ':';
 }

@@ -52,6 +52,9 @@ public sealed record PoolTiering
         return index;
     }
 
+    /// <summary>What operators call the tier that a pool stores; the pool must be one of the tiers.</summary>
+    public string NameOf(long pool) => Tiers[IndexOf(pool)].Name;
+
     /// <summary>Whether a pool is a tier that takes objects.</summary>
     public bool IsOpen(long pool) => IndexOf(pool) is >= 0 and int index && !Tiers[index].IsDraining;
 

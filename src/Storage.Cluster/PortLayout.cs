@@ -6,6 +6,15 @@ public static class PortLayout
     /// <summary>The first port unless another is given. Up to five monitors exchange messages from there on.</summary>
     public const int DefaultPortBase = 10800;
 
+    /// <summary>iSCSI, where a gateway does not take the standard port.</summary>
+    public const int IscsiOffset = 5;
+
+    /// <summary>NVMe/TCP, where a gateway does not take the standard port.</summary>
+    public const int NvmeOffset = 6;
+
+    /// <summary>NVMe's discovery controller, where a gateway does not take the standard port.</summary>
+    public const int NvmeDiscoveryOffset = 7;
+
     /// <summary>The S3 gateway.</summary>
     public const int S3Offset = 8;
 

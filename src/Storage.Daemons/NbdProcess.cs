@@ -1,7 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
-using System.Text.Json;
-using System.Text.Json.Serialization;
 using Microsoft.Extensions.Logging;
 using Storage.Block;
 using Storage.Client;
@@ -18,7 +15,7 @@ using Storage.Volumes;
 
 namespace Storage.Daemons;
 
-/// <summary>An NBD gateway as a process.</summary>
+/// <summary>A block gateway as a process. It serves NBD, iSCSI and NVMe/TCP on one loop.</summary>
 /// <param name="context">The process.</param>
 /// <param name="file">What the folder says.</param>
 /// <param name="faultFolder">Where to be told of faults to play; null for none.</param>
@@ -33,6 +30,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     private GatewayApi? _api;
     private ClientSession? _session;
     private NbdServer? _server;
+    private PortalKeeper? _portals;
     private GatewayCore? _core;
     private GatewayChores? _chores;
     private MapAdmin? _admin;
@@ -44,6 +42,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
     {
         DaemonHome home = context.Home;
         NodeAddress address = AddressRules.Parse(file.Listen);
+        var plan = PortalPlan.Of(context, file, settings.Portals);
         await ListenAddresses.AwaitAsync(context, [address.Host], cancellation).ConfigureAwait(false);
         bool isPlain = home.ServesPlain(address);
         context.Web = WebPort.Open(context, address, null);
@@ -78,7 +77,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
                 };
                 var endPoint = new IPEndPoint(IPAddress.Parse(address.Host), address.Port);
                 _core = new GatewayCore(store, OptionsFor(address, endPoint));
-                _server = Serve(endPoint);
+                _server = NbdSockets.Serve(context, _session.Thread.Loop, _core, _guard, endPoint, settings.Socket);
                 _api = new GatewayApi(context, _session, "nbd", address, store, _core.Options.Keys);
                 _chores = new GatewayChores(_core, text => context.Log.LogInformation("{Done}", text));
                 _chores.Start();
@@ -94,7 +93,11 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         _faults = faultFolder is null
             ? null
             : FaultSocket.TryStart(context, _session.Thread, _session.Faults!, faultFolder);
-        _registration = await GatewayRegistration.StartAsync(context, _session, "nbd", address).ConfigureAwait(false);
+        _registration = await GatewayRegistration
+            .StartAsync(context, _session, "nbd", address, (name, beacon) =>
+                _portals = plan is null ? null : new PortalKeeper(context, _session, _core!, plan, name, beacon)
+            )
+            .ConfigureAwait(false);
         context.Log.LogInformation("{Daemon} listens on {Address}", context.Name, address);
     }
 
@@ -106,9 +109,10 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         return await _session!.Thread.InvokeAsync(async () =>
         {
             _core!.Stop();
+            _portals?.Dispose();
             NbdHandOver sockets = await _server!.HandOverAsync(s_lastWrites);
             await _chores!.FinishAsync(s_lastWrites);
-            return JsonSerializer.SerializeToUtf8Bytes(sockets, HandOverJson.Default.NbdHandOver);
+            return NbdSockets.Encode(sockets);
         });
     }
 
@@ -166,39 +170,10 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             Warn = context.Warn,
         };
 
-    // With the sockets of the program before, if there was one.
-    private NbdServer Serve(IPEndPoint endPoint)
-    {
-        var options = new NbdOptions
-        {
-            Guard = _guard,
-            HostNames = [.. Initiator.NamesOfThisMachine().Prepend(context.Label.Host).Distinct()],
-        };
-        if (
-            context.Shared is null
-            && NextProgram.Take() is { } message
-            && JsonSerializer.Deserialize(message, HandOverJson.Default.NbdHandOver) is { } sockets
-        )
-        {
-            context.Log.LogInformation("{Daemon} goes on with {Clients} clients", context.Name, sockets.Clients.Count);
-            return NbdServer.Continue(_session!.Thread.Loop, sockets, _core!, options);
-        }
-
-        var server = new NbdServer(_session!.Thread.Loop, endPoint, _core!, options);
-        bool isNodes = context.Home is { Node: not null, Own: not null };
-        if ((settings.Socket ?? (isNodes ? Path.Combine(context.Home.Folder, "nbd.sock") : null)) is { } path)
-        {
-            SocketFile.Clear(path);
-            server.Listen(new UnixDomainSocketEndPoint(path));
-            File.SetUnixFileMode(path, SocketFile.Mode);
-        }
-
-        return server;
-    }
-
     private Task CloseAsync()
     {
         _core!.Stop();
+        _portals?.Dispose();
         _server!.Dispose();
         return _chores!.FinishAsync(s_lastWrites);
     }
@@ -209,9 +184,6 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         _api?.WriteMetrics(page);
         _core!.WriteMetrics(page);
         _server!.WriteMetrics(page);
+        _portals?.WriteMetrics(page);
     }
 }
-
-/// <summary>JSON of what a gateway leaves to the next program.</summary>
-[JsonSerializable(typeof(NbdHandOver))]
-internal sealed partial class HandOverJson : JsonSerializerContext;

@@ -30,6 +30,8 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         ["/volumes"] = typeof(VolumeList),
         ["/volume"] = typeof(VolumePage),
         ["/jobs"] = typeof(JobList),
+        ["/targets"] = typeof(TargetList),
+        ["/target"] = typeof(TargetPage),
         ["/schedules"] = typeof(ScheduleList),
         ["/api"] = typeof(ApiPage),
         ["/buckets"] = typeof(Buckets),

@@ -1,7 +1,8 @@
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Hosting.Configuration;
-using Storage.Local;
 using Storage.Nodes.Administration;
+using Storage.Nodes.Guests;
 using Storage.Security;
 
 namespace Storage.Dashboard;
@@ -9,32 +10,20 @@ namespace Storage.Dashboard;
 /// <summary>Lines by which programs reach a volume, a bucket or the API; a node's gateways want TLS.</summary>
 internal static class Recipes
 {
-    public static (string Program, string Lines)[] ForVolume(Visit visit, string volume)
+    public static (string Program, string Lines)[] ForVolume(Visit visit, string volume, string uuid)
     {
         NodeAddress gateway = AddressRules.Parse(visit.Gateway("nbd", 10809));
         bool isNode = visit.View.Context.Home.Node is not null;
-        string tls = isNode ? ",file.tls-creds=tls -object tls-creds-x509,id=tls,endpoint=client,dir=/etc/storage" : "";
-        string server = isNode
-            ? $"server.type=unix,server.path={visit.View.Context.Home.Folder}/nbd.sock"
-            : $"server.type=inet,server.host={gateway.Host},server.port={gateway.Port}";
-        string libvirt = $"""
-            <disk type='network' device='disk'>
-              <driver name='qemu' type='raw' error_policy='stop' rerror_policy='stop'/>
-              <source protocol='nbd' name='{volume}'{(isNode ? " tls='yes'" : "")}>
-                <host name='{gateway.Host}' port='{gateway.Port}'/><reconnect delay='300'/>
-              </source>
-              <target dev='vda' bus='virtio'/>
-            </disk>
-            """;
+        var disk = new GuestDisk(volume, GuestDisk.SerialOf(uuid, 0))
+        {
+            Gateway = gateway,
+            Certificates = isNode ? "/etc/storage" : null,
+        };
         return
         [
-            ("QEMU", $"qemu-system-x86_64 -m 1G -drive {GettingStarted.GuestDrive(gateway, volume)}{tls}"),
-            ("libvirt", libvirt),
-            (
-                "Proxmox VE",
-                $"qm set VMID --args '-blockdev driver=nbd,node-name=disk1,{server},export={volume},"
-                    + "reconnect-delay=300 -device virtio-blk-pci,drive=disk1,werror=stop,rerror=stop'"
-            ),
+            ("QEMU", $"qemu-system-x86_64 -m 1G {string.Join(' ', disk.ToQemuArguments())}"),
+            ("libvirt 9.2 or later", disk.ToLibvirtXml(null)),
+            ("Any libvirt, with advice on TLS", $"storage volume attach-line {volume} --libvirt"),
         ];
     }
 
@@ -54,7 +43,7 @@ internal static class Recipes
         {
             yield return (
                 "Use the Unix socket on this machine",
-                $"curl --unix-socket {Show.Quote(socket)} http://localhost/v1/volumes/list"
+                $"curl --unix-socket {ShellWord.Quote(socket)} http://localhost/v1/volumes/list"
             );
         }
     }

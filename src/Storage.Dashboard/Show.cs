@@ -63,10 +63,4 @@ internal static class Show
             HealthStatus.Warn => "warn",
             _ => "bad",
         };
-
-    /// <summary>A word for a shell.</summary>
-    public static string Quote(string word) =>
-        word.Length > 0 && word.All(c => char.IsAsciiLetterOrDigit(c) || "-_./@=:,".Contains(c))
-            ? word
-            : $"'{word.Replace("'", @"'\''")}'";
 }

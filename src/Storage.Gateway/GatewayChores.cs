@@ -29,6 +29,9 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
         }
     }
 
+    /// <summary>Starts only the writing of usage, for a process that serves volumes to its own machine.</summary>
+    public void StartMetering() => _ = MeterAsync();
+
     /// <summary>After <see cref="GatewayCore.Stop"/> and the end of all connections: waits for the volumes to close,
     /// and writes the last usage.</summary>
     /// <param name="patience">How long the volumes may take.</param>

@@ -160,6 +160,7 @@ public sealed class GatewayCore : IVolumeProvider
     {
         Meters.Write(page);
         page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(Memory.Lent);
+        page.Gauge("storage_gateway_request_memory_short", "Requests wait for memory").Add(Memory.IsShort);
         page.Counter("storage_gateway_attachment_refusals_total", "Clients that attachments have kept out")
             .Add(_refusals);
     }
@@ -181,8 +182,8 @@ public sealed class GatewayCore : IVolumeProvider
     public Task WhenIdleAsync() => _table.WhenIdleAsync();
 
     private IEnumerable<PoolInfo> ReadablePools(ClusterMap map) =>
-        map.Pools.Where(pool =>
-            pool.TierOf == 0 && (Options.ClientIdentity is not { } own || own.RightsIn(map)?.Reaches(pool) != false)
+        map.VisiblePools.Where(pool =>
+            Options.ClientIdentity is not { } own || own.RightsIn(map)?.Reaches(pool) != false
         );
 
     // The rights are checked twice, because the old name of a moved volume leads into another pool.
@@ -217,11 +218,16 @@ public sealed class GatewayCore : IVolumeProvider
         {
             foreach ((string address, IReadOnlyList<string> names) in left.Clients.Zip(left.ClientNames))
             {
+                if (names.Any(HostNames.IsOfHost))
+                {
+                    continue; // It connects again by itself, and its target protects the volume meanwhile.
+                }
+
                 try
                 {
                     using VolumeSession session = await OpenAsync(volume.ToString(), new(address, names), cancellation);
-                    session.AskToReconnect();
                     session.WasCutOff = true;
+                    session.AskToReconnect();
                 }
                 catch (Exception e) when (e is VolumeException or Wire.MalformedDataException)
                 {

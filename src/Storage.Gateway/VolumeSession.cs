@@ -70,6 +70,12 @@ public sealed class VolumeSession : IDisposable
     /// <summary>The volume was removed, or this gateway was fenced. Only a new session can use it again.</summary>
     public bool IsLost => _open?.Volume.IsLost == true;
 
+    /// <summary>The volume's lock was taken away by force, so no write of this session succeeds any more.</summary>
+    public bool HasLostLock => _open?.Volume.Lock?.State == VolumeLockState.Lost;
+
+    /// <summary>The session has been disposed of.</summary>
+    public bool HasEnded => _open is not null && _leave is null;
+
     /// <summary>Zeroing a range frees its space, and is faster than writing zeroes.</summary>
     public bool ZeroesFast => Volume.ZeroesFast;
 
@@ -82,6 +88,12 @@ public sealed class VolumeSession : IDisposable
     /// <summary>To be set before disposal if the client did not say goodbye. It may come back soon, and the volume is
     /// kept open for it.</summary>
     public bool WasCutOff { get; set; }
+
+    /// <summary>The protocol tells its client of a new size, so it need not reconnect for that.</summary>
+    internal bool FollowsResize { get; set; }
+
+    /// <summary>The open volume that the client has joined.</summary>
+    internal OpenVolume Open => _open!;
 
     /// <summary>The client was asked to reconnect. It does so when its guest next uses the disk, however late.
     /// </summary>
@@ -150,6 +162,17 @@ public sealed class VolumeSession : IDisposable
     /// <inheritdoc cref="Volume.DiscardAsync"/>
     public ValueTask<ResultCode> DiscardAsync(long offset, long length, CancellationToken cancellation = default) =>
         Allowed == Access.All ? Volume.DiscardAsync(offset, length, cancellation) : NotPermitted;
+
+    /// <inheritdoc cref="ComparingVolume.CompareAndWriteAsync"/>
+    internal ValueTask<(ResultCode Result, int Difference)> CompareAndWriteAsync(
+        long offset,
+        BufferSegment expected,
+        BufferSegment data,
+        CancellationToken cancellation
+    ) =>
+        Allowed == Access.All && Volume is ComparingVolume comparing
+            ? comparing.CompareAndWriteAsync(offset, expected, data, cancellation)
+            : new((ResultCode.NotPermitted, 0));
 
     /// <summary>Waits until every write that has completed is durable.</summary>
     public ValueTask<ResultCode> FlushAsync() => Volume.FlushAsync();

@@ -141,6 +141,10 @@ public sealed class ClientSession : IAsyncDisposable
         };
     }
 
+    /// <summary>Makes a client of the admin API for a process that lives long: it connects again when the certificate
+    /// has been renewed, and follows the monitors. It can be used once there is a map.</summary>
+    public MapAdmin NewAdmin() => new(Inner, Identity);
+
     /// <summary>Makes the services of this client; they are used on its loop.</summary>
     /// <param name="name">How others see the process.</param>
     /// <param name="admin">Gives the monitors' admin API, on any thread.</param>

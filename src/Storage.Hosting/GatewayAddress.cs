@@ -25,7 +25,7 @@ public static class GatewayAddress
             return known.All(IPAddress.IsLoopback) ? listener.ToString() : "";
         }
 
-        if (!listener.Address.Equals(IPAddress.Any) && !listener.Address.Equals(IPAddress.IPv6Any))
+        if (!PortalAddresses.IsWildcard(listener.Address))
         {
             return listener.ToString();
         }

@@ -25,11 +25,13 @@ public sealed class GatewayRegistration : IAsyncDisposable
     /// <param name="session">Its client.</param>
     /// <param name="kind"><c>nbd</c> or <c>s3</c>.</param>
     /// <param name="listen">Where it serves.</param>
+    /// <param name="beforeFirstReport">Called on the client's loop with the gateway's name and its beacon.</param>
     public static async Task<GatewayRegistration> StartAsync(
         DaemonContext context,
         ClientSession session,
         string kind,
-        NodeAddress listen
+        NodeAddress listen,
+        Action<string, GatewayBeacon>? beforeFirstReport = null
     )
     {
         DaemonLabel label = context.Label;
@@ -43,7 +45,13 @@ public sealed class GatewayRegistration : IAsyncDisposable
             session,
             new GatewayReport(GatewayRecord.NameOf(kind, place), label.Host, listen.ToString(), label.Build)
         );
-        await session.Thread.InvokeAsync(registration._beacon.Start).ConfigureAwait(false);
+        await session
+            .Thread.InvokeAsync(() =>
+            {
+                beforeFirstReport?.Invoke(registration._name, registration._beacon);
+                registration._beacon.Start();
+            })
+            .ConfigureAwait(false);
         return registration;
     }
 

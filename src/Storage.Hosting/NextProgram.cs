@@ -67,7 +67,7 @@ public static partial class NextProgram
     /// <summary>Takes the program's place; descriptors that are to stay are marked so.</summary>
     /// <param name="message">For the new program.</param>
     /// <exception cref="Win32Exception">It cannot be started. If it can, this does not return.</exception>
-    internal static unsafe void Start(byte[] message)
+    public static unsafe void Start(byte[] message)
     {
         int descriptor = CreateFile("handed-over", 0);
         if (descriptor < 0)

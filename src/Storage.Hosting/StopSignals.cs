@@ -7,7 +7,7 @@ namespace Storage.Hosting;
 /// SIGTERM, SIGINT and SIGQUIT: the first one asks the daemon to stop in order. If it has not done so in time, or a
 /// second one comes, the process ends as it is.
 /// </summary>
-internal sealed class StopSignals : IDisposable
+public sealed class StopSignals : IDisposable
 {
     private readonly TaskCompletionSource _first = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly CancellationTokenSource _stopping = new();
@@ -45,6 +45,7 @@ internal sealed class StopSignals : IDisposable
     /// <summary>Cancelled with the first signal.</summary>
     public CancellationToken Stopping => _stopping.Token;
 
+    /// <summary>Gives the signals back.</summary>
     public void Dispose()
     {
         Array.ForEach(_registrations, registration => registration.Dispose());

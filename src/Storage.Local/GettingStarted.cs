@@ -1,5 +1,4 @@
 using System.Globalization;
-using Storage.Cluster;
 using Storage.Hosting.Configuration;
 using Storage.Nodes.Administration;
 
@@ -46,7 +45,7 @@ public static class GettingStarted
                   {storage} endpoints    # the password for the dashboard, {DashboardAccess.UrlOf(cluster)}
                   qemu-img convert -n -O raw disk.img nbd://{nbd}/{DemoVolume}
                   nbdinfo nbd://{nbd}/{DemoVolume}
-                  qemu-system-x86_64 -m 1G -drive {GuestDrive(AddressRules.Parse(nbd), DemoVolume)}
+                  qemu-system-x86_64 -m 1G $({storage} volume attach-line {DemoVolume} --qemu)
                   export AWS_ACCESS_KEY_ID={keys.AccessKey} AWS_DEFAULT_REGION={cluster.S3Region}
                   export AWS_SECRET_ACCESS_KEY=$({storage} endpoints --json |
                     sed -n 's/.*"s3_secret_key": "\(.*\)".*/\1/p')
@@ -56,12 +55,4 @@ public static class GettingStarted
                 """
         );
     }
-
-    // A guest waits for a gateway that is away, and pauses if that takes longer, instead of losing its disk.
-    /// <summary>The value of QEMU's <c>-drive</c> for a volume, with which a guest waits for a gateway that restarts
-    /// and sees no errors.</summary>
-    public static string GuestDrive(NodeAddress gateway, string volume) =>
-        "if=virtio,format=raw,werror=stop,rerror=stop,file.driver=nbd,file.server.type=inet"
-        + $",file.server.host={gateway.Host},file.server.port={gateway.Port}"
-        + $",file.export={volume},file.reconnect-delay=300";
 }

@@ -117,6 +117,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             cancellation
         );
         FormatGateways(cluster);
+        LocalPortals.Announce(cluster, request.Announced, log);
 
         using var admin = cluster.ConnectAdmin(
             new AdminClientOptions { ConnectTimeout = TimeSpan.FromSeconds(1), Timeout = TimeSpan.FromSeconds(15) }
@@ -210,6 +211,10 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             })
             .ConfigureAwait(false);
         await WaitForGatewaysAsync(cluster, processes, cancellation).ConfigureAwait(false);
+        await WaitAsync("iSCSI and NVMe/TCP", processes, cancellation, async () =>
+                (true, await LocalPortals.AwaitAsync(cluster, admin, cancellation).ConfigureAwait(false))
+            )
+            .ConfigureAwait(false);
         if (guide)
         {
             log.Write(
@@ -272,12 +277,14 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
             );
         }
 
+        LocalPortals.CheckAnnounced(request.Announced, request.BlockGateways ?? 1);
         return LocalLayout.Plan(
             request.Folder,
             request.PortBase ?? PortLayout.DefaultPortBase,
             request.Monitors ?? 3,
             osds,
-            request.OsdBytes ?? LocalLayout.OsdSize(request.Folder, osds)
+            request.OsdBytes ?? LocalLayout.OsdSize(request.Folder, osds),
+            request.BlockGateways ?? 1
         ) with
         {
             FaultInjection = request.FaultInjection,
@@ -288,11 +295,14 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
     {
         ClusterFile cluster = ClusterFile.TryRead(request.Folder)!;
         int osds = cluster.Daemons.Count(daemon => daemon.Role == "osd");
+        int gateways = cluster.Daemons.Count(daemon => daemon.Role == "nbd");
+        LocalPortals.CheckAnnounced(request.Announced, gateways);
         var first = LocalClusterFile.Read(request.Folder);
         string? conflict =
             request.Monitors is { } monitors && monitors != cluster.Monitors.Count
                 ? $"--mons {monitors}, but it has {cluster.Monitors.Count}"
             : request.Osds is { } wanted && wanted != osds ? $"--osds {wanted}, but it has {osds}"
+            : request.BlockGateways is { } count && count != gateways ? $"--gateways {count}, but it has {gateways}"
             : request.Redundancy?.ToString() is { } code && code != first.Redundancy
                 ? $"--redundancy {code}, but it was made with {first.Redundancy ?? "copies"}"
             : request.OsdClasses?.SequenceEqual(first.OsdClasses ?? []) == false

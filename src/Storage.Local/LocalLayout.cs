@@ -7,16 +7,20 @@ using Storage.Hosting.Folders;
 namespace Storage.Local;
 
 /// <summary>
-/// Ports and names of a local cluster, from one base: monitors' messages at +0 to +4, S3 at +8, NBD at +9, monitors'
-/// admin API at +10 to +14, OSDs from +20 on.
+/// Ports and names of a local cluster, from one base: monitors' messages at +0 to +4, iSCSI at +5, NVMe/TCP at +6 and
+/// its discovery at +7, S3 at +8, NBD at +9, monitors' admin API at +10 to +14, OSDs at +20 to +59. Each further block
+/// gateway has five ports from +60 on, in the order of +5 to +9.
 /// </summary>
 internal static class LocalLayout
 {
     public const int MostMonitors = 5;
     public const int MostOsds = 40;
+    public const int MostBlockGateways = 4;
+
+    private const int PortsPerGateway = PortLayout.NbdOffset - PortLayout.IscsiOffset + 1;
 
     /// <summary>The description of a new cluster.</summary>
-    public static ClusterFile Plan(string folder, int portBase, int monitors, int osds, long osdBytes)
+    public static ClusterFile Plan(string folder, int portBase, int monitors, int osds, long osdBytes, int gateways)
     {
         if (monitors is < 1 or > MostMonitors)
         {
@@ -26,11 +30,15 @@ internal static class LocalLayout
         RequireOsds(osds);
         OsdFolder.RequireSize(osdBytes);
 
-        if (portBase is < 1024 or > 65535 - PortLayout.OsdOffset - MostOsds)
+        if (gateways is < 1 or > MostBlockGateways)
         {
-            throw new OperatorException(
-                $"--port-base {portBase}: 1024 to {65535 - PortLayout.OsdOffset - MostOsds} are possible."
-            );
+            throw new OperatorException($"--gateways {gateways}: 1 to {MostBlockGateways} are possible.");
+        }
+
+        int highestBase = 65535 - PortLayout.OsdOffset - MostOsds - ((gateways - 1) * PortsPerGateway);
+        if (portBase < 1024 || portBase > highestBase)
+        {
+            throw new OperatorException($"--port-base {portBase}: 1024 to {highestBase} are possible.");
         }
 
         static string At(int port) => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{port}");
@@ -62,11 +70,20 @@ internal static class LocalLayout
                         "osd",
                         At(portBase + PortLayout.OsdOffset + i)
                     )),
-                new DaemonEntry("nbd.0", "nbd", At(portBase + PortLayout.NbdOffset)),
+                .. Enumerable
+                    .Range(0, gateways)
+                    .Select(i => new DaemonEntry(
+                        string.Create(CultureInfo.InvariantCulture, $"nbd.{i}"),
+                        "nbd",
+                        At(portBase + NbdOffsetOf(i))
+                    )),
                 new DaemonEntry("s3.0", "s3", At(portBase + PortLayout.S3Offset)),
             ],
         };
     }
+
+    private static int NbdOffsetOf(int gateway) =>
+        gateway == 0 ? PortLayout.NbdOffset : PortLayout.OsdOffset + MostOsds + (gateway * PortsPerGateway) - 1;
 
     private static void RequireOsds(int osds)
     {

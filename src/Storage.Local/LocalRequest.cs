@@ -11,5 +11,7 @@ public sealed record LocalRequest(
     bool FaultInjection = true,
     bool SingleProcess = false,
     Cluster.StripeLayout? Redundancy = null,
-    IReadOnlyList<string>? OsdClasses = null
+    IReadOnlyList<string>? OsdClasses = null,
+    int? BlockGateways = null,
+    IReadOnlyList<string>? Announced = null
 );

@@ -4,6 +4,12 @@ using Storage.Coding;
 
 namespace Storage.Machine;
 
+/// <summary>How a program has ended.</summary>
+/// <param name="ExitCode">Its exit code.</param>
+/// <param name="Output">Its standard output, trimmed.</param>
+/// <param name="Errors">Its standard error, trimmed.</param>
+public sealed record ToolResult(int ExitCode, string Output, string Errors);
+
 /// <summary>Runs other programs of this machine, without a shell.</summary>
 public static class SystemTool
 {
@@ -20,6 +26,10 @@ public static class SystemTool
     internal static string RunWithInput(string input, string program, string[] arguments, int mostExitCode = 0) =>
         Run(program, arguments, input, mostExitCode);
 
+    /// <summary>Runs one to its end, whatever its exit code is.</summary>
+    /// <exception cref="OperatorException">It is missing.</exception>
+    public static ToolResult TryRun(string program, params string[] arguments) => Execute(program, arguments, null);
+
     /// <summary>Refuses work that would stop halfway for lack of a program.</summary>
     /// <exception cref="OperatorException">One is missing.</exception>
     public static void Require(params string[] programs)
@@ -30,7 +40,12 @@ public static class SystemTool
         }
     }
 
-    private static string Run(string program, string[] arguments, string? input, int mostExitCode)
+    private static string Run(string program, string[] arguments, string? input, int mostExitCode) =>
+        Execute(program, arguments, input) is var result && result.ExitCode <= mostExitCode
+            ? result.Output
+            : throw new OperatorException($"{program} {string.Join(' ', arguments)} failed: {result.Errors}");
+
+    private static ToolResult Execute(string program, string[] arguments, string? input)
     {
         try
         {
@@ -52,11 +67,7 @@ public static class SystemTool
 
             string output = process.StandardOutput.ReadToEnd();
             process.WaitForExit();
-            return process.ExitCode <= mostExitCode
-                ? output.Trim()
-                : throw new OperatorException(
-                    $"{program} {string.Join(' ', arguments)} failed: {errors.Result.Trim()}"
-                );
+            return new ToolResult(process.ExitCode, output.Trim(), errors.Result.Trim());
         }
         catch (Win32Exception e)
         {

@@ -72,4 +72,13 @@ public sealed class RefusedException : Exception
 
     /// <summary>Kind of refusal.</summary>
     public RefusalReason Reason => Refusal.Reason;
+
+    /// <summary>Refuses a request as <see cref="RefusalReason.NotAllowedNow"/>, unless a condition holds.</summary>
+    internal static void ThrowUnless(bool holds, string otherwise)
+    {
+        if (!holds)
+        {
+            throw new RefusedException(RefusalReason.NotAllowedNow, otherwise);
+        }
+    }
 }

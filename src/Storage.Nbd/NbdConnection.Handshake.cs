@@ -438,6 +438,7 @@ internal sealed partial class NbdConnection
     {
         _session = session;
         _export = name;
+        _memory.ChargeTo(session.Info);
         session.ReconnectAsked += EndForReconnect;
         session.Revoked += Fail;
         session.Failed += Abandon;

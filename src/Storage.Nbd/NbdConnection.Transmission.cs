@@ -285,7 +285,7 @@ internal sealed partial class NbdConnection
         _session!.Count(operation, request.Length, result, took);
         if (error == NbdError.None)
         {
-            _server.CountLatency(operation, took);
+            _server.Latency.Add(operation, took);
         }
     }
 
@@ -576,7 +576,7 @@ internal sealed partial class NbdConnection
             return; // the handshake has a time limit of its own
         }
 
-        bool holdsUpOthers = _server.Memory.IsShort && _memory.Held > _server.Options.OwnBytesPerConnection;
+        bool holdsUpOthers = _memory.HoldsUpOthers;
         bool isInRequest = _receiving is not null || _socket.QueuedBytes > 0;
         if (_stalls.IsOverdue(_socket.BytesReceived + _socket.BytesSent, isInRequest, holdsUpOthers))
         {

@@ -9,7 +9,7 @@ namespace Storage.Nbd;
 /// <summary>One client: first the handshake (NbdConnection.Handshake.cs), then requests
 /// (NbdConnection.Transmission.cs).</summary>
 #pragma warning disable CA1001 // the source is disposed of in OnClosed, the last call there is
-internal sealed partial class NbdConnection : IStreamHandler
+internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
 #pragma warning restore CA1001
 {
     private readonly NbdServer _server;
@@ -34,7 +34,7 @@ internal sealed partial class NbdConnection : IStreamHandler
     {
         _isLocal = isLocal;
         _server = server;
-        _stalls = new StallWatch(server.Options);
+        _stalls = new StallWatch(server.Options.StallTimeout);
         AcceptedAt = server.Loop.Now;
         _memory = new ConnectionMemory(
             server.Memory,
@@ -66,6 +66,9 @@ internal sealed partial class NbdConnection : IStreamHandler
     public bool HasAbandonedRequests { get; private set; }
 
     public void Close() => _socket.Close();
+
+    public void Displace() =>
+        Fail($"its handshake was the oldest of {_server.Options.MaxConnections} connections, and another came");
 
     public void OnConnected(IByteStream stream)
     {

@@ -49,11 +49,7 @@ public sealed class NbdServer : IDisposable
 {
     private readonly List<StreamListener> _listeners = [];
     internal static readonly StreamOptions Streams = new() { HighWatermark = 8 << 20 };
-    private readonly HashSet<NbdConnection> _connections = [];
-    private ILoopTimer? _stallTimer;
-    private readonly LatencyBuckets _reading = new();
-    private readonly LatencyBuckets _writing = new();
-    private bool _disposed;
+    private readonly ConnectionTable<NbdConnection> _connections;
 
     /// <summary>Starts to listen.</summary>
     /// <param name="loop">The loop that it and the volumes' client live on.</param>
@@ -76,6 +72,7 @@ public sealed class NbdServer : IDisposable
         );
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(Options.MaxRequestsPerConnection, nameof(options));
         ArgumentOutOfRangeException.ThrowIfNegative(Options.OwnBytesPerConnection, nameof(options));
+        _connections = new(loop, Options.MaxConnections, Options.StallTimeout);
         Memory = volumes.Memory;
         volumes.ContainFailures((volume, failure) => ReportFailure($"volume {volume}", failure));
     }
@@ -95,6 +92,8 @@ public sealed class NbdServer : IDisposable
 
     internal ReactorLoop Loop { get; }
 
+    internal RequestLatency Latency { get; } = new();
+
     internal IVolumeProvider Volumes { get; }
 
     internal NbdOptions Options { get; }
@@ -104,9 +103,7 @@ public sealed class NbdServer : IDisposable
     /// <summary>Adds the server's own figures to a page of metrics.</summary>
     public void WriteMetrics(MetricPage page)
     {
-        page.Histogram("storage_nbd_request_seconds", "From a request's arrival to its answer")
-            .Add(_reading, ("op", "read"))
-            .Add(_writing, ("op", "write"));
+        Latency.WriteTo(page.Histogram("storage_nbd_request_seconds", "From a request's arrival to its answer"));
         page.Gauge("storage_nbd_connections", "Clients").Add(Connections);
         page.Counter("storage_nbd_failures_total", "Exceptions that ended a volume's connections").Add(Failures);
     }
@@ -177,7 +174,7 @@ public sealed class NbdServer : IDisposable
         // Who is shaking hands gets through with it.
         long began = Loop.TimeProvider.GetTimestamp();
         while (
-            _connections.Any(connection => connection.IsShakingHands)
+            _connections.ToArray().Any(connection => connection.IsShakingHands)
             && Loop.TimeProvider.GetElapsedTime(began) < patience / 2
         )
         {
@@ -193,17 +190,10 @@ public sealed class NbdServer : IDisposable
     /// <summary>Stops listening and closes all connections; what they have under way ends in the background.</summary>
     public void Dispose()
     {
-        if (_disposed)
+        if (!_connections.IsClosed)
         {
-            return;
-        }
-
-        _disposed = true;
-        _stallTimer?.Cancel();
-        _listeners.ForEach(listener => listener.Dispose());
-        foreach (NbdConnection connection in _connections.ToArray())
-        {
-            connection.Close();
+            _listeners.ForEach(listener => listener.Dispose());
+            _connections.Close(connection => connection.Close());
         }
     }
 
@@ -223,33 +213,6 @@ public sealed class NbdServer : IDisposable
         ConnectionFailed?.Invoke(null, $"{what} has failed, and its clients are disconnected: {failure}");
     }
 
-    /// <summary>A request has succeeded.</summary>
-    internal void CountLatency(VolumeOperation operation, TimeSpan took)
-    {
-        if (operation is VolumeOperation.Read or VolumeOperation.Write)
-        {
-            (operation == VolumeOperation.Read ? _reading : _writing).Add(took);
-        }
-    }
-
-    // Runs while there are connections.
-    private void WatchStalled() =>
-        _stallTimer ??= Loop.Schedule(Options.StallTimeout, static server => ((NbdServer)server!).EndStalled(), this);
-
-    private void EndStalled()
-    {
-        _stallTimer = null;
-        if (!_disposed && _connections.Count > 0)
-        {
-            foreach (NbdConnection connection in _connections.ToArray())
-            {
-                connection.EndIfStalled();
-            }
-
-            WatchStalled();
-        }
-    }
-
     private async Task ContinueAsync(HandedClient client)
     {
         NbdConnection? connection = null;
@@ -258,7 +221,6 @@ public sealed class NbdServer : IDisposable
             EndPoint? peer = StreamSocket.PeerOf(client.Descriptor);
             connection = new NbdConnection(this, isLocal: peer is null); // it was let in already
             _connections.Add(connection);
-            WatchStalled();
             var initiator = Initiator.At(peer ?? new LocalClient(0), Options.HostNames);
             VolumeSession session = await Volumes.OpenAsync(client.Export, initiator, default);
             connection.Continue(client, session);
@@ -277,27 +239,5 @@ public sealed class NbdServer : IDisposable
         }
     }
 
-    private NbdConnection? Accept(bool isLocal)
-    {
-        if (_disposed)
-        {
-            return null;
-        }
-
-        if (_connections.Count >= Options.MaxConnections)
-        {
-            // Else clients that connect and say nothing would keep every guest out.
-            if (_connections.Where(other => other.MayBeDisplaced).MinBy(other => other.AcceptedAt) is not { } oldest)
-            {
-                return null;
-            }
-
-            oldest.Fail($"its handshake was the oldest of {Options.MaxConnections} connections, and another came");
-        }
-
-        var connection = new NbdConnection(this, isLocal);
-        _connections.Add(connection);
-        WatchStalled();
-        return connection;
-    }
+    private NbdConnection? Accept(bool isLocal) => _connections.TryAccept(() => new NbdConnection(this, isLocal));
 }

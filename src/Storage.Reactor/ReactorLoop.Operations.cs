@@ -80,6 +80,20 @@ public sealed unsafe partial class ReactorLoop
         sqe->Length = (uint)mode;
     }
 
+    /// <summary>Gives a command to the driver behind a descriptor (IORING_OP_URING_CMD). Only a loop whose
+    /// <see cref="Engine"/> is io_uring can do this. Longer arguments need <see cref="DriverCommand"/>.</summary>
+    /// <param name="fd">The driver's character device.</param>
+    /// <param name="command">The driver's number of the command.</param>
+    /// <param name="argument">At most 16 bytes, which are copied.</param>
+    /// <param name="completion">Gets the driver's result.</param>
+    public void Command(int fd, uint command, ReadOnlySpan<byte> argument, IoCompletion completion)
+    {
+        Invariant.Holds(_ring is IoUring);
+        Sqe* sqe = Prepare(IoRing.OpCommand, fd, completion, null);
+        sqe->Offset = command;
+        argument.CopyTo(new Span<byte>(&sqe->Address3, 16));
+    }
+
     /// <summary>Whether <see cref="Accept"/> asks for many connections at once; else each completion has to be followed
     /// by another call. Off from the first refusal on.</summary>
     internal bool AcceptsMany { get; set; }

@@ -40,6 +40,15 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Attaches volumes to nodes, and detaches them.</summary>
     public AttachmentService Attachments => field ??= new(context);
 
+    /// <summary>Exports volumes by iSCSI and NVMe/TCP.</summary>
+    public TargetService Targets => field ??= new(context);
+
+    /// <summary>Lists the exported volumes.</summary>
+    public TargetListing TargetListing => field ??= new(context);
+
+    /// <summary>Shows and clears the reservations that hosts have made.</summary>
+    public ReservationService Reservations => field ??= new(context);
+
     /// <summary>Streams the ranges of a volume that hold data or have changed.</summary>
     public RangeService Ranges => field ??= new(context);
 

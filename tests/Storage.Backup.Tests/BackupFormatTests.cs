@@ -48,7 +48,7 @@ public sealed class BackupFormatTests
         byte[] backup = repository.Vault.Open(name.Key, bucket.Objects[name.Key], 1 << 20);
         byte[] sealedBackup = bucket.Objects[name.Key];
         var random = new Random(7);
-        for (int i = 0; i < 4000; i++)
+        for (int i = 0; i < 20_000; i++)
         {
             Refuses(Damage(config, random), bytes => RepositorySettings.Decode(bytes));
             Refuses(Damage(backup, random), bytes => VolumeBackup.Decode(bytes, "x", repository.ChunkSize));

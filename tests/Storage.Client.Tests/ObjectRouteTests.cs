@@ -12,6 +12,27 @@ public sealed class ObjectRouteTests
     private const long Directory = 1;
     private const int Operations = 20;
 
+    [Fact]
+    public void A_route_that_is_astray_pauses_before_it_asks_the_directory_but_follows_the_answer_at_once()
+    {
+        var route = new ObjectRoute();
+        var write = new PendingOperation(null!)
+        {
+            Sequence = 1,
+            Operation = new ObjectOperation().Add(OperationCode.Create),
+        };
+        route.Join(write);
+        var pauses = new List<bool>();
+        for (ulong i = 0; i < 8; i++)
+        {
+            Assert.True(route.TryDepart(write, Epoch.None));
+            route.OnRefused(write, i % 2 == 0 ? new ObjectPlace(2, 10 + i) : default, Epoch.None);
+            pauses.Add(route.NeedsPause);
+        }
+
+        Assert.Equal([false, false, false, true, false, true, false, true], pauses);
+    }
+
     [Property(MaxTest = 200)]
     public Property Operations_on_an_object_that_keeps_moving_are_done_once_and_no_write_changes_its_place_in_line() =>
         Prop.ForAll(Gen.Choose(1, int.MaxValue).ToArbitrary(), seed =>

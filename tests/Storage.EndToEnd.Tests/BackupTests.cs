@@ -44,6 +44,7 @@ public sealed class BackupTests(ClusterFixture cluster)
     }
 
     [FactWith("qemu-io")]
+    [Trait("Length", "long")]
     public async Task ABackupThatIsKilledIsRepeatedAndSendsTheRest()
     {
         await cluster.WholeAsync();

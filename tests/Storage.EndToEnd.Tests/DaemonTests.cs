@@ -104,6 +104,7 @@ public sealed class DaemonTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task APurgedOsdEndsWithoutTheOthersOfItsProcess()
     {
         await using OwnCluster own = await OwnCluster.UpAsync(cluster, "purged", 40, "--mons", "1", "--osds", "4");

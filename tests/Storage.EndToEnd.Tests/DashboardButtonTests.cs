@@ -22,6 +22,15 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await PressAsync("volume snapshot rm&snapshot=knob@s", "Done", "removed");
         (await cluster.StorageAsync("volume", "attach", "knob", "--to", "host1")).Expect();
         await PressAsync("volume detach&volume=knob&node=host1", "Done", "is detached from host1");
+        const string Host = "host=iqn.2004-10.com.example:a";
+        await PressAsync($"target add&volume=knob&protocol=iscsi&blocks=512&chap=on&{Host}", "Done", "SECRET=");
+        await PressAsync($"target add&volume=knob&protocol=iscsi&blocks=512&{Host}2", "Done", "exported by iSCSI");
+        Assert.Contains("node.session.auth.password -v SECRET", await _browser.GetStringAsync("/target?name=knob"));
+        Assert.Contains("/target?name=knob", await _browser.GetStringAsync("/targets"));
+        await PressAsync("target show --secrets&volume=knob", "Done", "SECRET=");
+        await PressAsync("target reservations --clear&volume=knob", "Done", "cleared");
+        await PressAsync($"target rm --host&volume=knob&{Host}", "Done", "not exported to iqn.");
+        await PressAsync("target rm&volume=knob", "Done", "not exported any more");
         await PressAsync("volume rm&volume=knob", "Done", "stays in the trash");
         await PressAsync("volume trash purge&volume=knob", "Done", "volume knob is gone");
         await PressAsync("job cancel&id=none", "Failed", "no id of a job");

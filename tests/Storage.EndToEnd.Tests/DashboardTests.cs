@@ -26,6 +26,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/pg?id=1.0", "osd.1, for a copy"),
         ("/volumes", "demo"),
         ("/volume?name=demo", "reconnect-delay"),
+        ("/targets", "Export"),
         ("/jobs?show=all", "Jobs"),
         ("/schedules", "schedule create"),
         ("/api", "/v1/volumes/list"),
@@ -83,7 +84,9 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         await browser.SeeAsync("a snapshot of tour2");
         await ExpectAccessibleAsync(browser.Page);
         (await cluster.StorageAsync("schedule", "rm", "daily")).Expect();
+        (await cluster.StorageAsync("volume", "meta", "set", "tour", "csi.claim", "a" + Markup)).Expect();
         await browser.Page.GotoAsync("/volume?name=tour");
+        await browser.SeeAsync(Markup);
         await browser.PressAsync("Move to trash", "it goes to the trash");
         await browser.PressAsync("Do it", "stays in the trash");
         await browser.PressAsync("Restore tour", "Done: storage volume trash restore");

@@ -9,6 +9,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class GuestTests(ClusterFixture cluster)
 {
     [FactWith("qemu-img", "qemu-system-x86_64", "cpio")]
+    [Trait("Length", "long")]
     public async Task ItsDiskIsNotTakenAwayAndItsGatewayMayRestart()
     {
         await cluster.WholeAsync();

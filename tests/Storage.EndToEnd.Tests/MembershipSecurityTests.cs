@@ -11,6 +11,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class MembershipSecurityTests(ClusterFixture shared)
 {
     [FactWith("qemu-io", "nbdinfo")]
+    [Trait("Length", "long")]
     public async Task AClusterBecomesSecureUnderLoadAndThenServesOnlyThoseWithRights()
     {
         await using OwnCluster cluster = await OwnCluster.UpAsync(shared, "secured", 50, "--mons", "1");

@@ -8,6 +8,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class MirrorTests(ClusterFixture shared)
 {
     [Fact]
+    [Trait("Length", "long")]
     public async Task AVolumeFailsOverAndComesHomeWithNothingLost()
     {
         await using OwnCluster home = await OwnCluster.UpAsync(shared, "home", 40, "--mons", "1"),

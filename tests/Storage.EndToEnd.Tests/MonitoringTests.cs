@@ -89,6 +89,7 @@ public sealed partial class MonitoringTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task UsageOutlivesTheGateways()
     {
         await cluster.WholeAsync();

@@ -12,6 +12,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
     private readonly string _file = cluster.TempFile("effect-object");
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task FlagsHoldBackWhatTheyName()
     {
         await cluster.WholeAsync();
@@ -72,6 +73,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task EverySettingOfAPoolTakesEffect()
     {
         // What is there may be written over at a quota, so each try is a new object.
@@ -149,6 +151,7 @@ public sealed class OperatorEffectTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task TheHierarchyPlacesDataAndTheBalancerEvensItOut()
     {
         await cluster.WholeAsync();

@@ -170,6 +170,7 @@ public sealed class OperatorTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task WhatIsHarmlessTakesEffectAndIsUndone()
     {
         await cluster.WholeAsync();

@@ -10,6 +10,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed partial class PackageTests(ClusterFixture cluster)
 {
     [Fact]
+    [Trait("Length", "long")]
     public async Task ToolAndLibraryWorkInAnEmptyFolder()
     {
         string folder = Path.Combine(cluster.Folder, "packages");

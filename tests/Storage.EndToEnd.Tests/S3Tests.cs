@@ -99,6 +99,7 @@ public sealed class S3Tests(ClusterFixture cluster)
     }
 
     [FactWith("aws")]
+    [Trait("Length", "long")]
     public async Task AwsCopiesALargeObjectBetweenBuckets()
     {
         await cluster.WholeAsync();

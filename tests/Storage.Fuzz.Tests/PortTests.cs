@@ -14,6 +14,10 @@ public sealed class PortTests(FuzzedCluster cluster, ITestOutputHelper output) :
     public async Task NoNbdSessionHarmsOthers() => await RunAsync("nbd", await NbdFuzzer.CreateAsync(cluster));
 
     [Fact]
+    [Trait("Port", "nvme")]
+    public async Task NoNvmeSessionHarmsOthers() => await RunAsync("nvme", await NvmeFuzzer.CreateAsync(cluster));
+
+    [Fact]
     [Trait("Port", "s3")]
     public Task NoS3SessionHarmsOthers() => RunAsync("s3", new S3Fuzzer(cluster));
 

@@ -171,10 +171,54 @@ public sealed class GatewayTrackerTests
     }
 
     [Fact]
+    public void GatewaysThatComeTogetherGetDifferentPortalIdsAndKeepThemOverRestarts()
+    {
+        int[] hosts = [1, 2, 3];
+        Assert.All(hosts, host => Assert.Null(Send(WithPortals(host))));
+        _core.Pass(1);
+        Assert.Equal([1, 2, 3], hosts.Select(PortalIdOf));
+
+        Send(WithPortals(1) with { IsStopping = true });
+        _core.Pass(8);
+        _core.Elect();
+        Assert.All([4, 3, 2], host => Send(WithPortals(host), instance: 2));
+        _core.Pass(1);
+        Send(WithPortals(1), instance: 2);
+        _core.Pass(1);
+        Assert.Equal([1, 2, 3, 4], hosts.Append(4).Select(PortalIdOf));
+    }
+
+    [Fact]
+    public void AChangedPortalReachesTheMapWithinASecond()
+    {
+        Send(WithPortals(1));
+        _core.Pass(1);
+        GatewayPortals moved = new(Nvme: "10.0.0.9:4420");
+        Send(WithPortals(1) with { Portals = moved });
+        _core.Pass(1);
+        Assert.Equal((1, moved), (Record!.PortalId, Record.Portals));
+    }
+
+    [Fact]
+    public void ATenantsGatewayIsNoPortalEvenUnderTheNameOfAFormerOne()
+    {
+        _core.Admin("PoolCreate", new PoolCreateRequest { Name = "vms" });
+        Principal tenant = Admit("tenant", "volumes rw pool=vms");
+        Send(WithPortals(1));
+        _core.Pass(1);
+        Send(WithPortals(1) with { IsStopping = true });
+        _core.Pass(1);
+
+        Assert.Null(Send(WithPortals(1), instance: 2, tenant));
+        _core.Pass(1);
+        Assert.Equal((GatewayState.Up, 0, null), (Record!.State, Record.PortalId, Record.Portals));
+    }
+
+    [Fact]
     public void DamagedReportsAreRefusedOrHarmless()
     {
         var writer = new WireWriter();
-        s_nbd.Encode(writer);
+        (s_nbd with { Portals = new("10.0.0.1:3260", "[::1]:4420", "", "no room") }).Encode(writer);
         var random = new Random(5);
         int taken = 0;
         for (int round = 0; round < 3000; round++)
@@ -192,13 +236,28 @@ public sealed class GatewayTrackerTests
             }
 
             taken++;
-            var record = new GatewayRecord(report.Name, report.Host, report.Address, report.Build);
+            var record = new GatewayRecord(report.Name, report.Host, report.Address, report.Build)
+            {
+                Portals = report.Portals,
+            };
             Assert.Equal(record, GatewayRecord.Decode(record.Name, record.Encode()));
-            Assert.DoesNotContain(report.Name + report.Host + report.Address + report.Build, char.IsControl);
+            Assert.DoesNotContain(
+                report.Name + report.Host + report.Address + report.Build + report.Portals,
+                char.IsControl
+            );
         }
 
         Assert.InRange(taken, 500, 2500);
     }
+
+    private static GatewayReport WithPortals(int host) =>
+        s_nbd with
+        {
+            Name = $"nbd.host{host}:10809",
+            Portals = new(Iscsi: $"10.0.0.{host}:3260"),
+        };
+
+    private int PortalIdOf(int host) => GatewayRecord.Find(_core.Map, WithPortals(host).Name)!.PortalId;
 
     private Principal Admit(string name, string rights)
     {

@@ -29,6 +29,7 @@ public sealed class HealthTests
             { "CERTIFICATE_EXPIRED", "the certificate of node.a is valid until" },
             { "NETWORK_INSECURE", "nbd on a serves plain text" },
             { "GATEWAY_DOWN", "s3.a:80 on a (10.0.0.1:80) is down since" },
+            { "PORTAL_UNAVAILABLE", "nbd.a:10809: port 3260 is taken" },
             { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
             { "PG_SHARED_DEVICE", "pool 'p' has fewer devices than copies for 4 pgs" },
             { "POOL_FAILURE_DOMAIN", "pool 'cold' (2+1) has too many shards on one host" },
@@ -330,6 +331,15 @@ public sealed class HealthTests
                     );
                 }
 
+                break;
+            case "PORTAL_UNAVAILABLE":
+                _core.Leader.Gateways.Handle(
+                    new("nbd.a:10809", "a", "10.0.0.1:10809", "") { Portals = new(Problem: "port 3260 is taken") },
+                    1,
+                    Principal.Anybody,
+                    _core.Now
+                );
+                _core.Pass(1, 0, 1, 2);
                 break;
             case "GATEWAY_DOWN":
                 _core.Leader.Gateways.Handle(new("s3.a:80", "a", "10.0.0.1:80", ""), 1, Principal.Anybody, _core.Now);

@@ -92,7 +92,7 @@ public sealed class NbdIsolationTests
     [Fact]
     public void ATrickleDoesNotKeepMemoryThatOthersWaitFor()
     {
-        var watch = new StallWatch(new NbdOptions());
+        var watch = new StallWatch(new NbdOptions().StallTimeout);
         Assert.False(watch.IsOverdue(100, isInRequest: true, holdsUpOthers: true)); // it may just have begun
         Assert.False(watch.IsOverdue(10 << 20, isInRequest: true, holdsUpOthers: true));
         Assert.False(watch.IsOverdue((10 << 20) + 1, isInRequest: true, holdsUpOthers: false));

@@ -61,7 +61,10 @@ public sealed class RightsTests
         Allow(capabilities);
         using ObjectClient client = _cluster.NewClient(8, new Principal("x", "key"));
         Assert.NotEqual(ResultCode.NotPermitted, Try(client, OperationCode.Write, "volume_job"));
-        foreach (string name in (string[])["volume_jobs", "volume_schedules.7", "volume_targets_12ab"])
+        foreach (
+            string name in (string[])
+                ["volume_jobs", "volume_schedules.7", "volume_targets_12ab", "volume_block_targets"]
+        )
         {
             Assert.All(Enum.GetValues<OperationCode>(), code =>
                 Assert.Equal(isAllowed, Try(client, code, name) != ResultCode.NotPermitted)

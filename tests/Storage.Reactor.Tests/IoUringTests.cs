@@ -5,6 +5,20 @@ namespace Storage.Reactor.Tests;
 
 public sealed unsafe class IoUringTests
 {
+    [Fact]
+    public void WideEntriesAreCarriedOutAcrossTheRingsEnd()
+    {
+        using var ring = new IoUring(2, wideEntries: true);
+        ring.Enable();
+        for (ulong number = 1; number <= 5; number++)
+        {
+            *ring.TryNext() = new Sqe { Opcode = IoRing.OpNop, UserData = number };
+            Assert.Equal(0, ring.Enter(wait: true, null));
+            Assert.True(ring.TryTake(out Cqe done));
+            Assert.Equal(number, done.UserData);
+        }
+    }
+
     [Theory]
     [InlineData(new ulong[] { 0 })]
     [InlineData(new ulong[] { 2, 0, 1 })]

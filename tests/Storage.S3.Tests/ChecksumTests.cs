@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Amazon.S3;
 using Amazon.S3.Model;
+using Storage.Coding;
 using Storage.S3.Authentication;
 using Storage.S3.Protocol;
 using Xunit;

@@ -17,6 +17,9 @@ public sealed class InterruptedChangeTests
     private const string Old = "old";
     private const string New = "new";
 
+    // Objects with data of their own, and objects in the index.
+    private static readonly int[] s_smallObjectBytes = [-1, 1 << 10];
+
     private static readonly Dictionary<string, Change> s_changes = new()
     {
         ["create a bucket"] = new Change { Run = run => run.Client.PutBucketAsync("fresh"), Finally = CheckFreshAsync },
@@ -144,7 +147,6 @@ public sealed class InterruptedChangeTests
         },
         ["give the index more shards"] = new Change
         {
-            SmallObjectBytes = [1 << 10], // It has many steps, and copies entries of both kinds alike.
             Prepare = async run =>
             {
                 await TurnAsync(run, VersionStatus.Enabled);
@@ -206,7 +208,7 @@ public sealed class InterruptedChangeTests
         Change change = s_changes[name];
         foreach (Fate fate in (Fate[])[Fate.DiesBefore, Fate.DiesAfter, Fate.GivenUp])
         {
-            foreach (int smallObjectBytes in change.SmallObjectBytes)
+            foreach (int smallObjectBytes in s_smallObjectBytes)
             {
                 int step = 0;
                 while (await RunAsync(change, step, fate, smallObjectBytes))
@@ -223,7 +225,7 @@ public sealed class InterruptedChangeTests
     [MemberData(nameof(Names))]
     public async Task AStepThatIsCarriedOutTwiceDoesNotStandInItsOwnWay(string name)
     {
-        foreach (int smallObjectBytes in s_changes[name].SmallObjectBytes)
+        foreach (int smallObjectBytes in s_smallObjectBytes)
         {
             int step = 0;
             while (await RunAsync(s_changes[name], step, Fate.Repeated, smallObjectBytes))
@@ -392,9 +394,6 @@ public sealed class InterruptedChangeTests
         public Func<ChangeRun, Task> Prepare { get; init; } = _ => Task.CompletedTask;
 
         public required Func<ChangeRun, Task> Run { get; init; }
-
-        /// <summary>By default, objects with data of their own, and then objects in the index.</summary>
-        public int[] SmallObjectBytes { get; init; } = [-1, 1 << 10];
 
         /// <summary>The object that changes, with its content before and after; null if there is none.</summary>
         public string Key { get; init; } = "key";

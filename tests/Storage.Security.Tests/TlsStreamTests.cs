@@ -58,7 +58,22 @@ public sealed class TlsStreamTests : IDisposable
         }
     }
 
-    private (Reader, Tap) Transfer(int seed, bool serverSigns, bool clientSigns, int changeAt = -1)
+    [Fact]
+    public void AConnectionThatMayNotChangeItsKeysEndsAtItsLimit()
+    {
+        // The handshake alone is above this limit, so the first write after it is the last.
+        (Reader reader, _) = Transfer(0, false, false, serverLimit: 100);
+        Assert.Contains("as much data as they may", reader.Stream!.Failure, StringComparison.Ordinal);
+        Assert.Null(Transfer(0, false, false, serverLimit: 1 << 20).Item1.Stream!.Failure);
+    }
+
+    private (Reader, Tap) Transfer(
+        int seed,
+        bool serverSigns,
+        bool clientSigns,
+        int changeAt = -1,
+        long? serverLimit = null
+    )
     {
         var random = new Random(seed);
         var options = new StreamOptions { Pool = _fixture.Pool };
@@ -68,7 +83,11 @@ public sealed class TlsStreamTests : IDisposable
         StreamListener listener = null!;
         _fixture.Post(() =>
         {
-            var server = new TlsLayer(_fixture.Loop, _server, options) { MaySign = serverSigns };
+            var server = new TlsLayer(_fixture.Loop, _server, options)
+            {
+                MaySign = serverSigns,
+                BytesWithoutKeyUpdate = serverLimit,
+            };
             listener = new StreamListener(
                 _fixture.Loop,
                 new IPEndPoint(IPAddress.Loopback, 0),

@@ -241,9 +241,102 @@ public sealed class AttachmentTests
             await RefusedAsync("by force", () => OpenAsync(gateway, "a"));
             await (await OpenAsync(gateway, "b")).CloseAsync();
 
-            await _service.DetachAsync(new() { Volume = Disk, Unfence = true }, Caller.Self, default);
+            var unfence = new DetachVolumeRequest { Volume = Disk, Unfence = true };
+            Assert.Equal(["a"], (await _service.DetachAsync(unfence, Caller.Self, default)).Unfenced);
+            Assert.Empty((await _service.DetachAsync(unfence, Caller.Self, default)).Unfenced);
             using VolumeSession back = await OpenAsync(gateway, "a");
             Assert.Equal(1, await Numbers.ReadAsync(back.Volume, 0));
+        });
+
+    [Fact]
+    public void ANodeIsSilentOnlyAfterItsOwnGatewayHasShownNoSignOfLifeForLong() =>
+        Run(async gateway =>
+        {
+            AttachmentService watcher = ServiceWorld.On(_world.NewStore(times: new VolumeLockTimes())).Attachments;
+            await AttachAsync("a");
+            await AttachAsync("b", migration: true);
+            using VolumeSession idle = await OpenAsync(NewGateway("frozen"), "a");
+            using VolumeSession other = await OpenAsync(gateway, "b");
+            Assert.False(await IsSilentAsync("a"));
+
+            // A pause of ten seconds is no death.
+            var thaw = new TaskCompletionSource();
+            _gate = thaw.Task;
+            Task<bool> paused = IsSilentAsync("a");
+            await PauseAsync(10);
+            thaw.SetResult();
+            Assert.False(await paused);
+
+            _gate = new TaskCompletionSource().Task;
+            await PauseAsync(1);
+            Assert.True(await IsSilentAsync("a"));
+            Assert.False(await IsSilentAsync("b"));
+
+            // Nor is a node dead whose map is about to open the volume again.
+            await DetachAsync("a", force: true);
+            await AttachAsync("c", migration: true);
+            Task<bool> starting = IsSilentAsync("c");
+            await PauseAsync(10);
+            using VolumeSession late = await OpenAsync(gateway, "c");
+            Assert.False(await starting);
+
+            async Task<bool> IsSilentAsync(string node) =>
+                await watcher.WatchAsync(Disk, node, Caller.Self, default) is not null;
+        });
+
+    [Theory]
+    [InlineData("nothing")]
+    [InlineData("attached anew")]
+    [InlineData("opened anew")]
+    public void ASilentNodeIsFencedOnlyIfItHasNotReturnedSince(string since) =>
+        Run(async gateway =>
+        {
+            await AttachAsync("a");
+            NodeSilence? silence = await WatchAsync("a");
+            Assert.NotNull(silence);
+            if (since == "attached anew")
+            {
+                await DetachAsync("a", force: true);
+                await AttachAsync("a");
+            }
+
+            using VolumeSession? guest = since == "opened anew" ? await OpenAsync(gateway, "a") : null;
+            bool isFenced = await _service.TryDetachSilentAsync(Disk, silence, Caller.Self, default);
+            Assert.Equal(since == "nothing", isFenced);
+            AttachmentList list = await _service.ListAsync(new() { Volume = Disk }, Caller.Self, default);
+            Assert.Equal(isFenced ? 0 : 1, list.Attachments.Count);
+        });
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AGatewayThatWakesUpAfterItWasFoundSilentIsNotFenced(bool wakes) =>
+        Run(async _ =>
+        {
+            await AttachAsync("a");
+            using VolumeSession idle = await OpenAsync(NewGateway("frozen"), "a");
+            var thaw = new TaskCompletionSource();
+            _gate = thaw.Task;
+            await PauseAsync(1);
+            NodeSilence? silence = await WatchAsync("a");
+            Assert.NotNull(silence);
+            if (wakes)
+            {
+                thaw.SetResult();
+                await PauseAsync(2);
+            }
+
+            Assert.Equal(!wakes, await _service.TryDetachSilentAsync(Disk, silence, Caller.Self, default));
+        });
+
+    [Fact]
+    public void ANamelessReaderOfASnapshotIsNoSignOfANodesLife() =>
+        Run(async gateway =>
+        {
+            await AttachAsync("a");
+            await _world.Store.CreateSnapshotAsync(s_disk with { Snapshot = "monday" });
+            using VolumeSession backup = await gateway.OpenAsync(Disk + "@monday", new Initiator("b:1", []), default);
+            Assert.NotNull(await WatchAsync("a"));
         });
 
     [Fact]
@@ -492,6 +585,8 @@ public sealed class AttachmentTests
             Caller.Self,
             default
         );
+
+    private Task<NodeSilence?> WatchAsync(string node) => _service.WatchAsync(Disk, node, Caller.Self, default);
 
     private Task PauseAsync(double seconds) => Task.Delay(TimeSpan.FromSeconds(seconds), _world.Store.Time);
 

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Volumes;
 using Xunit;
 using static Storage.Services.Tests.TenantCallers;
 using static Storage.Tests.Kit.Block.VolumeWorld;

@@ -15,6 +15,55 @@ public sealed class VolumeListTests
     private ClusterServices Services => field ??= _world.NewServices();
 
     [Fact]
+    public void APrefixChoosesNamesAndParentsAreNamedToThoseWhoMayReadThem() =>
+        _world.Run(async () =>
+        {
+            await _world.AddTenantAsync("vm-1-a");
+            foreach (string name in (string[])["fast/base", "fast/vm-1-x", "fast/vm-10-x", "fast/vm-1-a/base"])
+            {
+                await CreateAsync(name);
+            }
+
+            await Services.Snapshots.CreateAsync(new() { Snapshot = "fast/base@s" }, s_self, default);
+            foreach (string name in (string[])["fast/vm-1-y", "fast/vm-1-z", "fast/vm-1-a/vm-1-x"])
+            {
+                await Services.Clones.CreateAsync(new() { Snapshot = "fast/base@s", Volume = name }, s_self, default);
+            }
+
+            Caller tenant = _world.AddCaller("reader", "volumes r pool=fast namespace=vm-1-a");
+            Assert.Equal(
+                ["fast/vm-1-x ", "fast/vm-1-y fast/base@s", "fast/vm-1-z fast/base@s"],
+                await ListAsync("", "vm-1-", s_self)
+            );
+            Assert.Equal(["fast/vm-1-a/vm-1-x fast/base@s"], await ListAsync("vm-1-a", "vm-", s_self));
+            Assert.Equal(["fast/vm-1-a/vm-1-x "], await ListAsync("vm-1-a", "vm-", tenant));
+            await FailsAsync(ErrorCode.NotPermitted, ListAsync("", "vm-1-", tenant));
+            await FailsAsync(ErrorCode.Invalid, ListAsync("", "vm-1-a/", s_self));
+
+            async Task<string[]> ListAsync(string inside, string prefix, Caller caller)
+            {
+                List<VolumeList> pages = await Pages.AllAsync(
+                    token =>
+                        Services.Volumes.ListAsync(
+                            new()
+                            {
+                                Pool = "fast",
+                                Namespace = inside,
+                                NamePrefix = prefix,
+                                FindParents = true,
+                                PageSize = 2,
+                                PageToken = token,
+                            },
+                            caller,
+                            default
+                        ),
+                    page => page.NextPageToken
+                );
+                return [.. pages.SelectMany(page => page.Volumes).Select(one => $"{one.FullName} {one.Parent}")];
+            }
+        });
+
+    [Fact]
     public void PagesOfAnySizeListExactlyWhatTheCallerMayRead() =>
         _world.Run(async () =>
         {

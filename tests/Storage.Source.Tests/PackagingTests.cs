@@ -25,6 +25,25 @@ public sealed class PackagingTests
         Assert.All(types, type => Assert.Matches($"^{glob}\"", type));
     }
 
+    [Fact]
+    public void TheChartAndTheManifestsNameThisRelease()
+    {
+        string version = Repository.Read("Directory.Build.props").Split("<Version>")[1].Split('<')[0];
+        Assert.Contains($"\nversion: {version}\nappVersion: {version}\n", Repository.Read("packaging/helm/Chart.yaml"));
+        Assert.Contains($"image: \"storage:{version}\"", Repository.Read("packaging/kubernetes/driver.yaml"));
+    }
+
+    [Fact]
+    public void OnlyTheControllerHasRightsAndItReadsOnlyNamedSecrets()
+    {
+        string manifests = Repository.Read("packaging/kubernetes/driver.yaml");
+        string[] nodes = [.. manifests.Split("\n---\n").Where(one => one.Contains("kind: DaemonSet"))];
+        Assert.Equal(2, nodes.Length);
+        Assert.All(nodes, pod => Assert.Contains("automountServiceAccountToken: false", pod));
+        Assert.DoesNotMatch(@"\bsecrets\b(?!\]\s+resourceNames)", manifests);
+        Assert.DoesNotContain("*", manifests);
+    }
+
     // Units stop in the reverse order of their start, and systemctl waits only for the unit that it was given.
     [Fact]
     public void DaemonsEndBeforeTheirTargetCountsAsStopped() =>

@@ -63,7 +63,7 @@ internal sealed class TenantWorld
 
     public static async Task WriteAsync(VolumeStore store, string name, long number)
     {
-        Volume volume = await store.OpenAsync(Name(name), "test");
+        Block.Volume volume = await store.OpenAsync(Name(name), "test");
         Xunit.Assert.Equal(ResultCode.Ok, await Numbers.WriteAsync(volume, 0, number));
         await volume.Lock!.ReleaseAsync();
     }

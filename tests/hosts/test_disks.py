@@ -1,6 +1,7 @@
 """A disk carries its whole OSD. $RELEASE_1_3 is the program of that release."""
 import json
 import os
+import random
 import signal
 import subprocess
 import time
@@ -162,6 +163,36 @@ class Disks(HostsCase):
         self.assertEqual(0, self.objects_on(3, 0))
         finish_fio()
         self.whole(2)
+
+    def test_a_fast_device_serves_hot_blocks_and_never_old_ones(self) -> None:
+        self.make_folder()
+        self.more_disks(1, "2G", "3G")
+        self.boot("--bare", "--hosts", "3")
+        self.found("storage")
+        self.on(1, "storage config set osd osd_memory_target 256MiB")
+        self.on(1, "storage osd add /dev/rdc --fast /dev/rdd --db-size 1500MiB --class cached")
+        for host in 2, 3:
+            self.on(host, "storage osd add /dev/rda")
+        self.on(1, "storage pool create one --size 1 --device-class cached --application block --yes-i-really-mean-it")
+        self.on(1, "storage volume create one/demo --size 1GiB; storage auth create admin --allow admin --out .")
+        self.on(1, self.qemu(1, self.data, "one/demo", "write -P 5 0 32M"))
+
+        def hits() -> int:
+            return int(self.ask(1, "osd perf")["osds"][0]["metrics"]["counters"].get("read_cache_hits", 0))
+
+        def read_at_random(pattern: int, seed: int) -> None:
+            blocks = random.Random(seed).sample(range(8192), 1000)
+            reads = "' -c '".join(f"read -q -P {pattern} {block * 4}k 4k" for block in blocks)
+            self.on(1, self.qemu(1, self.data, "one/demo", reads))
+
+        # Memory answers what was just written, so the OSD begins anew before each round.
+        for pattern in 5, 6:
+            self.on(1, "storage daemon kill osd.0; storage daemon start osd.0")
+            for seed in range(4):
+                read_at_random(pattern, seed)
+            until("hits", lambda: hits() > 100)
+            self.on(1, self.qemu(1, self.data, "one/demo", f"write -P {pattern + 1} 0 32M"))
+            read_at_random(pattern + 1, 9)
 
     def test_fast_and_split_devices(self) -> None:
         self.make_folder()

@@ -38,14 +38,18 @@ internal static class GatewayCommands
     }
 
     private static Verb List() =>
-        new Verb("ls", "Where the gateways are, whether they run, and their builds.", "storage gateway ls").Does(
+        new Verb(
+            "ls",
+            "Where the gateways are, whether they run, their builds and their portals.",
+            "storage gateway ls"
+        ).Does(
             async (run, cancellation) =>
             {
                 GatewaySummary reply = await run.Admin.GatewayListAsync(
                     new GatewayListRequest(),
                     cancellationToken: cancellation
                 );
-                Table table = Terminal.Table("NAME", "STATE", "SINCE", "ADDRESS", "BUILD");
+                Table table = Terminal.Table("NAME", "STATE", "SINCE", "ADDRESS", "BUILD", "PORTAL", "ISCSI", "NVME");
                 foreach (GatewayInfo gateway in reply.Daemons)
                 {
                     table.Row(
@@ -53,7 +57,10 @@ internal static class GatewayCommands
                         Terminal.Colored(gateway.State, gateway.State != "down"),
                         gateway.SinceUnixMs == 0 ? "-" : Amount.LocalTime(gateway.SinceUnixMs),
                         gateway.Address.Length == 0 ? "-" : gateway.Address,
-                        gateway.Build
+                        gateway.Build,
+                        gateway.PortalId == 0 ? "-" : (object)gateway.PortalId,
+                        gateway.Iscsi.Length == 0 ? "-" : gateway.Iscsi,
+                        gateway.Nvme.Length == 0 ? "-" : gateway.Nvme
                     );
                 }
 

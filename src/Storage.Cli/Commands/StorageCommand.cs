@@ -17,6 +17,52 @@ namespace Storage.Cli.Commands;
 /// <summary>The whole command line.</summary>
 internal static class StorageCommand
 {
+    // In the order of the help.
+    private static readonly (string Name, Func<Command> Build)[] s_commands =
+    [
+        ("status", StatusCommands.Status),
+        ("health", StatusCommands.Health),
+        ("log", StatusCommands.Log),
+        ("df", SpaceCommands.Build),
+        ("target", Targets.TargetCommands.Build),
+        ("job", Jobs.JobCommands.Build),
+        ("schedule", Jobs.ScheduleCommands.Build),
+        ("mirror", MirrorCommands.Build),
+        ("prove", ProveCommands.Build),
+        ("ops", OperationCommands.Build),
+        ("usage", UsageCommand.Build),
+        ("monitoring", MonitoringCommands.Monitoring),
+        ("dashboard", MonitoringCommands.Dashboard),
+        ("mon", MonitorCommands.Build),
+        ("osd", OsdCommands.Build),
+        ("gateway", GatewayCommands.Build),
+        ("pool", PoolCommands.Build),
+        ("pg", PgCommands.Build),
+        ("crush", CrushCommands.Build),
+        ("balancer", BalancerCommands.Build),
+        ("config", ConfigCommands.Build),
+        ("object", ObjectCommands.Build),
+        ("volume", VolumeCommands.Build),
+        ("mapper", VolumeMapCommands.MapperGroup),
+        ("csi", Kubernetes.CsiCommands.Build),
+        ("nbd", NbdVerbs.Build),
+        ("s3", S3Commands.Build),
+        ("simulate", SimulateCommand.Build),
+        ("store", StoreCommands.Build),
+        ("endpoints", LocalCommands.Endpoints),
+        ("daemons", LocalCommands.Daemons),
+        ("daemon", LocalCommands.Daemon),
+        ("cluster", LocalCommands.Cluster),
+        ("join", NodeCommands.Join),
+        ("node", NodeCommands.Node),
+        ("token", TokenCommands.Build),
+        ("auth", AuthCommands.Build),
+        ("disk", DiskCommands.Build),
+        ("upgrade", UpgradeCommands.Build),
+        ("man-page", ManualPage.Build),
+        ("fault", FaultCommands.Build),
+    ];
+
     public static async Task<int> RunAsync(string[] arguments)
     {
         // crushtool's options belong to crushtool's parser, and offline work needs no cluster.
@@ -25,9 +71,13 @@ internal static class StorageCommand
             return CrushOffline.Run(arguments);
         }
 
-        // No @FILE: a name may begin with @.
-        ParseResult parsed = Build()
-            .Parse(RbdWords.Translate(arguments), new ParserConfiguration { ResponseFileTokenReplacer = null });
+        // A mounted disk waits for this server, so it starts without building the other commands.
+        if (arguments is ["mapper", "serve", ['/', ..] folder])
+        {
+            return await Mapping.Servers.MapServer.RunAsync(folder).ConfigureAwait(false);
+        }
+
+        ParseResult parsed = Parse(RbdWords.Translate(arguments));
         if (UsageErrors.Report(parsed))
         {
             return Verb.Failure;
@@ -42,63 +92,19 @@ internal static class StorageCommand
         return await parsed.InvokeAsync(configuration).ConfigureAwait(false);
     }
 
-    public static RootCommand Build()
+    /// <summary>Parses a command line. It builds only the commands that the line names, since building all takes as
+    /// long as the runtime's start. The list of commands and advice about mistakes need them all.</summary>
+    public static ParseResult Parse(IReadOnlyList<string> words)
     {
-        var root = new RootCommand(
-            "Storage: a software-defined storage cluster. Daemons, volumes, buckets and everything an operator does."
-        )
-        {
-            CommonOptions.Data,
-            CommonOptions.Json,
-            StatusCommands.Status(),
-            StatusCommands.Health(),
-            StatusCommands.Log(),
-            SpaceCommands.Build(),
-            Jobs.JobCommands.Build(),
-            Jobs.ScheduleCommands.Build(),
-            MirrorCommands.Build(),
-            ProveCommands.Build(),
-            OperationCommands.Build(),
-            UsageCommand.Build(),
-            MonitoringCommands.Monitoring(),
-            MonitoringCommands.Dashboard(),
-            MonitorCommands.Build(),
-            OsdCommands.Build(),
-            GatewayCommands.Build(),
-            PoolCommands.Build(),
-            PgCommands.Build(),
-            CrushCommands.Build(),
-            BalancerCommands.Build(),
-            ConfigCommands.Build(),
-            ObjectCommands.Build(),
-            VolumeCommands.Build(),
-            NbdVerbs.Build(),
-            S3Commands.Build(),
-            SimulateCommand.Build(),
-            StoreCommands.Build(),
-            LocalCommands.Endpoints(),
-            LocalCommands.Daemons(),
-            LocalCommands.Daemon(),
-            LocalCommands.Cluster(),
-            NodeCommands.Join(),
-            NodeCommands.Node(),
-            TokenCommands.Build(),
-            AuthCommands.Build(),
-            DiskCommands.Build(),
-            UpgradeCommands.Build(),
-            ManualPage.Build(),
-            FaultCommands.Build(),
-        };
-        foreach (Option option in root.Options)
-        {
-            if (option is HelpOption { Action: HelpAction help })
-            {
-                option.Action = new HelpWithExamples(help);
-            }
-        }
-
-        return root;
+        var configuration = new ParserConfiguration { ResponseFileTokenReplacer = null }; // a name may begin with @
+        ParseResult parsed = Build(words.Contains).Parse(words, configuration);
+        return parsed is { Errors.Count: 0, CommandResult.Command: Verb }
+            ? parsed
+            : Build().Parse(words, configuration);
     }
+
+    /// <summary>Builds all commands.</summary>
+    public static RootCommand Build() => Build(_ => true);
 
     /// <summary>A command that only holds others.</summary>
     public static Command Group(string name, string description, params Command[] commands)
@@ -110,6 +116,34 @@ internal static class StorageCommand
         }
 
         return group;
+    }
+
+    private static RootCommand Build(Func<string, bool> isWanted)
+    {
+        var root = new RootCommand(
+            "Storage: a software-defined storage cluster. Daemons, volumes, buckets and everything an operator does."
+        )
+        {
+            CommonOptions.Data,
+            CommonOptions.Json,
+        };
+        foreach ((string name, Func<Command> build) in s_commands)
+        {
+            if (isWanted(name))
+            {
+                root.Add(build());
+            }
+        }
+
+        foreach (Option option in root.Options)
+        {
+            if (option is HelpOption { Action: HelpAction help })
+            {
+                option.Action = new HelpWithExamples(help);
+            }
+        }
+
+        return root;
     }
 
     private sealed class HelpWithExamples(HelpAction help) : SynchronousCommandLineAction

@@ -101,9 +101,12 @@ internal static class DaemonOptions
         return run.Get(BindOption) ?? home.Node?.Bind;
     }
 
+    public static DaemonLogging Logging(Invocation run) =>
+        new(run.Get(LogLevelOption), run.Get(LogFormatOption) == "json");
+
     public static DaemonSettings Settings(Invocation run, Guid fsid) =>
         new(
-            new DaemonLogging(run.Get(LogLevelOption), run.Get(LogFormatOption) == "json"),
+            Logging(run),
             StopLimit(run.Get(StopTimeoutOption)),
             new DaemonHome(run.Data is { Length: > 0 } ? Folder(run) : run.Cluster.Folder, fsid, InsecureNetwork(run))
             {

@@ -39,6 +39,7 @@ internal static class GatewayVerbs
             verb.Add(domain);
         }
 
+        PortalOptions? portalOptions = role == "nbd" ? new PortalOptions(verb) : null;
         return verb.Does(
             (run, _) =>
             {
@@ -49,7 +50,8 @@ internal static class GatewayVerbs
                     ClusterFile.Find(run.Get(cluster)),
                     run.Get(listen)!,
                     DaemonOptions.InsecureNetwork(run),
-                    domain is null ? null : run.Get(domain)
+                    domain is null ? null : run.Get(domain),
+                    portalOptions?.Read(run)
                 );
                 Console.Error.WriteLine(
                     $"{role} gateway made in {folder}; start it with: storage {role} run --data {folder}"

@@ -97,9 +97,9 @@ internal static class MonitorDaemonVerbs
     /// <summary>The dashboard asks for confirmations in the words of the commands' help.</summary>
     public static RequestDelegate Dashboard(ClusterObserver view)
     {
-        Command root = StorageCommand.Build();
+        var root = new Lazy<Command>(StorageCommand.Build);
         return new DashboardSite(view, verb =>
-            verb.Aggregate(root, (group, word) => group.Subcommands.Single(one => one.Name == word)).Description!
+            verb.Aggregate(root.Value, (group, word) => group.Subcommands.Single(one => one.Name == word)).Description!
         ).ServeAsync;
     }
 

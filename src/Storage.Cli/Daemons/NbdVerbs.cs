@@ -11,7 +11,7 @@ internal static class NbdVerbs
     public static Command Build() =>
         StorageCommand.Group(
             "nbd",
-            "The NBD gateway: serves volumes to hypervisors and kernels.",
+            "The block gateway: serves volumes by NBD, iSCSI and NVMe/TCP.",
             GatewayVerbs.Mkfs("nbd", 10809),
             Run()
         );
@@ -48,7 +48,7 @@ internal static class NbdVerbs
         };
         var verb = new Verb(
             "run",
-            "Runs an NBD gateway in the foreground.",
+            "Runs a block gateway in the foreground.",
             "storage nbd run --data /var/lib/storage/nbd.0",
             "storage nbd run --data cluster/data --listen 127.0.0.1:10809"
         )
@@ -59,6 +59,7 @@ internal static class NbdVerbs
             keys,
             keyCommand,
         };
+        var portals = new PortalOptions(verb);
         return DaemonOptions
             .AddToGateway(verb)
             .Does(
@@ -89,6 +90,7 @@ internal static class NbdVerbs
                                         : null
                                 ),
                             KeyCommand = run.Get(keyCommand),
+                            Portals = portals.Read(run),
                         }
                     ));
                 }

@@ -140,6 +140,15 @@ internal static class LocalCommands
         {
             Description = "Size of each OSD's block file; default 8 GiB, less on a small disk.",
         };
+        var gateways = new Option<int?>("--gateways")
+        {
+            Description = "Block gateways, each a path to the targets of iSCSI and NVMe/TCP; default 1.",
+        };
+        var announce = new Option<string?>("--announce")
+        {
+            Description = "For each block gateway, the address that iSCSI and NVMe hosts are told, as behind a NAT.",
+            HelpName = "IP,…",
+        };
         var noFaults = new Option<bool>("--no-fault-injection")
         {
             Description = "A new cluster's daemons take no faults from 'storage fault'.",
@@ -162,6 +171,8 @@ internal static class LocalCommands
             classes,
             redundancy,
             size,
+            gateways,
+            announce,
             noFaults,
             single,
         }.Does(
@@ -177,7 +188,9 @@ internal static class LocalCommands
                     !run.Get(noFaults),
                     run.Get(single),
                     run.Get(redundancy) is { } code ? ParseCode(code) : null,
-                    run.Get(classes) is { } counts ? ParseClasses(counts, run.Get(osds)) : null
+                    run.Get(classes) is { } counts ? ParseClasses(counts, run.Get(osds)) : null,
+                    run.Get(gateways),
+                    run.Get(announce)?.Split(',')
                 );
                 return new LocalCluster(request, new StartLog(Console.Out, !Console.IsOutputRedirected)).UpAsync(
                     cancellation

@@ -24,11 +24,6 @@ internal static class AuthCommands
         Description = "Folder for its key and certificate; default ./NAME.",
         HelpName = "DIR",
     };
-    private static readonly Option<string?> s_valid = new("--valid")
-    {
-        Description = "How long each of its certificates is valid, 10s to 3650d; default 7d.",
-        HelpName = "TIME",
-    };
     private static readonly Option<string[]> s_allow = new("--allow")
     {
         Description =
@@ -36,6 +31,13 @@ internal static class AuthCommands
             + "'cluster r|rw', 's3 rw', 'admin'; or Ceph's 'profile rbd [pool=P]'.",
         HelpName = "CAPABILITY",
     };
+
+    public static Option<string?> Valid { get; } =
+        new("--valid")
+        {
+            Description = "How long each of its certificates is valid, 10s to 3650d; default 7d.",
+            HelpName = "TIME",
+        };
 
     public static Command Build() =>
         StorageCommand.Group(
@@ -58,7 +60,7 @@ internal static class AuthCommands
         {
             s_name,
             s_allow,
-            s_valid,
+            Valid,
             s_out,
         }.Does(
             (run, cancellation) =>
@@ -160,7 +162,7 @@ internal static class AuthCommands
         {
             s_name,
             s_allow,
-            s_valid,
+            Valid,
         }.Does(
             async (run, cancellation) =>
             {
@@ -248,8 +250,9 @@ internal static class AuthCommands
         );
     }
 
-    private static uint Lifetime(Invocation run) =>
-        run.Get(s_valid) is { } text ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(10)).TotalSeconds : 0;
+    /// <summary>The seconds of <see cref="Valid"/>; 0 if it is not given.</summary>
+    public static uint Lifetime(Invocation run) =>
+        run.Get(Valid) is { } text ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(10)).TotalSeconds : 0;
 
     private static void Print(Invocation run, ChangeReply reply) =>
         run.Print(reply, $"{reply.Message} (epoch {reply.Epoch})");

@@ -96,10 +96,7 @@ internal static class AttachmentCommands
                     ServiceCalls.Warn("writes that the guest had not flushed may be lost, as after a power cut");
                 }
 
-                string done =
-                    reply.Detached.Count == 0
-                        ? $"was not attached{(node is null ? "" : $" to {node}")}"
-                        : $"is detached from {string.Join(" and ", reply.Detached)}";
+                string done = Outcome(request, reply);
                 string left = reply.Attachments.Count == 0 ? "" : $"; it is attached to {Describe(reply.Attachments)}";
                 string fenced = reply.Fenced.Count == 0 ? "" : $"; it refuses {Describe(reply.Fenced)}";
                 run.Print(reply, $"volume {reply.Volume} {done}{left}{fenced}");
@@ -143,6 +140,20 @@ internal static class AttachmentCommands
                 }
             )
         );
+
+    private static string Outcome(DetachVolumeRequest request, DetachVolumeReply reply)
+    {
+        string detached = $"is detached from {string.Join(" and ", reply.Detached)}";
+        string unfenced = $"no longer refuses {string.Join(" and ", reply.Unfenced)}";
+        return (reply.Detached.Count, reply.Unfenced.Count) switch
+        {
+            (0, 0) when request.Unfence => $"had not fenced {(request.Node is "" ? "any node" : request.Node)}",
+            (0, 0) => $"was not attached{(request.Node is "" ? "" : $" to {request.Node}")}",
+            (0, _) => unfenced,
+            (_, 0) => detached,
+            _ => $"{detached}, and {unfenced}",
+        };
+    }
 
     private static void Show(IAnsiConsole console, AttachmentList list)
     {

@@ -222,7 +222,8 @@ internal static class VolumeChangeCommands
 
     // What is left to do for those who have the volume open; nothing if nobody has.
     private static string NextAfterResize(Volume volume) =>
-        volume.Openers.Where(opener => opener.SnapshotId == 0).ToArray() is { Length: > 0 } openers
+        volume.Exported ? "\nIts hosts are told. NVMe hosts see the new size by themselves; iSCSI hosts need a rescan."
+        : volume.Openers.Where(opener => opener.SnapshotId == 0).ToArray() is { Length: > 0 } openers
             ? $"""
 
                 It is open for {VolumeOutput.Describe(openers)}.
@@ -231,5 +232,5 @@ internal static class VolumeChangeCommands
                   then, once the guest has used the disk again: block_resize in QEMU's monitor, or
                   virsh blockresize GUEST vda {volume.Size.ToString(CultureInfo.InvariantCulture)}B
                 """
-            : "";
+        : "";
 }

@@ -134,6 +134,11 @@ internal static class VolumeQueryCommands
             yield return $"  attached to:  {AttachmentCommands.Describe(volume.Attachments)}";
         }
 
+        if (volume.Exported)
+        {
+            yield return "  exported:     by iSCSI or NVMe/TCP (see 'storage target show')";
+        }
+
         IEnumerable<string> openers = volume.Openers.Select(opener => Describe(opener, volume));
         yield return $"  open for:     {string.Join("\n                ", openers.DefaultIfEmpty("nobody"))}";
         if (volume.SeveralWriters)

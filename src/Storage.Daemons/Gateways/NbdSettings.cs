@@ -1,3 +1,5 @@
+using Storage.Hosting.Configuration;
+
 namespace Storage.Daemons.Gateways;
 
 /// <summary>What the command line of an NBD gateway says.</summary>
@@ -17,4 +19,7 @@ public sealed record NbdSettings
 
     /// <summary>As for <see cref="VolumeKeys"/>.</summary>
     public string? KeyCommand { get; init; }
+
+    /// <summary>Where it serves iSCSI and NVMe/TCP. For what is not set here, its folder's file counts.</summary>
+    public PortalFile Portals { get; init; } = new();
 }

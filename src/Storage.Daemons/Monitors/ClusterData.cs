@@ -30,21 +30,19 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     /// out: health reports its PGs.</summary>
     internal Task<OverdueWork[]> FindOverdueAsync(TimeSpan grace, CancellationToken cancellation) =>
         Task.WhenAll(
-            client
-                .Map!.Pools.Where(pool => pool.TierOf == 0)
-                .Select(async pool =>
+            client.Map!.VisiblePools.Select(async pool =>
+            {
+                using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+                patience.CancelAfter(s_poolPatience);
+                try
                 {
-                    using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-                    patience.CancelAfter(s_poolPatience);
-                    try
-                    {
-                        return await OverdueWork.FindAsync(client, pool, DateTimeOffset.UtcNow, grace, patience.Token);
-                    }
-                    catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
-                    {
-                        return new OverdueWork([], []);
-                    }
-                })
+                    return await OverdueWork.FindAsync(client, pool, DateTimeOffset.UtcNow, grace, patience.Token);
+                }
+                catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+                {
+                    return new OverdueWork([], []);
+                }
+            })
         );
 
     /// <summary>The last census, or a new one if so much time has passed that counting takes a hundredth of

@@ -6,12 +6,13 @@ namespace Storage.Dashboard;
 /// <param name="Verb">The command of <c>storage</c> that does the same. Forms name the button by it.</param>
 /// <param name="Needs">Who may press it.</param>
 /// <param name="Pattern">The command's arguments, in which <c>{name}</c> is a field of the form. If it begins with
-/// <c>!</c>, the user has to confirm.</param>
+/// <c>!</c>, the user has to confirm. <c>--flag?</c> counts only if the form has the checkbox <c>flag</c>.</param>
 /// <param name="Work">Calls a service or the monitors, and returns the text to show.</param>
 internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func<ChangeRun, Task<string>> Work)
 {
     private static readonly Dictionary<string, Button> s_all = ClusterButtons
         .All.Concat(VolumeButtons.All)
+        .Concat(TargetButtons.All)
         .Concat(BucketButtons.All)
         .Concat(FaultButtons.All)
         .ToDictionary(button => button.Verb);

@@ -38,6 +38,8 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
         ILookup<bool, string> words = pattern
             .TrimStart('!')
             .Split(' ', StringSplitOptions.RemoveEmptyEntries)
+            .Where(word => !word.EndsWith('?') || form.ContainsKey(word[2..^1]))
+            .Select(word => word.TrimEnd('?'))
             .ToLookup(word => word[0] == '-', word => Field().Replace(word, Fill));
         return Of(
             verb,
@@ -82,8 +84,11 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     public string Option(string name) =>
         Options.First(option => option.StartsWith($"--{name}=", StringComparison.Ordinal)).Split('=', 2)[1];
 
+    /// <summary>Whether the change has an option without a value, such as <c>read-only</c>.</summary>
+    public bool Has(string flag) => Options.Contains($"--{flag}");
+
     /// <summary>As it would be typed.</summary>
-    public override string ToString() => string.Join(' ', ["storage", .. Verb, .. Arguments.Select(Show.Quote)]);
+    public override string ToString() => string.Join(' ', ["storage", .. Verb, .. Arguments.Select(ShellWord.Quote)]);
 
     private static string Beside(string other, string name) =>
         name.Length == 0 || name.Contains('/') ? name : other[..(other.LastIndexOf('/') + 1)] + name;

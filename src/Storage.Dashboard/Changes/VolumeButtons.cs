@@ -69,9 +69,10 @@ internal static class VolumeButtons
     {
         var request = new ResizeVolumeRequest { Volume = run.Subject, Size = SizeOf(run) };
         Volume volume = await run.CallAsync(all => all.Volumes.ResizeAsync(request, run.Caller, default));
-        string next = volume.Openers.Any(opener => opener.SnapshotId == 0)
-            ? $"\nIts guest sees that after 'storage volume reconnect {volume.FullName}' and QEMU's block_resize."
-            : "";
+        string next =
+            !volume.Exported && volume.Openers.Any(opener => opener.SnapshotId == 0)
+                ? $"\nIts guest sees that after 'storage volume reconnect {volume.FullName}' and QEMU's block_resize."
+                : "";
         return $"volume {volume.FullName} has {Amount.Bytes(volume.Size)}{next}";
     }
 

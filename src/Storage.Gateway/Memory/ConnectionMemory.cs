@@ -1,4 +1,6 @@
+using Storage.Block;
 using Storage.Invariants;
+using Storage.Volumes;
 
 namespace Storage.Gateway;
 
@@ -10,15 +12,34 @@ namespace Storage.Gateway;
 /// <param name="resume">Called when what it waited for is there.</param>
 public sealed class ConnectionMemory(RequestMemory shared, long own, long most, Action resume)
 {
+    private MemoryBudget _budget = shared.Whole;
+    private Action? _leaveBudget;
     private long _lent;
     private long _ready; // lent for the request that waited, and not taken yet
-    private bool _isQueued;
+    private long _wanted; // what it waits for
 
     /// <summary>Bytes that its requests hold.</summary>
     public long Held { get; private set; }
 
     /// <summary>The connection is gone and waits for nothing.</summary>
     public bool IsClosed { get; private set; }
+
+    /// <summary>It has borrowed memory that others wait for.</summary>
+    public bool HoldsUpOthers => _lent > 0 && _budget.IsShort;
+
+    /// <summary>The budget in whose queue it stands; null if it does not wait.</summary>
+    internal MemoryBudget? WaitsAt { get; set; }
+
+    /// <summary>Lets its loans count against the limits of a volume and of that volume's tenant. To be called once,
+    /// before it borrows.</summary>
+    public void ChargeTo(VolumeInfo volume)
+    {
+        if (!IsClosed)
+        {
+            Invariant.Holds(_lent + _ready + _wanted == 0);
+            (_budget, _leaveBudget) = shared.Join(volume);
+        }
+    }
 
     /// <summary>Takes memory for a request before it is allocated.</summary>
     /// <returns>False if there is too little: to be tried again, for the same request, after the call back or after
@@ -33,9 +54,11 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
         long missing = Math.Max(0, Held + bytes - own - _lent);
         if (missing > _ready)
         {
-            if (!shared.TryLend(this, missing - _ready))
+            // Connections that kept a part while they waited for the rest could wait for each other for ever.
+            ReturnReady();
+            if (!_budget.TryLend(this, missing))
             {
-                _isQueued = true;
+                _wanted = missing;
                 return false;
             }
 
@@ -45,18 +68,13 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
         Held += bytes;
         shared.NoteRequest(bytes);
         _lent += missing;
-        long left = _ready - missing;
-        _ready = 0;
-        if (left > 0)
-        {
-            shared.TakeBack(left);
-        }
-
+        _ready -= missing;
+        ReturnReady();
         return true;
     }
 
     /// <summary>Whether <see cref="TryTake"/> can succeed for so many bytes.</summary>
-    public bool MayTry(long bytes) => !_isQueued && (Held == 0 || Held + bytes <= most);
+    public bool MayTry(long bytes) => WaitsAt is null && (Held == 0 || Held + bytes <= most);
 
     /// <summary>Gives memory back.</summary>
     public void Give(long bytes)
@@ -67,7 +85,8 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
         if (left > 0)
         {
             _lent -= left;
-            shared.TakeBack(left);
+            _budget.TakeBack(left);
+            LeaveBudgetIfDone();
         }
     }
 
@@ -75,15 +94,38 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
     public void Close()
     {
         IsClosed = true;
-        long left = _ready;
-        _ready = 0;
-        shared.TakeBack(left); // serves others also if it was the one that everybody waited behind
+        ReturnReady();
+        if (WaitsAt is { } queue)
+        {
+            WaitsAt = null;
+            _budget.TakeBack(_wanted, unreached: queue); // also serves those who have waited behind it
+        }
+
+        LeaveBudgetIfDone();
     }
 
-    internal void OnLent(long bytes)
+    /// <summary>Its turn has come in all its budgets.</summary>
+    internal void OnLent()
     {
-        _isQueued = false;
-        _ready += bytes;
+        (_ready, _wanted, WaitsAt) = (_wanted, 0, null);
         resume();
+    }
+
+    private void ReturnReady()
+    {
+        if (_ready is > 0 and var bytes)
+        {
+            _ready = 0;
+            _budget.TakeBack(bytes);
+        }
+    }
+
+    private void LeaveBudgetIfDone()
+    {
+        if (IsClosed && _lent == 0)
+        {
+            _leaveBudget?.Invoke();
+            _leaveBudget = null;
+        }
     }
 }

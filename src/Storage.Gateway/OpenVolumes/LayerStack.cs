@@ -1,13 +1,14 @@
 using System.Security.Cryptography;
 using Storage.Block;
 using Storage.Luks;
+using Storage.Messaging;
 using Storage.Volumes;
 
 namespace Storage.Gateway;
 
 /// <summary>
-/// The layers between clients and one volume. A request passes them in this order: limits, write-back cache,
-/// encryption, read-ahead. A snapshot has neither limits nor a write-back cache, so that backups do not slow guests
+/// The layers between clients and one volume. A request passes them in this order: compare-and-write, limits,
+/// write-back cache, encryption, read-ahead. A snapshot has only the last two, so that backups do not slow guests
 /// down.
 /// </summary>
 /// <param name="volume">The volume.</param>
@@ -25,6 +26,7 @@ internal sealed class LayerStack(
 {
     private EncryptedVolume? _encryption;
     private WriteBackVolume? _cache;
+    private ReadAheadVolume? _readAhead;
 
     /// <summary>The layer that takes clients' requests.</summary>
     public IVolume Top { get; private set; } = volume;
@@ -63,7 +65,7 @@ internal sealed class LayerStack(
         ExpectKeys(volume.Info, options, clientKeys);
         if (options.UsesCaches)
         {
-            Top = new ReadAheadVolume(volume, registry);
+            Top = _readAhead = new ReadAheadVolume(volume, registry);
         }
 
         if (volume.Info.DataOffset > 0)
@@ -83,8 +85,24 @@ internal sealed class LayerStack(
             Top = _cache = new WriteBackVolume(Top, volume, registry);
         }
 
-        Top = Limits = new LimitedVolume(Top, new GuardedTime(registry.Time, volume.Failures), load, group);
+        Limits = new LimitedVolume(Top, new GuardedTime(registry.Time, volume.Failures), load, group);
+        Top = new ComparingVolume(Limits);
         registry.KeeperOf(volume.Info.PoolId).Add(Limits, load);
+    }
+
+    /// <summary>Does without the caches of a volume until <see cref="ResumeCaches"/>.</summary>
+    /// <returns>Ok once all acknowledged writes are durable, or why one is not.</returns>
+    public ValueTask<ResultCode> SuspendCachesAsync()
+    {
+        _readAhead?.IsSuspended = !volume.IsReadOnly;
+        return _cache?.SuspendAsync() ?? new(ResultCode.Ok);
+    }
+
+    /// <summary>Uses the caches again, if the volume's header asks for them.</summary>
+    public void ResumeCaches()
+    {
+        _readAhead?.IsSuspended = false;
+        _cache?.Resume();
     }
 
     /// <summary>No more requests come: makes what the cache holds durable, if that is possible.</summary>

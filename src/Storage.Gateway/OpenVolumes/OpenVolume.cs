@@ -51,6 +51,12 @@ internal sealed class OpenVolume
     /// <inheritdoc cref="LayerStack.Limits"/>
     public LimitedVolume? Limits => _layers.Limits;
 
+    /// <summary>The layers between clients and <see cref="Volume"/>.</summary>
+    public LayerStack Layers => _layers;
+
+    /// <summary>What its iSCSI and NVMe sessions share; null if it has none.</summary>
+    public ExportedVolume? Export { get; set; }
+
     /// <summary>Counts what clients do with it.</summary>
     public VolumeLoad Load { get; }
 
@@ -152,6 +158,7 @@ internal sealed class OpenVolume
         bool wasResized = _knownSize != Volume.Size;
         _knownSize = Volume.Size;
         Sessions.ToList().ForEach(session => session.OnHeaderRead(wasResized));
+        Export?.OnHeaderRead();
     }
 
     // A step that is given up leaves what a dead gateway leaves: the next writer fences the lock's owner, and the mark

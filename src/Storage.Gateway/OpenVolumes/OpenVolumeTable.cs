@@ -135,7 +135,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
     {
         var id = OpenVolumeId.Of(volume);
         VolumeLock? ours = _current.GetValueOrDefault(id)?.Volume.Lock;
-        if (ours is { State: VolumeLockState.Held })
+        if (ours is { State: VolumeLockState.Held or VolumeLockState.Waiting })
         {
             ours.Look();
         }

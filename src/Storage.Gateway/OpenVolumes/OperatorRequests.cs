@@ -40,7 +40,9 @@ internal sealed class OperatorRequests
     }
 
     private static void AskToReconnect(OpenVolume open) =>
-        open.Sessions.ToList().ForEach(session => session.AskToReconnect());
+        open
+            .Sessions.FindAll(session => open.IsMoving || !session.FollowsResize)
+            .ForEach(session => session.AskToReconnect());
 
     private void ForgetAbsent(OpenVolume open)
     {

@@ -45,7 +45,8 @@ public sealed record DaemonEntry(string Name, string Role, string Address)
 /// </summary>
 public sealed record ClusterFile
 {
-    internal const string FileName = "cluster.json";
+    /// <summary>The name of the file in its folder.</summary>
+    public const string FileName = "cluster.json";
 
     /// <summary>Names the cluster for commands that are given no <c>--data</c>.</summary>
     public const string EnvironmentVariable = "STORAGE_CLUSTER";
@@ -209,6 +210,13 @@ public sealed record ClusterFile
             {
                 Daemons = [.. Daemons.Where(daemon => daemon.Host is null)],
             },
+            ConfigurationJson.Default.ClusterFile
+        );
+
+    /// <summary>The content of a file that tells a client elsewhere how to reach this cluster.</summary>
+    public string ToClientJson() =>
+        JsonSerializer.Serialize(
+            new ClusterFile { Fsid = Fsid, Monitors = Monitors },
             ConfigurationJson.Default.ClusterFile
         );
 

@@ -55,5 +55,6 @@ public static class JsonFile
 [JsonSerializable(typeof(DaemonFile))]
 [JsonSerializable(typeof(LocalClusterFile))]
 [JsonSerializable(typeof(NodeFile))]
+[JsonSerializable(typeof(PortalFile))]
 [JsonSerializable(typeof(S3Credentials))]
 internal sealed partial class ConfigurationJson : JsonSerializerContext;

@@ -16,16 +16,23 @@ public static class GatewayFolder
         ClusterFile cluster,
         string listen,
         bool insecureNetwork = false,
-        string? domain = null
+        string? domain = null,
+        PortalFile? portals = null
     )
     {
         string address = AddressRules.ParseListen(listen, insecureNetwork || cluster.HasIdentity).ToString();
+        _ = PortalAddresses.None.With(portals ?? new(), insecureNetwork || cluster.HasIdentity);
         if (DaemonFile.Exists(folder))
         {
             throw new OperatorException($"{folder} holds a daemon already.");
         }
 
         Directory.CreateDirectory(folder);
+        if (portals is not null && portals != new PortalFile())
+        {
+            portals.Write(folder);
+        }
+
         new DaemonFile
         {
             Role = role,

@@ -82,6 +82,17 @@ public sealed record Disk(string Path, string Number)
             ? number
             : null;
 
+    // The file behind a volume that is mapped by FUSE is named "storage-" and 16 hexadecimal digits.
+    private bool IsFuseVolume =>
+        FactOfWhole("loop/backing_file")?.Split('/')[^1].Split('-') is ["storage", { Length: 16 } digits]
+        && digits.All(char.IsAsciiHexDigit);
+
+    // Kubernetes puts a loop device on the device of each raw volume.
+    private bool IsLoopOnVolume =>
+        FactOfWhole("loop/backing_file") is { } file
+        && At(file) is { } below
+        && (below.IsFuseVolume || (below with { Path = "/dev/" + below.KernelName }).IsOneOf(["nbd", "rbd", "ublk"]));
+
     private string Facts =>
         Directory.Exists("/sys/dev/block/" + Number)
             ? Directory.ResolveLinkTarget("/sys/dev/block/" + Number, returnFinalTarget: true)!.FullName
@@ -95,7 +106,12 @@ public sealed record Disk(string Path, string Number)
                 : Enumerable.Empty<string>()
             where new FileInfo(path).LinkTarget is null
             let disk = At(path)
-            where disk is not null && !disk.IsOneOf(s_never) && disk.Bytes > 0
+            where
+                disk is not null
+                && !disk.IsOneOf(s_never)
+                && !disk.IsFuseVolume
+                && !disk.IsLoopOnVolume
+                && disk.Bytes > 0
             select disk,
         ];
 

@@ -4,7 +4,8 @@ using Storage.Wire;
 namespace Storage.Messaging;
 
 /// <summary>Gateway → monitor: a sign of life, or the announcement that the gateway stops. Body: version u8, name,
-/// host, address, build, level u8, stopping (bool). A reader ignores what follows.</summary>
+/// host, address, build, level u8, stopping (bool), and from a gateway with portals their five texts. A reader
+/// ignores what follows.</summary>
 /// <param name="Name">See <see cref="GatewayRecord.Name"/>.</param>
 /// <param name="Host">The name of its machine.</param>
 /// <param name="Address">HOST:PORT where it listens.</param>
@@ -13,7 +14,7 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
 {
     private const byte FormatVersion = 1;
 
-    // Four texts of up to three bytes a character, and room for later fields.
+    // Nine texts, and room for later fields.
     private const int LongestBody = 4096;
 
     /// <summary>The newest formats that its build reads.</summary>
@@ -21,6 +22,9 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
 
     /// <summary>The gateway is being stopped on purpose.</summary>
     public bool IsStopping { get; init; }
+
+    /// <summary>Where it serves iSCSI and NVMe/TCP; null if it is not meant to serve either.</summary>
+    public GatewayPortals? Portals { get; init; }
 
     /// <summary>Writes the message.</summary>
     /// <param name="writer">Where to.</param>
@@ -33,6 +37,14 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
         writer.WriteString(Build);
         writer.WriteByte(Level);
         writer.WriteBoolean(IsStopping);
+        if (Portals is not null)
+        {
+            writer.WriteString(Portals.Iscsi);
+            writer.WriteString(Portals.Nvme);
+            writer.WriteString(Portals.NvmeDiscovery);
+            writer.WriteString(Portals.Problem);
+            writer.WriteString(Portals.OpenerName);
+        }
     }
 
     /// <summary>Reads the message. Its texts go to logs and terminals, so they are cut to
@@ -58,6 +70,18 @@ public sealed record GatewayReport(string Name, string Host, string Address, str
         {
             Level = reader.ReadByte(),
             IsStopping = reader.ReadBoolean(),
+            Portals =
+                reader.Remaining == 0
+                    ? null
+                    : new GatewayPortals(
+                        Printable(reader.ReadString()),
+                        Printable(reader.ReadString()),
+                        Printable(reader.ReadString()),
+                        Printable(reader.ReadString())
+                    )
+                    {
+                        OpenerName = Printable(reader.ReadString()),
+                    },
         };
         return GatewayRecord.IsName(report.Name)
             ? report

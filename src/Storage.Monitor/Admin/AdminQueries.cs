@@ -86,7 +86,7 @@ internal sealed partial class AdminQueries(
             Fsid = map.Fsid.ToString(),
             Health = (HealthStatus)HealthReport.Worst(findings),
             Epoch = map.Epoch.Value,
-            Pools = (uint)map.Pools.Count(pool => pool.TierOf == 0),
+            Pools = (uint)map.VisiblePools.Count(),
             Pgs = (ulong)views.Length,
             Quorum = new QuorumSummary
             {

@@ -23,6 +23,7 @@ internal sealed class PoolListing
     private readonly ILookup<long, PgView> _views;
     private readonly Dictionary<long, PoolUsage> _held;
     private readonly Dictionary<long, long> _used;
+    private readonly Dictionary<long, Dictionary<OsdId, double>> _shares = []; // by pool; each takes a walk of its PGs
     private readonly DrainSpace _space;
     private readonly OsdStatistics[] _reports;
     private readonly double _watermark;
@@ -45,7 +46,7 @@ internal sealed class PoolListing
         var reply = new PoolListReply { Epoch = _map.Epoch.Value };
         if (request.Name.Length == 0)
         {
-            reply.Pools.Add(_map.Pools.Where(pool => pool.TierOf == 0).Select(Describe));
+            reply.Pools.Add(_map.VisiblePools.Select(Describe));
             return reply;
         }
 
@@ -217,8 +218,15 @@ internal sealed class PoolListing
 
     private double RecentRequestsOf(long pool) => FiguresOf(pool).Sum(one => (double)one.RecentRequestsPerDay);
 
-    private Dictionary<OsdId, double> SharesOf(PoolInfo store) =>
-        PoolSpace.SharesOf(store, group => _map.Locate(group).Acting);
+    private Dictionary<OsdId, double> SharesOf(PoolInfo store)
+    {
+        if (!_shares.TryGetValue(store.Id, out Dictionary<OsdId, double>? shares))
+        {
+            _shares.Add(store.Id, shares = PoolSpace.SharesOf(store, group => _map.Locate(group).Acting));
+        }
+
+        return shares;
+    }
 
     // Tiers may lie on the same OSDs. The slowest fills them first, and each faster one gets what is left.
     private long AvailableIn(IEnumerable<PoolInfo> stores)

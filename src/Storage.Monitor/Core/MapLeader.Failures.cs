@@ -438,7 +438,7 @@ public sealed partial class MapLeader
             map,
             Statistics.Views(map, now, Policy.StaleAfter)
         );
-        foreach (PoolInfo pool in map.Pools.Where(pool => pool.TierOf == 0))
+        foreach (PoolInfo pool in map.VisiblePools)
         {
             // A new leader has not heard of every PG yet: what it does not know must not end a pool's fullness.
             bool full = usage.GetValueOrDefault(pool.Id).IsAtQuota(pool, 1);

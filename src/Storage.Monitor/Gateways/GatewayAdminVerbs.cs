@@ -36,6 +36,11 @@ internal sealed class GatewayAdminVerbs(MapLeader leader)
                     Build = one.Record.Build,
                     Level = one.Level,
                     Identity = one.Record.Owner,
+                    PortalId = (uint)one.Record.PortalId,
+                    Iscsi = one.Record.Portals?.Iscsi ?? "",
+                    Nvme = one.Record.Portals?.Nvme ?? "",
+                    NvmeDiscovery = one.Record.Portals?.NvmeDiscovery ?? "",
+                    PortalProblem = GatewayHealth.PortalProblemOf(one.Record),
                 }),
             },
         };

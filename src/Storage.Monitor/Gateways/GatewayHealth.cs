@@ -3,7 +3,7 @@ using Storage.Monitor.Status;
 
 namespace Storage.Monitor.Gateways;
 
-/// <summary>The health check of NBD and S3 gateways.</summary>
+/// <summary>The health checks of NBD and S3 gateways.</summary>
 internal static class GatewayHealth
 {
     public static void Judge(List<HealthFinding> findings, ClusterMap map)
@@ -29,5 +29,30 @@ internal static class GatewayHealth
             "start the gateway on its machine ('storage node start'), and check that it reaches the monitors; if it "
                 + "is gone for good, run 'storage gateway rm NAME'"
         );
+
+        string[] unserved =
+        [
+            .. from gateway in all
+            where gateway.State == GatewayState.Up
+            let problem = PortalProblemOf(gateway)
+            where problem.Length > 0
+            select $"{gateway.Name}: {problem}",
+        ];
+        HealthReport.Add(
+            findings,
+            "PORTAL_UNAVAILABLE",
+            HealthLevel.Warn,
+            $"{HealthReport.Plural(unserved.Length, "gateway")} cannot serve iSCSI or NVMe/TCP",
+            unserved,
+            "end the program that has the port ('ss -ltnp' names it), and the gateway takes the port by itself; or "
+                + "start the gateway with another address or 'off' for --iscsi-listen, --nvme-listen or "
+                + "--nvme-discovery-listen (on a node: NBD_OPTIONS in /etc/storage/storage.conf)"
+        );
     }
+
+    /// <summary>Why a gateway does not serve one of its portals; empty if it serves all.</summary>
+    public static string PortalProblemOf(GatewayRecord gateway) =>
+        gateway is { Portals: not null, PortalId: 0 }
+            ? "no portal id is free for it; 'storage gateway rm' frees the id of a gateway that is down or stopped"
+            : gateway.Portals?.Problem ?? "";
 }

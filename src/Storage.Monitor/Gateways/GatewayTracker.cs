@@ -71,11 +71,8 @@ internal sealed class GatewayTracker(MapLeader leader)
         string owner = sender.Key.Length == 0 ? "" : sender.Name;
         GatewayRecord? known = GatewayRecord.Find(map, report.Name);
         Heard? before = _heard.GetValueOrDefault(report.Name);
-        if (
-            known is { State: not GatewayState.Stopped, Owner.Length: > 0 }
-            && known.Owner != owner
-            && sender.RightsIn(map) is { Role: EntityRole.Client, IsAdmin: false }
-        )
+        bool isTenant = sender.RightsIn(map) is { IsOperator: false };
+        if (known is { State: not GatewayState.Stopped, Owner.Length: > 0 } && known.Owner != owner && isTenant)
         {
             return $"{known.Owner} runs a gateway of that name";
         }
@@ -98,6 +95,8 @@ internal sealed class GatewayTracker(MapLeader leader)
             return null;
         }
 
+        // Hosts send their data to every portal that is announced, so a tenant's own gateway must have none.
+        report = isTenant ? report with { Portals = null } : report;
         _heard[report.Name] = new Heard(report, instance, owner, now) { ChangedAt = before?.ChangedAt };
         if (known is not null)
         {
@@ -142,7 +141,7 @@ internal sealed class GatewayTracker(MapLeader leader)
                 .Where((record, index) => index >= MostStopped || record.SinceUnixMilliseconds < limit)
         )
         {
-            Request(old.Name, known => known == old ? null : known);
+            Request(old.Name, (known, _) => known == old ? null : known);
         }
     }
 
@@ -163,7 +162,7 @@ internal sealed class GatewayTracker(MapLeader leader)
         && (
             rights.Role != EntityRole.Client
             || rights.IsAdmin
-            || map.Pools.Any(pool => pool.TierOf == 0 && rights.In(pool) != Access.None)
+            || map.VisiblePools.Any(pool => rights.In(pool) != Access.None)
         );
 
     private static (EventLevel Level, string Text)? Describe(GatewayRecord? before, GatewayRecord? after) =>
@@ -189,17 +188,21 @@ internal sealed class GatewayTracker(MapLeader leader)
     private void Reconcile(string name, GatewayRecord? known)
     {
         Heard? heard = _heard.GetValueOrDefault(name);
-        GatewayRecord? wanted = Judge(name, known);
-        TimeSpan pause = wanted?.State == known?.State ? s_betweenCorrections : s_betweenChanges;
+        GatewayRecord? wanted = Judge(name, known, Records);
+
+        // Hosts wait for a gateway's portals, so these do not wait like other corrections.
+        bool isUrgent =
+            (wanted?.State, wanted?.PortalId, wanted?.Portals) != (known?.State, known?.PortalId, known?.Portals);
+        TimeSpan pause = isUrgent ? s_betweenChanges : s_betweenCorrections;
         if (wanted != known && !(_now - heard?.ChangedAt < pause))
         {
             heard?.ChangedAt = _now;
-            Request(name, present => Judge(name, present));
+            Request(name, (present, draft) => Judge(name, present, PortalIds.GatewaysOf(draft)));
         }
     }
 
     // What the map should say of a gateway; null for nothing.
-    private GatewayRecord? Judge(string name, GatewayRecord? known)
+    private GatewayRecord? Judge(string name, GatewayRecord? known, IEnumerable<GatewayRecord> all)
     {
         Heard? heard = Fresh(name);
         if (
@@ -224,6 +227,8 @@ internal sealed class GatewayTracker(MapLeader leader)
                 {
                     SinceUnixMilliseconds = known?.SinceUnixMilliseconds ?? 0,
                     Owner = heard.Owner,
+                    Portals = report.Portals,
+                    PortalId = report.Portals is null ? 0 : PortalIds.Choose(known, all),
                 };
         }
 
@@ -242,14 +247,14 @@ internal sealed class GatewayTracker(MapLeader leader)
     }
 
     // The change is judged again when it is drafted: a report may have come meanwhile.
-    private void Request(string name, Func<GatewayRecord?, GatewayRecord?> change) =>
+    private void Request(string name, Func<GatewayRecord?, MapDraft, GatewayRecord?> change) =>
         leader.Request(new MapChange((draft, _) => Draft(draft, name, change)), ("gateway", name));
 
-    private static Verdict Draft(MapDraft draft, string name, Func<GatewayRecord?, GatewayRecord?> change)
+    private static Verdict Draft(MapDraft draft, string name, Func<GatewayRecord?, MapDraft, GatewayRecord?> change)
     {
         string key = GatewayRecord.KeyOf(name);
         GatewayRecord? before = GatewayRecord.Decode(name, draft.GetConfiguration(key));
-        GatewayRecord? after = change(before);
+        GatewayRecord? after = change(before, draft);
         if (after == before)
         {
             return Verdict.NoChange;

@@ -156,7 +156,7 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
                 .Leader.Statistics.Views(context.Map!, context.Loop.Now, context.Leader.Policy.StaleAfter)
                 .Where(view => view.Group == group)
                 .Sum(view => view.Report?.UnfoundObjects ?? 0);
-            Tiers.TierEdits.Require(
+            RefusedException.ThrowUnless(
                 unfound > 0
                     || command != PgCommand.DeleteUnfound
                     || Tiers.DrainStalls.Find(context.Map!, context.Leader.Statistics, group).Obstacle

@@ -27,14 +27,6 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
         verbs.Query<StatusRequest>("StretchStatus", _ => Describe(leader.Map!));
     }
 
-    private static void Expect(bool holds, string otherwise)
-    {
-        if (!holds)
-        {
-            throw new RefusedException(RefusalReason.NotAllowedNow, otherwise);
-        }
-    }
-
     private static string MonitorNamed(ClusterMap map, string name) =>
         map.Monitors.Select(monitor => monitor.Name)
             .Where(own => name == own || name == "mon." + own || name == "mon-" + own)
@@ -46,8 +38,8 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
 
     private static void Disable(MapDraft draft, bool confirmed)
     {
-        Expect(draft.Base.Stretch is not null, "the cluster is not stretched");
-        Expect(
+        RefusedException.ThrowUnless(draft.Base.Stretch is not null, "the cluster is not stretched");
+        RefusedException.ThrowUnless(
             confirmed,
             "pools would have three copies on any hosts, and the loss of a site could lose data; confirm "
                 + "(--yes-i-really-mean-it)"
@@ -85,31 +77,37 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
     private static Stretch Settle(MapDraft draft, StretchEnableRequest request)
     {
         ClusterMap map = draft.Base;
-        Expect(
+        RefusedException.ThrowUnless(
             map.Level >= FormatLevel.Sites,
             "the cluster still writes the formats of an older release: run 'storage upgrade finish' first"
         );
         string? tiered = draft.Pools.FirstOrDefault(pool => pool is { TierOf: 0, Tiering.HasSeveral: true })?.Name;
-        Expect(
+        RefusedException.ThrowUnless(
             tiered is null,
             $"pool '{tiered}' has several tiers, and a stretched cluster cannot have tiers: keep one tier of copies, "
                 + "and remove the others with 'storage pool tier drain'"
         );
         string? coded = draft.Pools.FirstOrDefault(pool => pool.Layout is not null)?.Name;
-        Expect(
+        RefusedException.ThrowUnless(
             coded is null,
             $"pool '{coded}' is erasure-coded, and a stretched cluster keeps whole copies at each site: run 'storage "
                 + $"pool set {coded} redundancy 3' and wait for its end, or use 'storage mirror' instead"
         );
-        Expect(request.Sites is [var one, var other] && one != other, "name two sites, as in --sites dc1,dc2");
-        Expect(request.OnSiteLoss is "" or "pause" or "protect", "--on-site-loss is pause or protect");
-        Expect(
+        RefusedException.ThrowUnless(
+            request.Sites is [var one, var other] && one != other,
+            "name two sites, as in --sites dc1,dc2"
+        );
+        RefusedException.ThrowUnless(
+            request.OnSiteLoss is "" or "pause" or "protect",
+            "--on-site-loss is pause or protect"
+        );
+        RefusedException.ThrowUnless(
             map.Stretch?.Sites.Order().SequenceEqual(request.Sites.Order()) != false,
             "the cluster is stretched over other sites: disable that first"
         );
         foreach (string site in request.Sites)
         {
-            Expect(
+            RefusedException.ThrowUnless(
                 map.Crush.TryGetItemId(site, out int id) && id < 0,
                 $"there is no site '{site}' in 'storage osd tree': give nodes --location datacenter={site}"
             );
@@ -117,7 +115,7 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
 
         foreach ((string monitor, string site) in request.MonitorSites)
         {
-            Expect(request.Sites.Contains(site), $"'{site}' is not one of the sites");
+            RefusedException.ThrowUnless(request.Sites.Contains(site), $"'{site}' is not one of the sites");
             draft.SetConfiguration($"{Stretch.Section}mon.{MonitorNamed(map, monitor)}", site);
         }
 
@@ -141,7 +139,7 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
         [
             .. SiteHealth.FindFlaws(map, stretch).Except(map.Stretch is { } old ? SiteHealth.FindFlaws(map, old) : []),
         ];
-        Expect(flaws.Length == 0, string.Join("; ", flaws.Take(5)));
+        RefusedException.ThrowUnless(flaws.Length == 0, string.Join("; ", flaws.Take(5)));
         draft.Log(
             EventLevel.Info,
             "admin",
@@ -155,13 +153,13 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
         foreach (PoolInfo before in map.Pools)
         {
             PoolInfo pool = draft.FindPool(before.Id)! with { MinSize = StretchLayout.MinSize };
-            Expect(
+            RefusedException.ThrowUnless(
                 before.Size > 1 && StretchLayout.RootOf(map.Crush, before).Name == CrushPlan.Root,
                 $"pool '{pool.Name}' has one copy, or a root of its own: all pools are stretched, so change or "
                     + "remove it"
             );
             string? shortage = PlacementRoom.Judge(draft, null, pool, draft.Crush)?.Text;
-            Expect(shortage is null, shortage!);
+            RefusedException.ThrowUnless(shortage is null, shortage!);
             draft.Set(pool);
         }
 
@@ -178,7 +176,7 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
 
     private void JudgeLinks(ClusterMap map, Stretch stretch, double limit)
     {
-        Expect(
+        RefusedException.ThrowUnless(
             limit <= TiebreakerMilliseconds,
             $"sites may be {TiebreakerMilliseconds} ms apart at most; beyond that, use 'storage mirror'"
         );
@@ -195,8 +193,8 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
         {
             double? measured = links.RoundTrip(map, stretch, from, to)?.TotalMilliseconds;
             to ??= "the tiebreaker";
-            Expect(measured is not null, $"no monitor of {from} reaches {to} well");
-            Expect(
+            RefusedException.ThrowUnless(measured is not null, $"no monitor of {from} reaches {to} well");
+            RefusedException.ThrowUnless(
                 measured <= most,
                 string.Create(
                     CultureInfo.InvariantCulture,

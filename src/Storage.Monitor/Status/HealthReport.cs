@@ -55,6 +55,7 @@ public static class HealthReport
         "POOL_NO_REDUNDANCY",
         "POOL_TOO_FEW_PGS",
         "POOL_UNPROTECTED",
+        "PORTAL_UNAVAILABLE",
         "SCHEDULE_MISSED",
         "SITE_FILLING",
         "SITE_LAYOUT",

@@ -96,7 +96,7 @@ internal sealed class DrainFinisher(MapLeader leader, string name)
             name,
             RedundancyChange.Find(draft.Base, store) is var (_, to)
                 ? $"pool '{owner.Name}' is converted to {to.Redundancy}"
-                : $"pool '{owner.Name}': tier {tiering.Tiers[tiering.IndexOf(store.Id)].Name} is empty, and is removed"
+                : $"pool '{owner.Name}': tier {tiering.NameOf(store.Id)} is empty, and is removed"
         );
         return Verdict.Drafted;
     }

@@ -57,7 +57,7 @@ internal sealed class DrainSpace
         // Only the figures are read, so it does not matter whether a report is stale.
         PgView[] views = [.. leader.Statistics.Views(map, TimeSpan.Zero, TimeSpan.MaxValue)];
         int unknown = views.Count(view => view.Group.Pool == store.Id && view.Report is null);
-        TierEdits.Require(
+        RefusedException.ThrowUnless(
             unknown == 0,
             $"{HealthReport.Plural(unknown, "pg")} of pool '{map.OwnerOf(store).Name}' did not report yet, so the "
                 + "room that is needed is not known: try again in a few seconds, or confirm (--yes-i-really-mean-it)"

@@ -102,14 +102,14 @@ internal sealed class RedundancyChange(MapLeader leader, PoolSetRequest request)
         }
 
         TierEdits.RequireSupport(draft);
-        TierEdits.Require(
+        RefusedException.ThrowUnless(
             wanted.Size > 1 || request.Confirmed,
             $"with one copy, all data of pool '{owner.Name}' on a disk that fails is lost; confirm "
                 + "(--yes-i-really-mean-it)"
         );
         string tier = TierNames.OfClass(draft.Crush, old);
         string? domain = PoolRules.FindDomain(draft.Crush, old);
-        TierEdits.Require(
+        RefusedException.ThrowUnless(
             domain is not null,
             $"pool '{owner.Name}' has a rule of your own. Write one for {wanted.Redundancy}, then run 'storage pool "
                 + $"tier add {owner.Name} {tier}:{wanted.Redundancy} --rule RULE --below {tier}' and 'storage pool "
@@ -146,7 +146,7 @@ internal sealed class RedundancyChange(MapLeader leader, PoolSetRequest request)
             );
         }
 
-        TierEdits.Require(
+        RefusedException.ThrowUnless(
             wanted == from.Redundancy || wanted == to.Redundancy,
             $"pool '{owner.Name}' converts from {from.Redundancy} to {to.Redundancy}: wait for the end of that, or "
                 + $"turn it back with 'storage pool set {owner.Name} redundancy {from.Redundancy}'"

@@ -12,11 +12,11 @@ internal static class TierEdits
     /// <summary>Refuses a cluster that cannot have pools with several tiers.</summary>
     public static void RequireSupport(MapDraft draft)
     {
-        Require(
+        RefusedException.ThrowUnless(
             draft.Base.Level >= FormatLevel.Tiers,
             "tiers and changes of redundancy need the formats of this release: run 'storage upgrade finish' first"
         );
-        Require(
+        RefusedException.ThrowUnless(
             StretchLayout.Of(draft) is null,
             "a stretched cluster keeps two copies of each object at each site: its pools cannot have tiers or another "
                 + "redundancy"
@@ -31,11 +31,11 @@ internal static class TierEdits
     public static void Add(MapDraft draft, PoolInfo owner, PoolInfo store, int place)
     {
         List<PoolTier> tiers = [.. TierNames.TiersOf(draft.Crush, owner)];
-        Require(
+        RefusedException.ThrowUnless(
             tiers.Count < PoolTiering.MostTiers,
             $"a pool has at most {PoolTiering.MostTiers} tiers: drain one of pool '{owner.Name}' first"
         );
-        Require(
+        RefusedException.ThrowUnless(
             owner.Tiering?.IsOpen(owner.DirectoryId) != false,
             $"pool '{owner.Name}' is moving to another tier or redundancy: wait for the end of that ('storage pool "
                 + $"tier ls {owner.Name}'), or cancel it"
@@ -67,12 +67,12 @@ internal static class TierEdits
         IReadOnlyList<PoolTier> tiers = TierNames.TiersOf(draft.Crush, owner);
         if (isDraining)
         {
-            Require(
+            RefusedException.ThrowUnless(
                 tiers.Any(other => other != tier && !other.IsDraining),
                 $"pool '{owner.Name}' has no other tier that takes objects: add one with 'storage pool tier add', or "
                     + "cancel the drain of the other"
             );
-            Require(
+            RefusedException.ThrowUnless(
                 tier.Pool != owner.DirectoryId || tiers.Count == 2,
                 $"tier '{tier.Name}' also keeps the names of all objects of pool '{owner.Name}', and can hand them "
                     + "over only to a single other tier: drain the other tiers but one first, and add them again later"
@@ -90,7 +90,7 @@ internal static class TierEdits
     /// <summary>Stops or resumes the moves of a pool. Nothing changes if they are so already.</summary>
     public static void SetPaused(MapDraft draft, PoolInfo owner, bool isPaused)
     {
-        Require(
+        RefusedException.ThrowUnless(
             !isPaused || owner.Tiering is { HasSeveral: true },
             $"pool '{owner.Name}' has one tier and is not being converted, so nothing moves that could be paused"
         );
@@ -131,7 +131,7 @@ internal static class TierEdits
             PoolInfo store = draft.FindPool(tier.Pool)!;
             string label = owner.Tiering is { HasSeveral: true } ? TierNames.Join(owner.Name, tier.Name) : owner.Name;
             string[] classes = TierOrder.ClassesOf(draft);
-            Require(
+            RefusedException.ThrowUnless(
                 added.DeviceClass.Length == 0
                     || TierOrder.EffectiveClass(draft, store).Length > 0
                     || PoolRules.FindDomain(draft.Crush, store) is null,
@@ -139,15 +139,6 @@ internal static class TierEdits
                     + $"first, as in 'storage pool set {label} device_class "
                     + $"{classes.FirstOrDefault(other => other != added.DeviceClass)}'; its data then moves there"
             );
-        }
-    }
-
-    /// <summary>Refuses a request that the state of the cluster forbids.</summary>
-    public static void Require(bool holds, string otherwise)
-    {
-        if (!holds)
-        {
-            throw new RefusedException(RefusalReason.NotAllowedNow, otherwise);
         }
     }
 

@@ -18,7 +18,7 @@ internal static class TierTexts
             return Describe(map, map.DirectoryOf(owner)).Summarize();
         }
 
-        string directory = tiering.Tiers[tiering.IndexOf(tiering.Directory)].Name;
+        string directory = tiering.NameOf(tiering.Directory);
         return
         [
             .. tiering.Tiers.SelectMany(tier =>
@@ -51,7 +51,7 @@ internal static class TierTexts
         return (
                 RedundancyChange.Find(map, store) is var (from, to)
                     ? $"converts from {from.Redundancy} to {to.Redundancy}"
-                    : $"drains its tier {tiering.Tiers[tiering.IndexOf(store.Id)].Name}"
+                    : $"drains its tier {tiering.NameOf(store.Id)}"
             ) + (tiering.IsPaused ? " (paused)" : "");
     }
 

@@ -113,7 +113,7 @@ internal sealed class TierVerbs(MapLeader leader)
     }
 
     private static void RequireCopies(TierSpec spec, bool isConfirmed) =>
-        TierEdits.Require(
+        RefusedException.ThrowUnless(
             spec.Size > 1 || isConfirmed,
             "a tier is no cache: an object lies in one tier only, so with one copy the loss of a disk loses data; take "
                 + "more copies, or confirm (--yes-i-really-mean-it)"
@@ -161,7 +161,7 @@ internal sealed class TierVerbs(MapLeader leader)
                 && (spec.Rule == "" || known.RuleId == draft.Crush.FindRule(spec.Rule))
             )
             {
-                TierEdits.Require(
+                RefusedException.ThrowUnless(
                     !tier.IsDraining,
                     $"pool '{owner.Name}' has such a tier, which drains: run 'storage pool tier cancel {owner.Name} "
                         + $"{tier.Name}' to keep it"

@@ -79,7 +79,9 @@ public static class GrafanaBoards
                 Slowest("S3 latency", "op", "storage_s3_request_seconds_bucket{#}"),
                 Sum("Buckets: space", "bytes", "bucket", "storage_bucket_used_bytes{#}"),
                 Rate("Volumes: errors", "ops", "pool, namespace, volume", "storage_volume_errors_total{#}"),
-                Rate("S3 answers", "reqps", "code", "storage_s3_responses_total{#}")
+                Rate("S3 answers", "reqps", "code", "storage_s3_responses_total{#}"),
+                Slowest("iSCSI latency", "op", "storage_iscsi_request_seconds_bucket{#}"),
+                Slowest("NVMe/TCP latency", "op", "storage_nvme_request_seconds_bucket{#}")
             ),
         ];
 

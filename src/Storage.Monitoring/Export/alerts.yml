@@ -42,6 +42,15 @@ groups:
         annotations:
           summary: "Gateway {{ $labels.gateway }} has failed, or is cut off"
           description: Start it. If it is gone for good, run 'storage gateway rm'.
+      - alert: StorageTargetsOnOnePath
+        expr: >
+          max by (cluster, protocol) (storage_target_portals_up == 1 and storage_target_portals > 1
+          and on (cluster, instance, protocol) storage_target_sessions > 0) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Hosts have only one path left over {{ $labels.protocol }}"
+          description: Start the other block gateways; 'storage gateway ls' lists them.
       - alert: StorageDaemonCrashed
         expr: changes(storage_daemon_start_timestamp_seconds[10m]) > 0 and storage_daemon_crashed == 1
         labels: {severity: warning}

@@ -17,6 +17,7 @@ public static class GatewayEndpoints
         string tls =
             NodeFile.TryRead(cluster.Folder) is not null || RehearsalHost.Of(cluster.Folder).Length > 0 ? "s" : "";
         string admin = DashboardAccess.SchemeOf(cluster);
+        PortalAddresses portals = PortalsOf(cluster, isNode: tls.Length > 0);
         var endpoints = new ClusterEndpoints
         {
             Nbd = AddressOf("nbd") is { } nbd ? $"nbd{tls}://{nbd}" : null,
@@ -30,6 +31,9 @@ public static class GatewayEndpoints
             Dashboard = DashboardAccess.UrlOf(cluster),
             DashboardUser = DashboardAccess.FirstUser,
             DashboardPassword = DashboardAccess.Kept(cluster),
+            Iscsi = portals.Iscsi is { } iscsi ? $"iscsi://{iscsi}" : null,
+            Nvme = portals.Nvme is { } nvme ? $"nvme+tcp://{nvme}" : null,
+            NvmeDiscovery = portals.NvmeDiscovery is { } discovery ? $"nvme+tcp://{discovery}" : null,
         };
         if (cluster.HasIdentity)
         {
@@ -70,6 +74,13 @@ public static class GatewayEndpoints
         && File.Exists(path)
             ? path
             : null;
+
+    private static PortalAddresses PortalsOf(ClusterFile cluster, bool isNode) =>
+        GatewayOf(cluster) is { Role: "nbd" } gateway
+            ? PortalAddresses
+                .Usual(AddressRules.Parse(gateway.Address), isNode)
+                .With(PortalFile.Read(new DaemonProcess(cluster, gateway).Folder), mayLeaveLoopback: true)
+            : PortalAddresses.None;
 
     private static DaemonEntry? GatewayOf(ClusterFile cluster) =>
         cluster.Daemons.FirstOrDefault(daemon => daemon.Role == "nbd")

@@ -162,6 +162,12 @@ internal sealed partial class ClientGate(
             }
         }
 
+        int bytes = operation.Data.Length;
+        foreach (BufferSegment piece in data)
+        {
+            bytes += piece.Length;
+        }
+
         if (result is not (ResultCode.WrongPrimary or ResultCode.NoSuchPool or ResultCode.Moved) && !operation.IsMover)
         {
             LatencyBuckets latencies =
@@ -170,7 +176,7 @@ internal sealed partial class ClientGate(
                 : state.Counters.ReadLatency;
             TimeSpan took = state.Now - operation.Arrived;
             latencies.Add(took);
-            state.Counters.Count(operation, data, took);
+            state.Counters.Count(operation, bytes, took);
         }
 
         if (!operation.IsMover)
@@ -180,7 +186,7 @@ internal sealed partial class ClientGate(
 
         if (result == ResultCode.Ok && state.IsRunning)
         {
-            tiers.OnServed(operation, data);
+            tiers.OnServed(operation, bytes);
         }
 
         End(operation);

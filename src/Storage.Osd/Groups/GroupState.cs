@@ -86,6 +86,9 @@ internal sealed class GroupState
 
     public bool IsPrimary => Primary == Self;
 
+    /// <summary>The version of the next entry that the primary writes.</summary>
+    public PgVersion NextVersion => new(Interval, Info.LastUpdate.Number + 1);
+
     /// <summary>Whether objects may have a <see cref="SnapSet"/>: the pool has had snapshots or tiers.</summary>
     public bool HasSnapSets => Pool.SnapshotSequence > 0 || Pool.Tiering is not null;
 

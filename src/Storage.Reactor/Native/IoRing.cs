@@ -18,7 +18,8 @@ internal abstract unsafe class IoRing : IDisposable
         OpConnect = 16,
         OpFallocate = 17,
         OpRead = 22,
-        OpWrite = 23;
+        OpWrite = 23,
+        OpCommand = 46; // IORING_OP_URING_CMD
 
     public const uint CqeMore = 1 << 1;
     public const uint CancelAll = 1 << 0,

@@ -131,6 +131,7 @@ internal sealed unsafe class IoUring : IoRing
         SetupSubmitAll = 1 << 7,
         SetupCoopTaskrun = 1 << 8,
         SetupTaskrunFlag = 1 << 9,
+        SetupWideEntries = 1 << 10, // IORING_SETUP_SQE128
         SetupSingleIssuer = 1 << 12,
         SetupDeferTaskrun = 1 << 13;
 
@@ -154,6 +155,7 @@ internal sealed unsafe class IoUring : IoRing
     private readonly uint* _sqFlags;
     private readonly uint _sqMask;
     private readonly uint _sqEntries;
+    private readonly int _entryShift; // an entry is 1 << this times as long as an Sqe
     private readonly uint* _cqHead;
     private readonly uint* _cqTail;
     private readonly uint _cqMask;
@@ -162,8 +164,12 @@ internal sealed unsafe class IoUring : IoRing
     private uint _tail;
     private int _fd;
 
-    public IoUring(uint entries)
+    /// <summary>Creates the rings.</summary>
+    /// <param name="entries">Submission entries, a power of two.</param>
+    /// <param name="wideEntries">Entries have 128 bytes, as some drivers' commands need (Linux 5.19).</param>
+    public IoUring(uint entries, bool wideEntries = false)
     {
+        _entryShift = wideEntries ? 1 : 0;
         IoUringParams parameters = default;
         _fd = Setup(entries, out parameters);
         const uint Needed = FeatureSingleMmap | FeatureNoDrop | FeatureExtArg;
@@ -179,7 +185,7 @@ internal sealed unsafe class IoUring : IoRing
         nuint sqSize = parameters.Sq.Array + (parameters.SqEntries * sizeof(uint));
         nuint cqSize = parameters.Cq.Cqes + (parameters.CqEntries * (uint)sizeof(Cqe));
         _ringSize = Math.Max(sqSize, cqSize);
-        _sqesSize = parameters.SqEntries * (nuint)sizeof(Sqe);
+        _sqesSize = (parameters.SqEntries << _entryShift) * (nuint)sizeof(Sqe);
         _ring = Map(_ringSize, 0);
         _sqes = (Sqe*)Map(_sqesSize, OffsetSqes);
         byte* ring = (byte*)_ring;
@@ -230,8 +236,9 @@ internal sealed unsafe class IoUring : IoRing
             return null;
         }
 
-        Sqe* sqe = _sqes + (_tail & _sqMask);
-        *sqe = default;
+        Sqe* sqe = EntryAt(_tail);
+        sqe[0] = default;
+        sqe[_entryShift] = default;
         _tail++;
         return sqe;
     }
@@ -239,10 +246,10 @@ internal sealed unsafe class IoUring : IoRing
     public override void HurryLast()
     {
         uint first = _tail - Unsubmitted;
-        for (uint at = _tail - 1; at != first && _tail - first <= MostPassed; at--)
+        for (uint at = _tail - 1; at != first && _tail - first <= MostPassed && _entryShift == 0; at--)
         {
-            Sqe* later = _sqes + (at & _sqMask);
-            Sqe* earlier = _sqes + ((at - 1) & _sqMask);
+            Sqe* later = EntryAt(at);
+            Sqe* earlier = EntryAt(at - 1);
             (*earlier, *later) = (*later, *earlier);
         }
     }
@@ -298,6 +305,8 @@ internal sealed unsafe class IoUring : IoRing
         }
     }
 
+    private Sqe* EntryAt(uint position) => _sqes + ((position & _sqMask) << _entryShift);
+
     private int Setup(uint entries, out IoUringParams parameters)
     {
         const uint Base = SetupCqSize | SetupClamp | SetupDisabled;
@@ -310,7 +319,7 @@ internal sealed unsafe class IoUring : IoRing
         foreach (uint flags in choices)
         {
             IoUringParams p = default;
-            p.Flags = flags;
+            p.Flags = flags | (_entryShift > 0 ? SetupWideEntries : 0);
             p.CqEntries = entries * 4;
             long fd = Libc.SysSetup(SysSetup, entries, &p);
             if (fd >= 0)

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Xml.Linq;
 using Microsoft.AspNetCore.Http;
+using Storage.Coding;
 using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;

@@ -55,9 +55,8 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     public IEnumerable<PoolInfo> Pools =>
         client.Map is { } map
             ? map
-                .Pools.Where(pool =>
-                    pool.TierOf == 0
-                    && (ProtectedPools.IsOfS3(pool) || StorageClasses.Pairs(map).Any(pair => pair[^1] == pool.Name))
+                .VisiblePools.Where(pool =>
+                    ProtectedPools.IsOfS3(pool) || StorageClasses.Pairs(map).Any(pair => pair[^1] == pool.Name)
                 )
                 .SelectMany(map.TiersOf)
             : [];

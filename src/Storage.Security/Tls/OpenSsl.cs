@@ -69,6 +69,39 @@ internal static unsafe partial class OpenSsl
     );
 
     [LibraryImport(Ssl)]
+    public static partial void SSL_CTX_set_psk_find_session_callback(
+        nint context,
+        delegate* unmanaged<nint, byte*, nint, nint*, int> find
+    );
+
+    [LibraryImport(Ssl)]
+    public static partial void SSL_CTX_set_psk_use_session_callback(
+        nint context,
+        delegate* unmanaged<nint, nint, byte**, nint*, nint*, int> use
+    );
+
+    [LibraryImport(Ssl)]
+    public static partial int SSL_set_ciphersuites(nint ssl, ReadOnlySpan<byte> names);
+
+    [LibraryImport(Ssl)]
+    public static partial nint SSL_CIPHER_find(nint ssl, ReadOnlySpan<byte> id);
+
+    [LibraryImport(Ssl)]
+    public static partial nint SSL_SESSION_new();
+
+    [LibraryImport(Ssl)]
+    public static partial int SSL_SESSION_set1_master_key(nint session, ReadOnlySpan<byte> key, nint length);
+
+    [LibraryImport(Ssl)]
+    public static partial int SSL_SESSION_set1_id_context(nint session, ReadOnlySpan<byte> id, int length);
+
+    [LibraryImport(Ssl)]
+    public static partial int SSL_SESSION_set_cipher(nint session, nint cipher);
+
+    [LibraryImport(Ssl)]
+    public static partial int SSL_SESSION_set_protocol_version(nint session, int version);
+
+    [LibraryImport(Ssl)]
     public static partial nint SSL_new(SafeHandle context);
 
     [LibraryImport(Ssl)]
@@ -190,6 +223,63 @@ internal static unsafe partial class OpenSsl
 
     [LibraryImport(Crypto)]
     public static partial nint X509_verify_cert_error_string(nint error);
+
+    [LibraryImport(Crypto)]
+    public static partial nint EVP_PKEY_CTX_new_from_name(nint library, ReadOnlySpan<byte> name, nint properties);
+
+    [LibraryImport(Crypto)]
+    public static partial nint EVP_PKEY_CTX_new_from_pkey(nint library, SafeHandle key, nint properties);
+
+    [LibraryImport(Crypto)]
+    public static partial void EVP_PKEY_CTX_free(nint context);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_CTX_set_group_name(SafeHandle context, ReadOnlySpan<byte> name);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_CTX_set_dh_pad(SafeHandle context, int pads);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_keygen_init(SafeHandle context);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_generate(SafeHandle context, nint* key);
+
+    [LibraryImport(Crypto)]
+    public static partial nint EVP_PKEY_new();
+
+    [LibraryImport(Crypto)]
+    public static partial void EVP_PKEY_free(nint key);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_get_size(SafeHandle key);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_get_octet_string_param(
+        SafeHandle key,
+        ReadOnlySpan<byte> name,
+        Span<byte> room,
+        nint length,
+        out nint written
+    );
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_copy_parameters(SafeHandle to, SafeHandle from);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_set1_encoded_public_key(SafeHandle key, ReadOnlySpan<byte> value, nint length);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_public_check_quick(SafeHandle context);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_derive_init(SafeHandle context);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_derive_set_peer_ex(SafeHandle context, SafeHandle peer, int validates);
+
+    [LibraryImport(Crypto)]
+    public static partial int EVP_PKEY_derive(SafeHandle context, Span<byte> secret, nint* length);
 
     [LibraryImport(Crypto)]
     public static partial nuint ERR_peek_last_error();

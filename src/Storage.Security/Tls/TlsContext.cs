@@ -7,9 +7,12 @@ namespace Storage.Security.Tls;
 /// loop.</summary>
 public sealed unsafe class TlsContext : IDisposable
 {
+    internal const int Tls13 = 0x304;
     private const int MostSessions = 4096;
+    private const int RequirePeer = 3;
 
     private readonly Dictionary<string, Reference> _sessions = [];
+    private readonly Credentials? _credentials;
 
     /// <summary>Sets OpenSSL up.</summary>
     /// <param name="credentials">What this end shows, and whom it believes.</param>
@@ -17,18 +20,14 @@ public sealed unsafe class TlsContext : IDisposable
     /// session is resumed, as a ticket would not tell whose key it came of.</param>
     /// <exception cref="CryptographicException">OpenSSL does not take them.</exception>
     public TlsContext(Credentials credentials, Func<string, byte[]?>? sharedKeys = null)
+        : this()
     {
         const int SetMode = 33,
             NoAutomaticChain = 8,
-            SetOldestVersion = 123,
-            Tls13 = 0x304,
-            EllipticKey = 408,
-            RequirePeer = 3;
-        Credentials = credentials;
+            EllipticKey = 408;
+        _credentials = credentials;
         SharedKeys = sharedKeys;
-        nint context = Must(SSL_CTX_new(TLS_method()));
-        Native = new Reference(context, SSL_CTX_free);
-        Must(SSL_CTX_ctrl(context, SetOldestVersion, Tls13, 0));
+        nint context = Native.DangerousGetHandle();
         Must(SSL_CTX_ctrl(context, SetMode, NoAutomaticChain, 0));
         Must(SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256\0"u8));
         byte[] certificate = credentials.Certificate.RawData;
@@ -38,8 +37,6 @@ public sealed unsafe class TlsContext : IDisposable
         Must(SSL_CTX_use_PrivateKey_ASN1(EllipticKey, context, secret, secret.Length));
         CryptographicOperations.ZeroMemory(secret);
         Believe(SSL_CTX_get_cert_store(context), credentials.Trust.Root);
-        SSL_CTX_set_verify(context, RequirePeer, 0);
-        Must(SSL_CTX_set_session_id_context(context, "storage"u8, "storage"u8.Length));
         Must(SSL_CTX_set_num_tickets(context, sharedKeys is null ? 1u : 0u));
         SSL_CTX_set_alpn_select_cb(context, &TlsSession.SelectProtocol, 0);
         if (sharedKeys is not null)
@@ -48,12 +45,39 @@ public sealed unsafe class TlsContext : IDisposable
         }
     }
 
+    private TlsContext()
+    {
+        const int SetOldestVersion = 123;
+        nint context = Must(SSL_CTX_new(TLS_method()));
+        Native = new Reference(context, SSL_CTX_free);
+        Must(SSL_CTX_ctrl(context, SetOldestVersion, Tls13, 0));
+        SSL_CTX_set_verify(context, RequirePeer, 0);
+        Must(SSL_CTX_set_session_id_context(context, SessionContext, SessionContext.Length));
+    }
+
     /// <summary>What it was made of.</summary>
-    public Credentials Credentials { get; }
+    /// <exception cref="InvalidOperationException">It comes from <see cref="ForSharedKeys"/>.</exception>
+    public Credentials Credentials => _credentials ?? throw new InvalidOperationException("it has no certificate");
+
+    /// <summary>OpenSSL takes only sessions, and so pre-shared keys, that carry this mark.</summary>
+    internal static ReadOnlySpan<byte> SessionContext => "storage"u8;
 
     internal Reference Native { get; }
 
     internal Func<string, byte[]?>? SharedKeys { get; }
+
+    /// <summary>Sets OpenSSL up for connections that have a <see cref="TlsLayer.SharedKey"/>. It has no certificate
+    /// and believes none, so a handshake without that key fails.</summary>
+    /// <returns>The context.</returns>
+    public static TlsContext ForSharedKeys()
+    {
+        var made = new TlsContext();
+        nint context = made.Native.DangerousGetHandle();
+        Must(SSL_CTX_set_num_tickets(context, 0));
+        SSL_CTX_set_psk_find_session_callback(context, &TlsSession.AcceptSharedKey);
+        SSL_CTX_set_psk_use_session_callback(context, &TlsSession.OfferSharedKey);
+        return made;
+    }
 
     /// <summary>No more connections are made with it; those that there are go on.</summary>
     public void Dispose()

@@ -16,6 +16,13 @@ public sealed record TlsLayer(ReactorLoop Loop, TlsContext Context, StreamOption
     /// <summary>Bytes are signed and not encrypted, if the other end says so too.</summary>
     public bool MaySign { get; init; }
 
+    /// <summary>The key that both ends must have, with a context from <see cref="TlsContext.ForSharedKeys"/>.</summary>
+    public PreSharedKey? SharedKey { get; init; }
+
+    /// <summary>For a peer that cannot take a KeyUpdate message: the connection keeps its keys, and ends once it has
+    /// sent this many bytes. Null to change keys as RFC 8446 advises.</summary>
+    public long? BytesWithoutKeyUpdate { get; init; }
+
     /// <inheritdoc/>
     public IByteStream Connect(Func<IStreamHandler, IByteStream> connect, IStreamHandler handler) =>
         new TlsStream(this, handler, connect);

@@ -1,5 +1,7 @@
 using System.Runtime.InteropServices;
+using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using System.Text;
 using Storage.Reactor;
 using static Storage.Security.Tls.OpenSsl;
 
@@ -17,6 +19,7 @@ internal sealed unsafe class TlsSession : IRecords
     private readonly TlsLayer _layer;
     private readonly RecordCarrier _carrier;
     private readonly nint _ssl;
+    private readonly byte[] _keyIdentity = []; // pinned: OpenSSL reads it after the callback has returned
     private GCHandle<TlsSession> _self;
     private string? _remembers;
     private int _records;
@@ -30,6 +33,15 @@ internal sealed unsafe class TlsSession : IRecords
         nint bio = Must(BIO_new(s_method));
         BIO_set_data(bio, GCHandle<TlsSession>.ToIntPtr(_self));
         SSL_set_bio(_ssl, bio, bio);
+        if (layer.SharedKey is { } key)
+        {
+            _keyIdentity = GC.AllocateArray<byte>(Encoding.UTF8.GetByteCount(key.Identity), pinned: true);
+            Encoding.UTF8.GetBytes(key.Identity, _keyIdentity);
+
+            // OpenSSL chooses the suite before the key, and passes over a key of another hash function.
+            Must(SSL_set_ciphersuites(_ssl, UsesSha384 ? "TLS_AES_256_GCM_SHA384\0"u8 : "TLS_AES_128_GCM_SHA256\0"u8));
+        }
+
         if (!dials)
         {
             SSL_set_accept_state(_ssl);
@@ -65,6 +77,8 @@ internal sealed unsafe class TlsSession : IRecords
             return length > 0;
         }
     }
+
+    private bool UsesSha384 => _layer.SharedKey?.Hash == HashAlgorithmName.SHA384;
 
     // An ALPN list of one name.
     private static ReadOnlySpan<byte> SignedProtocol => "\u0010storage-signed/1"u8;
@@ -107,10 +121,17 @@ internal sealed unsafe class TlsSession : IRecords
 
     public void Write(ReadOnlySpan<byte> bytes)
     {
-        _records += 1 + (bytes.Length / LongestRecord);
-        if (_records > RecordsPerKey && SSL_key_update(_ssl, 0) == 1)
+        if (_layer.BytesWithoutKeyUpdate is not { } limit)
         {
-            _records = 0;
+            _records += 1 + (bytes.Length / LongestRecord);
+            if (_records > RecordsPerKey && SSL_key_update(_ssl, 0) == 1)
+            {
+                _records = 0;
+            }
+        }
+        else if (_carrier.Stream.BytesSent >= limit)
+        {
+            _carrier.Failure ??= "its TLS keys have protected as much data as they may; a new connection gets new ones";
         }
 
         // The carrier takes everything, so a write that is not whole has failed.
@@ -191,6 +212,48 @@ internal sealed unsafe class TlsSession : IRecords
 
         session.SharedKeyName = asked;
         return (uint)key.Length;
+    }
+
+    [UnmanagedCallersOnly]
+    internal static int AcceptSharedKey(nint ssl, byte* identity, nint length, nint* found)
+    {
+        TlsSession session = Of(SSL_get_rbio(ssl));
+        bool isOurs = new ReadOnlySpan<byte>(identity, (int)length).SequenceEqual(session._keyIdentity);
+        *found = isOurs ? session.WrapSharedKey() : 0;
+        return 1;
+    }
+
+    [UnmanagedCallersOnly]
+    internal static int OfferSharedKey(nint ssl, nint digest, byte** identity, nint* length, nint* offered)
+    {
+        TlsSession session = Of(SSL_get_rbio(ssl));
+        *identity = (byte*)Marshal.UnsafeAddrOfPinnedArrayElement(session._keyIdentity, 0);
+        *length = session._keyIdentity.Length;
+        *offered = session.WrapSharedKey();
+        return 1;
+    }
+
+    // OpenSSL takes a key in the form of a session, which it frees. Without one the handshake fails.
+    private nint WrapSharedKey()
+    {
+        if (_layer.SharedKey is not { } key || SSL_SESSION_new() is not (not 0 and var session))
+        {
+            return 0;
+        }
+
+        ReadOnlySpan<byte> suite = [0x13, (byte)(UsesSha384 ? 2 : 1)];
+        if (
+            SSL_SESSION_set1_master_key(session, key.Secret, key.Secret.Length) == 1
+            && SSL_SESSION_set1_id_context(session, TlsContext.SessionContext, TlsContext.SessionContext.Length) == 1
+            && SSL_SESSION_set_cipher(session, SSL_CIPHER_find(_ssl, suite)) == 1
+            && SSL_SESSION_set_protocol_version(session, TlsContext.Tls13) == 1
+        )
+        {
+            return session;
+        }
+
+        SSL_SESSION_free(session);
+        return 0;
     }
 
     private int Judge(int result)

@@ -48,6 +48,9 @@ public sealed partial class TlsStream : IByteStream, IStreamHandler
     /// <summary>The name whose pre-shared key the peer has; null if it has a certificate.</summary>
     public string? SharedKeyName { get; private set; }
 
+    /// <summary>The <see cref="TlsLayer.SharedKey"/> that it was made with, which the peer has too.</summary>
+    public PreSharedKey? SharedKey => _layer.SharedKey;
+
     /// <summary>Whether the handshake went on from an earlier one.</summary>
     public bool IsResumed { get; private set; }
 

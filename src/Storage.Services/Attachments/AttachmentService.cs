@@ -49,6 +49,36 @@ public sealed class AttachmentService(ServiceContext context)
         CancellationToken cancellation
     ) => InPlaceAsync(request.Volume, Access.Read, caller, name => ListAsync(name, cancellation), cancellation);
 
+    /// <summary>Watches a node's clients of a volume for 15 seconds; null if one shows a sign of life. The caller needs
+    /// to read the volume's namespace.</summary>
+    /// <exception cref="VolumeException">There is no such volume, or the node's name is invalid.</exception>
+    public Task<NodeSilence?> WatchAsync(string volume, string node, Caller caller, CancellationToken cancellation) =>
+        InPlaceAsync(
+            volume,
+            Access.Read,
+            caller,
+            name =>
+                NodeSilence.WatchAsync(context.Store, name, VolumeAttachment.ParseName(node), cancellation).AsTask(),
+            cancellation
+        );
+
+    /// <summary>Fences a node that <see cref="WatchAsync"/> has found silent; false if it has returned since. The
+    /// caller needs to write to the volume's namespace.</summary>
+    /// <exception cref="VolumeException">There is no such volume.</exception>
+    public Task<bool> TryDetachSilentAsync(
+        string volume,
+        NodeSilence silence,
+        Caller caller,
+        CancellationToken cancellation
+    ) =>
+        InPlaceAsync(
+            volume,
+            Access.All,
+            caller,
+            name => context.Store.Attacher.TryDetachSilentAsync(name, silence, cancellation).AsTask(),
+            cancellation
+        );
+
     /// <summary>Describes a volume's attachments. A snapshot has none, and neither has a moved volume's old name.
     /// </summary>
     internal static IEnumerable<Attachment> ActiveOf(VolumeInfo info) =>
@@ -61,6 +91,9 @@ public sealed class AttachmentService(ServiceContext context)
             Attachments = { ActiveOf(info) },
             Fenced = { info.Attachments.All.Except(info.Attachments.Active).Select(one => Describe(one, info)) },
         };
+
+    private static IEnumerable<string> NodesOf(IEnumerable<Attachment> attachments) =>
+        attachments.Select(one => one.Node);
 
     private static Attachment Describe(VolumeAttachment attachment, VolumeInfo info) =>
         new()
@@ -147,6 +180,7 @@ public sealed class AttachmentService(ServiceContext context)
             Fenced = { left.Fenced },
             Detached = { outcome.Detached },
             CacheDropped = outcome.DroppedCache,
+            Unfenced = { NodesOf(List(outcome.Volume).Fenced).Except(NodesOf(left.Fenced)) },
         };
     }
 

@@ -12,10 +12,10 @@ internal sealed class BackupAccess
 {
     private static readonly RepositoryKeys s_keys = new();
 
-    private readonly TargetRecord? _target;
+    private readonly BackupTargetRecord? _target;
     private readonly DirectBucket? _direct;
 
-    private BackupAccess(Caller caller, BackupRights rights, TargetRecord? target, DirectBucket? direct) =>
+    private BackupAccess(Caller caller, BackupRights rights, BackupTargetRecord? target, DirectBucket? direct) =>
         (Caller, Rights, _target, _direct) = (caller, rights, target, direct);
 
     public Caller Caller { get; }
@@ -54,10 +54,10 @@ internal sealed class BackupAccess
     )
     {
         BackupRights rights = await BackupRights.OfAsync(context, caller, cancellation);
-        TargetRecord.CheckName(target);
+        BackupTargetRecord.CheckName(target);
         return
-            await new TargetTable(context.Client).FindAsync(target, cancellation) is { } entry
-            && TargetRecord.Decode(entry.Name, entry.Value) is var found
+            await new BackupTargetTable(context.Client).FindAsync(target, cancellation) is { } entry
+            && BackupTargetRecord.Decode(entry.Name, entry.Value) is var found
             && rights.MayKnow(found)
             ? new BackupAccess(caller, rights, found, null) { Collecting = context.BackupLimits.CollectingIn(target) }
             : throw new ServiceException(

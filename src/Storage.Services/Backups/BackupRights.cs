@@ -38,7 +38,7 @@ internal sealed class BackupRights(Capabilities rights, ClusterMap? map)
         || (map?.FindPool(place.Pool) is { } pool && rights.OnVolumes(pool, place.Namespace).HasFlag(access));
 
     /// <summary>Whether a target is open to a pool or namespace that the caller may read.</summary>
-    public bool MayKnow(TargetRecord target) =>
+    public bool MayKnow(BackupTargetRecord target) =>
         IsOperator
         || target
             .Allowed.Select(BackupPlace.Parse)

@@ -12,7 +12,7 @@ public sealed class BackupTargetService(ServiceContext context)
 {
     private const int MostTargets = 100;
 
-    private readonly TargetTable _table = new(context.Client);
+    private readonly BackupTargetTable _table = new(context.Client);
 
     /// <summary>Adds a target after trying it out. Only operators may, because gateways dial its address.</summary>
     /// <exception cref="ServiceException">The name belongs to another target, or the store refuses.</exception>
@@ -23,9 +23,9 @@ public sealed class BackupTargetService(ServiceContext context)
     )
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
-        var target = TargetRecord.From(request);
+        var target = BackupTargetRecord.From(request);
         byte[] value = target.Encode();
-        TargetTable.Entry? before = await FindReplaceableAsync();
+        BackupTargetTable.Entry? before = await FindReplaceableAsync();
         await BackupFailures.OffLoopAsync(() => TryOutAsync(target, request.CreateBucket, cancellation));
         while (!await _table.TryReplaceAsync(target.Name, before, value, cancellation))
         {
@@ -34,10 +34,10 @@ public sealed class BackupTargetService(ServiceContext context)
 
         return target.Describe(forOperator: true);
 
-        async Task<TargetTable.Entry?> FindReplaceableAsync()
+        async Task<BackupTargetTable.Entry?> FindReplaceableAsync()
         {
-            List<TargetTable.Entry> all = await _table.ListAsync("", cancellation);
-            TargetTable.Entry? found = all.Find(entry => entry.Name == target.Name);
+            List<BackupTargetTable.Entry> all = await _table.ListAsync("", cancellation);
+            BackupTargetTable.Entry? found = all.Find(entry => entry.Name == target.Name);
             if (found is null && all.Count >= MostTargets)
             {
                 throw new ServiceException(ErrorCode.Full, $"a cluster has up to {MostTargets} targets: remove one");
@@ -64,7 +64,7 @@ public sealed class BackupTargetService(ServiceContext context)
         int size = Pages.SizeOf(request.PageSize);
         string after = Pages.KeyOf(request.PageToken);
         var reply = new ListBackupTargetsReply();
-        foreach (TargetTable.Entry entry in await _table.ListAsync("", cancellation))
+        foreach (BackupTargetTable.Entry entry in await _table.ListAsync("", cancellation))
         {
             if (string.CompareOrdinal(entry.Name, after) <= 0 || TryDecode(entry) is not { } target)
             {
@@ -86,11 +86,11 @@ public sealed class BackupTargetService(ServiceContext context)
         return reply;
 
         // A damaged target must not hide the others.
-        TargetRecord? TryDecode(TargetTable.Entry entry)
+        BackupTargetRecord? TryDecode(BackupTargetTable.Entry entry)
         {
             try
             {
-                return TargetRecord.Decode(entry.Name, entry.Value);
+                return BackupTargetRecord.Decode(entry.Name, entry.Value);
             }
             catch (Wire.MalformedDataException e)
             {
@@ -108,7 +108,7 @@ public sealed class BackupTargetService(ServiceContext context)
     )
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
-        TargetRecord.CheckName(request.Name);
+        BackupTargetRecord.CheckName(request.Name);
         bool removed = false;
         while (await _table.FindAsync(request.Name, cancellation) is { } entry)
         {
@@ -119,7 +119,7 @@ public sealed class BackupTargetService(ServiceContext context)
     }
 
     // Does what a backup will do. A wrong passphrase or a missing right should show now, and not at night.
-    private static async Task<bool> TryOutAsync(TargetRecord target, bool creates, CancellationToken cancellation)
+    private static async Task<bool> TryOutAsync(BackupTargetRecord target, bool creates, CancellationToken cancellation)
     {
         using S3Bucket bucket = target.Open(RetryPolicy.Brief, null);
         if (creates)

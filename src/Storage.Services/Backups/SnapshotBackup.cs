@@ -134,12 +134,12 @@ internal sealed class SnapshotBackup(
         }
     }
 
-    // Backups and their snapshots are told apart by the second.
+    // Backups are told apart and ordered by the second of their snapshots, so the clock that dates snapshots decides.
     private async Task<string> NameSnapshotAsync(VolumeInfo info, IReadOnlyList<BackupName> earlier)
     {
         while (true)
         {
-            DateTimeOffset now = repository.Time.GetUtcNow();
+            DateTimeOffset now = store.Time.GetUtcNow();
             string name = SnapshotPrefix(repository) + BackupName.TimeText(now);
             if (
                 info.Snapshots.Find(name) is null
@@ -149,7 +149,8 @@ internal sealed class SnapshotBackup(
                 return name;
             }
 
-            await Task.Delay(TimeSpan.FromMilliseconds(1001 - now.Millisecond), repository.Time, cancellation);
+            var rest = TimeSpan.FromMilliseconds(1001 - now.Millisecond);
+            await loop.RunAsync(async () => await Task.Delay(rest, store.Time, cancellation));
         }
     }
 

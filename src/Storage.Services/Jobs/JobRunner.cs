@@ -102,7 +102,7 @@ public sealed class JobRunner(ClusterServices services)
             _pools.Remove(gone);
         }
 
-        foreach (PoolInfo pool in map.Pools.Where(pool => pool.TierOf == 0 && map.Level >= FormatLevel.OperatorObjects))
+        foreach (PoolInfo pool in map.VisiblePools.Where(_ => map.Level >= FormatLevel.OperatorObjects))
         {
             PoolJobs jobs = _pools[pool.Id] = _pools.GetValueOrDefault(pool.Id)
                 ?? new PoolJobs(

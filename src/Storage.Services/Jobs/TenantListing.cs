@@ -45,11 +45,7 @@ internal sealed class TenantListing
             _size = Pages.SizeOf(page.Size),
             _after = Pages.KeyOf(page.Token),
         };
-        foreach (
-            PoolInfo pool in map.Pools.Where(pool =>
-                pool.TierOf == 0 && (wanted.Pool.Length == 0 || pool.Name == wanted.Pool)
-            )
-        )
+        foreach (PoolInfo pool in map.VisiblePools.Where(pool => wanted.Pool.Length == 0 || pool.Name == wanted.Pool))
         {
             IEnumerable<string?> readable = listing.Rights.OnVolumes(pool, inside).HasFlag(Access.Read)
                 ? [inside]

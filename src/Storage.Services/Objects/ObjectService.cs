@@ -142,7 +142,7 @@ public sealed class ObjectService(ServiceContext context)
         description.Acting.Add(mapping.Acting.Select(osd => osd.Value));
         if (tier.Tiering is { HasSeveral: true } tiering)
         {
-            description.Tier = tiering.Tiers[tiering.IndexOf(tier.Id)].Name;
+            description.Tier = tiering.NameOf(tier.Id);
         }
 
         if (tier.Layout is not null)
@@ -260,7 +260,7 @@ public sealed class ObjectService(ServiceContext context)
             );
         }
 
-        string hint = NearestName.Hint(name, map.Pools.Where(known => known.TierOf == 0).Select(known => known.Name));
+        string hint = NearestName.Hint(name, map.VisiblePools.Select(known => known.Name));
         return map.FindPool(name)?.Id
             ?? throw new ServiceException(
                 ErrorCode.NotFound,

@@ -17,7 +17,7 @@ public sealed class CacheService(ServiceContext context)
     )
     {
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.Read, cancellation);
-        return await DescribeAsync(name, cancellation);
+        return await DescribeAsync(name, caller, cancellation);
     }
 
     /// <summary>Changes a volume's cache. All caches of a gateway share its memory, so a larger one needs the right to
@@ -46,12 +46,17 @@ public sealed class CacheService(ServiceContext context)
             await context.Store.Settings.ForgetUnflushedAsync(name, cancellation);
         }
 
-        return await DescribeAsync(name, cancellation);
+        return await DescribeAsync(name, caller, cancellation);
     }
 
-    private async Task<VolumeCache> DescribeAsync(VolumeName name, CancellationToken cancellation)
+    private async Task<VolumeCache> DescribeAsync(VolumeName name, Caller caller, CancellationToken cancellation)
     {
         VolumeInfo volume = await context.Store.GetAsync(name, cancellation);
+        if (volume.CacheBytes > 0 && volume.Targets.Contains(0))
+        {
+            caller.Warn($"the cache of volume {volume.Name} is not used while it is exported by iSCSI or NVMe");
+        }
+
         return new VolumeCache
         {
             Volume = volume.Name.ToString(),

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Volumes;
 
 namespace Storage.Services;
 

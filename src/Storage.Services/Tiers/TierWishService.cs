@@ -182,9 +182,8 @@ public sealed class TierWishService
     }
 
     private static IEnumerable<PoolInfo> PoolsToReconcile(ClusterMap map) =>
-        map.Pools.Where(pool =>
-            pool.TierOf == 0
-            && !ProtectedPools.IsOfS3(pool)
+        map.VisiblePools.Where(pool =>
+            !ProtectedPools.IsOfS3(pool)
             && (HasTiers(pool) || map.TierWishes.Subjects.Any(subject => subject.Pool == pool.Id))
         );
 

@@ -73,6 +73,10 @@ internal sealed class ReadableVolumes(Capabilities rights, ClusterMap map)
     /// <exception cref="ServiceException">The text is no name.</exception>
     public static string? NamespaceOf(string text) => PartOf("namespace", text);
 
+    /// <summary>Reads the beginning of volumes' names; null if the text is empty.</summary>
+    /// <exception cref="ServiceException">No name can begin so.</exception>
+    public static string? NamePrefixOf(string text) => PartOf("volume", text);
+
     public bool Contains(VolumeName name) => Contains(name.Pool, name.Namespace);
 
     /// <summary>Whether the caller may read a namespace, or the whole pool if that is null.</summary>

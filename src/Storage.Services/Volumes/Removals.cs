@@ -94,6 +94,23 @@ internal static class Removals
         return false;
     }
 
+    /// <summary>Keeps a removal by identifier, which has not found its volume under the name that it had looked up,
+    /// from reporting success.</summary>
+    /// <exception cref="VolumeException">The volume has another name now.</exception>
+    public static async ValueTask RefuseRenamedAsync(
+        ServiceContext context,
+        Caller caller,
+        string volume,
+        VolumeName name,
+        CancellationToken cancellation
+    )
+    {
+        if (await ResolveAsync(context, caller, volume, mustExist: false, cancellation) is (var now, _) && now != name)
+        {
+            throw new VolumeException(VolumeProblem.Conflict, $"{name} has become {now} meanwhile: try again");
+        }
+    }
+
     /// <summary>Whether the directory has no such name. A removal that has failed with "not found" may have missed
     /// something else than the volume itself.</summary>
     public static async ValueTask<bool> IsGoneAsync(

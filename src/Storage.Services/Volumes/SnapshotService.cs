@@ -87,6 +87,8 @@ public sealed class SnapshotService(ServiceContext context)
                 {
                     throw;
                 }
+
+                await Removals.RefuseRenamedAsync(context, caller, request.Snapshot, name, cancellation);
             }
         }
 

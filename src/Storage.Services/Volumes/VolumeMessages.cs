@@ -29,6 +29,7 @@ public static class VolumeMessages
             MirrorCopy = info.Mirror.IsCopy,
             SeveralWriters = info.Openers.HaveSeveralWriters,
             Attachments = { AttachmentService.ActiveOf(info) },
+            Exported = info.MovedTo is null && info.Targets.Contains(info.Snapshot?.Id ?? 0),
             PoolId = info.PoolId,
             ObjectCount = info.ObjectCount,
             Openers = { info.Openers.All.Select(Describe) },

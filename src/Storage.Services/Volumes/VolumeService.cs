@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Coding;
@@ -108,54 +107,8 @@ public sealed class VolumeService(ServiceContext context)
 
     /// <summary>Lists a page of the volumes that the caller may read in a pool or namespace.</summary>
     /// <exception cref="VolumeException">There is no such pool.</exception>
-    public async Task<VolumeList> ListAsync(ListVolumesRequest request, Caller caller, CancellationToken cancellation)
-    {
-        string pool = ReadableVolumes.PoolOf(request.Pool);
-        List<string> prefixes;
-        if (ReadableVolumes.NamespaceOf(request.Namespace) is { } inside)
-        {
-            await context.Rights.RequireAsync(caller, pool, inside, Access.Read, cancellation);
-            prefixes = [inside + "/"];
-        }
-        else
-        {
-            prefixes = (await ReadableVolumes.RequireAnyAsync(context, caller, pool, cancellation)).PrefixesIn(pool);
-        }
-
-        int left = Pages.SizeOf(request.PageSize);
-        string after = Pages.KeyOf(request.PageToken);
-        var page = new VolumeList();
-        int bytes = 0;
-        foreach (string prefix in prefixes)
-        {
-            (IReadOnlyList<ListedVolume> volumes, string? last) = await Store.Listing.ReadPageAsync(
-                pool,
-                prefix,
-                after,
-                left,
-                cancellation
-            );
-            foreach (ListedVolume volume in volumes)
-            {
-                bytes += Add(page, volume);
-                if (bytes > Pages.MostBytes)
-                {
-                    last = volume.Name.Name;
-                    break;
-                }
-            }
-
-            left -= volumes.Count;
-            last ??= left == 0 && prefix != prefixes[^1] ? volumes[^1].Name.Name : null;
-            if (last is not null)
-            {
-                page.NextPageToken = Pages.TokenOf(last);
-                break;
-            }
-        }
-
-        return page;
-    }
+    public Task<VolumeList> ListAsync(ListVolumesRequest request, Caller caller, CancellationToken cancellation) =>
+        VolumePageReader.ReadAsync(context, request, caller, cancellation);
 
     /// <summary>Changes the size that a volume's clients can use.</summary>
     /// <exception cref="VolumeException">There is no such volume, or the size is out of range, or the namespace is
@@ -276,6 +229,7 @@ public sealed class VolumeService(ServiceContext context)
                 throw;
             }
 
+            await Removals.RefuseRenamedAsync(context, caller, request.Volume, name, cancellation);
             return new VolumeRemovalResult();
         }
     }
@@ -289,22 +243,4 @@ public sealed class VolumeService(ServiceContext context)
         : request.KeepSeconds >= 0 && request.KeepSeconds <= s_longestKeep.TotalSeconds
             ? TimeSpan.FromSeconds(request.KeepSeconds)
         : throw new ServiceException(ErrorCode.Invalid, $"keep_seconds is outside 0 to {s_longestKeep.TotalSeconds}");
-
-    // Returns the bytes by which the page has grown.
-    private static int Add(VolumeList page, ListedVolume listed)
-    {
-        if (listed.Damage is { } damage)
-        {
-            page.Damaged.Add(damage);
-            return CodedOutputStream.ComputeStringSize(damage);
-        }
-
-        // Without a header only the name is left.
-        page.Volumes.Add(
-            VolumeMessages.Describe(
-                listed.Info ?? new VolumeInfo(listed.Name, "", 0, 0, VolumeInfo.DefaultObjectOrder, 0, IsRemoving: true)
-            )
-        );
-        return page.Volumes[^1].CalculateSize();
-    }
 }

@@ -50,19 +50,26 @@ public sealed class VolumeUsageService(ServiceContext context)
         await context.Rights.RequireAsync(caller, pool, inside, Access.Read, cancellation);
         long id = (await Store.FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id;
         var capacity = new VolumeCapacity { LargestSize = VolumeInfo.LargestSize };
+        bool readsPool = (await ReadableVolumes.OfAsync(context, caller, cancellation)).Contains(pool, null);
         if (inside is not null)
         {
-            await AddLimitsAsync(
-                capacity,
-                await Store.Namespaces.GetNamespaceAsync(pool, inside, cancellation),
-                cancellation
-            );
+            VolumeNamespace limits = await Store.Namespaces.GetNamespaceAsync(pool, inside, cancellation);
+            if (!readsPool || limits is not { MostBytes: null, MostVolumes: null })
+            {
+                await AddLimitsAsync(capacity, limits, cancellation);
+            }
         }
 
         Rpc.Admin.PoolListReply pools = await context
             .Admin()
             .PoolListAsync(new Rpc.Admin.PoolListRequest(), cancellationToken: cancellation);
-        capacity.AvailableBytes = (long)(pools.Pools.FirstOrDefault(one => one.Id == id)?.AvailableBytes ?? 0);
+        Rpc.Admin.PoolInfo? found = pools.Pools.FirstOrDefault(one => one.Id == id);
+        capacity.AvailableBytes = (long)(found?.AvailableBytes ?? 0);
+        if (readsPool)
+        {
+            capacity.StoredBytes = (long)(found?.StoredBytes ?? 0);
+        }
+
         return capacity;
     }
 
@@ -178,17 +185,13 @@ public sealed class VolumeUsageService(ServiceContext context)
 
     private async Task AddLimitsAsync(VolumeCapacity capacity, VolumeNamespace limits, CancellationToken cancellation)
     {
-        if (limits is { MostBytes: null, MostVolumes: null })
-        {
-            return;
-        }
-
         VolumeInfo[] members = await ReadHeadersAsync(limits.Pool, limits.Name + "/", cancellation);
+        capacity.SizeUsed = long.CreateSaturating(
+            members.Aggregate(Int128.Zero, (sum, one) => sum + Math.Max(one.Size, one.GrowingTo) - one.DataOffset)
+        );
         if (limits.MostBytes is { } bytes)
         {
-            capacity.SizeLeft = members.Aggregate(bytes, (left, one) =>
-                Math.Max(0, left - (Math.Max(one.Size, one.GrowingTo) - one.DataOffset))
-            );
+            capacity.SizeLeft = Math.Max(0, bytes - capacity.SizeUsed);
             capacity.LargestSize = Math.Min(capacity.LargestSize, capacity.SizeLeft);
         }
 

@@ -66,6 +66,9 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
             [
                 remover.Do(() => remover.Workload!.RemoveListedAsync("volume_gateway.")),
                 remover.Do(() => remover.Workload!.RemoveListedAsync("volume_opened.")),
+                .. cluster.Scenario.TargetHosts > 0
+                    ? [remover.Do(() => remover.Workload!.RemoveListedAsync(Cluster.OperatorObjects.BlockTargets))]
+                    : (Task[])[],
             ];
             clock.AwaitAll(gateways, TimeSpan.FromSeconds(30), "gateways' signs of life are not removed");
         }

@@ -412,7 +412,7 @@ internal sealed partial class FaultDriver
                 {
                     FenceClient(fenced, fault.Duration);
                 }
-                else if (done && fault.Targets[1] % 2 == 0 && gone is Gateways.GatewayNode)
+                else if (done && fault.Targets[1] % 2 == 0 && gone is Gateways.GatewayNode or Targets.TargetNode)
                 {
                     gone.CrashAfter(fault.Targets[3] % 12);
                     After(fault.Duration, gone.Start);

@@ -6,7 +6,7 @@ namespace Storage.Simulation.Gateways;
 
 /// <summary>The part of a run in which block gateways serve one volume to guests, while an operator attaches and
 /// detaches it.</summary>
-internal sealed class GatewayStage
+internal sealed class GatewayStage : IGatewayStage
 {
     private const int OperatorNumber = 40; // of its client; no other one has it
 
@@ -33,8 +33,9 @@ internal sealed class GatewayStage
         _node.Loop!.Run(_ => _operator.Start(clock.OnBroken), null);
     }
 
-    /// <summary>The gateways, for faults to hit.</summary>
     public GatewayNode[] Gateways { get; }
+
+    IReadOnlyList<SimulatedNode> IGatewayStage.Gateways => Gateways;
 
     /// <summary>Guests and the operator begin nothing new.</summary>
     public void Stop()

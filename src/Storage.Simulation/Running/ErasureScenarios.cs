@@ -66,7 +66,12 @@ public static class ErasureScenarios
     internal static Scenario Draw(Scenario scenario, Random draws)
     {
         StripeLayout drawn = s_codes[draws.Next(s_codes.Length)];
-        Scenario[] others = [.. Scenario.Named.Where(mix => MayHaveCode(mix) && !mix.DrawsCode && !mix.DrawsTiers)];
+        Scenario[] others =
+        [
+            .. Scenario.Named.Where(mix =>
+                MayHaveCode(mix) && mix is { DrawsCode: false, DrawsTiers: false, TargetHosts: 0 }
+            ),
+        ];
         Scenario other = others[draws.Next(others.Length)];
 
         // Two runs of three keep the scenario's own faults, which aim at shards.

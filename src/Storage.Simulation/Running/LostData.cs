@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Osd;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Checking;
 using Storage.Simulation.Clusters;
@@ -68,16 +69,20 @@ internal sealed class LostData(SimulatedCluster cluster, History history, RunClo
             client.Crash(); // what it waits for may come back as something else, or never
         }
 
-        foreach (OsdNode osd in cluster.Destroyed.OrderBy(o => o.Id).ToArray())
+        DeclareLost(deadline);
+    }
+
+    /// <summary>Follows the advice of a PG that waits for nothing but the former disk of a replaced OSD, because the
+    /// maps of its past are gone. No data is given up by that, so all checks stay in force.</summary>
+    public void DeclareReplacedDisksLost(TimeSpan deadline)
+    {
+        if (
+            cluster is { Destroyed.Count: > 0, IsDataGivenUp: false, Scenario.BeyondRedundancy: false }
+            && cluster.Groups.In(cluster.NewestMap).Any(WaitsForFormerDisk)
+        )
         {
-            osd.Crash();
-            clock.Await(
-                () => cluster.NewestMap is { } map && !map.IsUp(osd.Id),
-                deadline,
-                $"{osd.Name} is not marked down"
-            );
-            cluster.Command("OsdLost", new OsdLostRequest { Osd = osd.Id.Value, Confirmed = true }, ChangeReply.Parser);
-            osd.Start();
+            cluster.Coverage.Count("gap.former_disk_declared_lost");
+            DeclareLost(deadline);
         }
     }
 
@@ -99,6 +104,27 @@ internal sealed class LostData(SimulatedCluster cluster, History history, RunClo
                     osd.GiveUpUnfound(group, revert: draws.Next(2) == 0);
                 }
             }
+        }
+    }
+
+    private bool WaitsForFormerDisk(PgId group) =>
+        cluster.NewestMap!.Locate(group).Primary is { IsSome: true } primary
+        && cluster.Osds[primary.Value].FindGroup(group)
+            is { Phase: GroupPhase.Down, History: { HasGap: true, Past.Count: 0 }, BlockedBy: [_, ..] blockers }
+        && blockers.All(osd => cluster.Destroyed.Contains(cluster.Osds[osd.Value]));
+
+    private void DeclareLost(TimeSpan deadline)
+    {
+        foreach (OsdNode osd in cluster.Destroyed.OrderBy(o => o.Id).ToArray())
+        {
+            osd.Crash();
+            clock.Await(
+                () => cluster.NewestMap is { } map && !map.IsUp(osd.Id),
+                deadline,
+                $"{osd.Name} is not marked down"
+            );
+            cluster.Command("OsdLost", new OsdLostRequest { Osd = osd.Id.Value, Confirmed = true }, ChangeReply.Parser);
+            osd.Start();
         }
     }
 }

@@ -328,6 +328,7 @@ internal static class NamedScenarios
                 (FaultKind.CrashOsd, 1)
             ),
         },
+        TargetScenario.Mix,
         new Scenario
         {
             Name = "beacons",

@@ -91,7 +91,10 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             .. Enumerable.Range(0, cluster.Scenario.ReportingGateways).Select(i => new BeaconNode(cluster, i)),
         ];
         Array.ForEach(beacons, beacon => beacon.Start());
-        GatewayStage? served = cluster.Scenario.BlockGateways > 0 ? new(cluster, history, clock) : null;
+        IGatewayStage? served =
+            cluster.Scenario.TargetHosts > 0 ? new Targets.TargetStage(cluster, history, clock)
+            : cluster.Scenario.BlockGateways > 0 ? new GatewayStage(cluster, history, clock)
+            : null;
         var driver = new FaultDriver(
             cluster,
             [.. clients, .. lockers, .. guests, .. groupers, .. gateways, .. beacons, .. served?.Gateways ?? []],
@@ -444,7 +447,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
     private bool AwaitRest(SnapshotNode? snapshots, TimeSpan deadline)
     {
         clock.Await(
-            () => snapshots is not { IsBusy: true } || _lost.IsOutrun(),
+            () => snapshots is not { IsBusy: true } || IsOutrun(),
             deadline,
             "a snapshot is still being taken or removed"
         );
@@ -456,9 +459,15 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         clock.Await(IsAtRest, deadline, "not clean");
         return !_lost.IsOutrun();
 
+        bool IsOutrun()
+        {
+            _lost.DeclareReplacedDisksLost(deadline);
+            return _lost.IsOutrun();
+        }
+
         bool IsAtRest()
         {
-            if (cluster.IsClean() || _lost.IsOutrun())
+            if (cluster.IsClean() || IsOutrun())
             {
                 return true;
             }

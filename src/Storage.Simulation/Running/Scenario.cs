@@ -185,6 +185,10 @@ public sealed record Scenario
     /// Only without upgrades: attachments need the newest formats.</summary>
     public int BlockGateways { get; init; }
 
+    /// <summary>Multipath hosts, up to 16. With any, the <see cref="BlockGateways"/> serve their volume as a target to
+    /// these, and have no other guests.</summary>
+    public int TargetHosts { get; init; }
+
     /// <summary>Gateways that serve nobody, and report to the monitors as real ones do.</summary>
     public int ReportingGateways { get; init; }
 
@@ -281,7 +285,8 @@ public sealed record Scenario
             || Mirrors is not (0 or 1)
             || S3Gateways < 0
             || ReportingGateways < 0
-            || BlockGateways < 0
+            || BlockGateways < (TargetHosts > 0 ? 1 : 0)
+            || TargetHosts is < 0 or > 16
             || BackfillBatchObjects < 1
             || RecoveryChunkBytes < 4096
             || RaftAppendBytes < 1
@@ -400,6 +405,7 @@ public sealed record Scenario
             ("mirrors", Mirrors),
             ("s3_gateways", S3Gateways),
             ("block_gateways", BlockGateways),
+            ("target_hosts", TargetHosts),
             ("reporting_gateways", ReportingGateways),
             ("duration_s", Duration.TotalSeconds),
             ("healed_s", HealedDuration.TotalSeconds),
@@ -459,6 +465,7 @@ public sealed record Scenario
             "cloners" => this with { Cloners = (int)number },
             "s3_gateways" => this with { S3Gateways = (int)number },
             "block_gateways" => this with { BlockGateways = (int)number },
+            "target_hosts" => this with { TargetHosts = (int)number },
             "reporting_gateways" => this with { ReportingGateways = (int)number },
             "mirrors" => this with { Mirrors = (int)number },
             "sites" => this with { Sites = (int)number },

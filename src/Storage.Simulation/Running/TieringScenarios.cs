@@ -103,7 +103,7 @@ internal static class TieringScenarios
         [
             .. Scenario.Named.Where(mix =>
                 ErasureScenarios.MayHaveCode(mix)
-                && mix is { DrawsCode: false, DrawsTiers: false, BeyondRedundancy: false }
+                && mix is { DrawsCode: false, DrawsTiers: false, BeyondRedundancy: false, TargetHosts: 0 }
             ),
         ];
 

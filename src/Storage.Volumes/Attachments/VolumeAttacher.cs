@@ -74,32 +74,19 @@ public sealed class VolumeAttacher(VolumeStore store)
         VolumeName name,
         string? node,
         CancellationToken cancellation = default
-    )
-    {
-        // First no client of the node is let in any more. So the openers to be fenced can only become fewer.
-        AttachmentSteps steps = await BeginAsync(name, cancellation);
-        VolumeAttachments before;
-        VolumeAttachment[] ending;
-        do
-        {
-            before = await steps.ReadAsync();
-            ending = ActiveOf(before, node);
-        } while (
-            ending.Any(record => record.State == AttachmentState.Attached)
-            && !await steps.TryStoreAsync(InState(before, ending, AttachmentState.Detaching))
-        );
+    ) => (await DetachByForceAsync(name, node, null, cancellation))!;
 
-        string[] names = [.. ending.Select(record => record.Name)];
-        while (true)
-        {
-            if (await TryFenceAsync(steps, names) is { } outcome)
-            {
-                return outcome;
-            }
-
-            await steps.PauseAsync();
-        }
-    }
+    /// <summary>Detaches a volume by force from a node that was found silent, unless that has changed.</summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="silence">The finding.</param>
+    /// <param name="cancellation">Gives up; the node may then be refused already, and not be fenced yet.</param>
+    /// <returns>False if nothing was done, because the node has shown a sign of life since, or was attached anew.
+    /// </returns>
+    public async ValueTask<bool> TryDetachSilentAsync(
+        VolumeName name,
+        NodeSilence silence,
+        CancellationToken cancellation
+    ) => await DetachByForceAsync(name, silence.Node, silence, cancellation) is not null;
 
     /// <summary>Forgets that a volume was detached from a node by force, so that the node counts as any other again.
     /// </summary>
@@ -128,13 +115,14 @@ public sealed class VolumeAttacher(VolumeStore store)
         }
     }
 
-    private static VolumeAttachment[] ActiveOf(VolumeAttachments attachments, string? node) =>
-        [.. attachments.Active.Where(record => node is null || record.HasName(node))];
-
-    // A gateway without clients keeps the volume for one that was cut off, and may still be storing its cache.
-    private static bool MayServe(VolumeOpener opener, VolumeAttachment[] records) =>
+    /// <summary>Whether a gateway may serve the clients of these attachments. One without clients keeps the volume for
+    /// a client that was cut off, and may still be storing its cache.</summary>
+    internal static bool MayServe(VolumeOpener opener, VolumeAttachment[] records) =>
         opener.ClientCount == 0
         || opener.Initiators.Any(names => names.Count == 0 || records.Any(record => record.Matches(names)));
+
+    private static VolumeAttachment[] ActiveOf(VolumeAttachments attachments, string? node) =>
+        [.. attachments.Active.Where(record => node is null || record.HasName(node))];
 
     private static bool ServesOthers(VolumeOpener opener, VolumeAttachment[] records) =>
         opener.Initiators.Any(names => !records.Any(record => record.Matches(names)));
@@ -249,6 +237,42 @@ public sealed class VolumeAttacher(VolumeStore store)
             if (areGone && await steps.TryEvictAndStoreAsync(before.Without(ending), users))
             {
                 return new DetachOutcome(steps.Info, [.. ending.Select(record => record.Name)]);
+            }
+
+            await steps.PauseAsync();
+        }
+    }
+
+    // Null if there is a condition that does not hold.
+    private async ValueTask<DetachOutcome?> DetachByForceAsync(
+        VolumeName name,
+        string? node,
+        NodeSilence? condition,
+        CancellationToken cancellation
+    )
+    {
+        // First no client of the node is let in any more. So the openers to be fenced can only become fewer.
+        AttachmentSteps steps = await BeginAsync(name, cancellation);
+        VolumeAttachments before;
+        VolumeAttachment[] ending;
+        bool isAttached;
+        do
+        {
+            before = await steps.ReadAsync();
+            ending = ActiveOf(before, node);
+            isAttached = ending.Any(record => record.State == AttachmentState.Attached);
+            if (isAttached && condition is not null && !await condition.LastsAsync(steps.Info, cancellation))
+            {
+                return null;
+            }
+        } while (isAttached && !await steps.TryStoreAsync(InState(before, ending, AttachmentState.Detaching)));
+
+        string[] names = [.. ending.Select(record => record.Name)];
+        while (true)
+        {
+            if (await TryFenceAsync(steps, names) is { } outcome)
+            {
+                return outcome;
             }
 
             await steps.PauseAsync();

@@ -29,6 +29,10 @@ public sealed class ReadAheadVolume : VolumeLayer
     public ReadAheadVolume(Volume image, VolumeGateway gateway)
         : base(image) => (_image, _gateway) = (image, gateway);
 
+    /// <summary>Nothing is read ahead, and nothing that was read ahead is served. Multipath hosts need that: another
+    /// gateway may serve their writes before this one has learned that it is fenced.</summary>
+    public bool IsSuspended { get; set; }
+
     // The same as long as nobody else can have written; null if somebody can.
     private int? Tenure =>
         _image.IsLost ? null
@@ -44,7 +48,7 @@ public sealed class ReadAheadVolume : VolumeLayer
         CancellationToken cancellation = default
     )
     {
-        if (_image.Info.CacheBytes == 0)
+        if (_image.Info.CacheBytes == 0 || IsSuspended)
         {
             return _image.ReadAsync(offset, length, into, cancellation);
         }

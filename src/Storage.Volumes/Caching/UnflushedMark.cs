@@ -29,8 +29,12 @@ internal sealed class UnflushedMark(Volume volume, VolumeGateway gateway, Unflus
     private bool _stands;
     private bool _isClosed;
 
+    // A target's host fails over to another gateway without noticing, and would take lost writes for stored.
     private bool IsAllowed =>
-        volume.Info.CacheBytes > 0 && volume is { IsLost: false, Lock.AllowsWrites: true } && !_isClosed;
+        volume.Info.CacheBytes > 0
+        && !volume.Info.Targets.Contains(0)
+        && volume is { IsLost: false, Lock.AllowsWrites: true }
+        && !_isClosed;
 
     // In a live migration, the forced detach of one node must not cost the other one its writes.
     private bool IsAlone =>

@@ -15,6 +15,7 @@ public sealed class WriteBackVolume : VolumeLayer
     private readonly UnflushedMark _mark;
     private Task _line = Task.CompletedTask; // until the last change that had to wait is sent
     private bool _guestFlushes;
+    private bool _isSuspended;
 
     /// <summary>Creates the layer.</summary>
     /// <param name="below">The volume that it stands before.</param>
@@ -98,9 +99,22 @@ public sealed class WriteBackVolume : VolumeLayer
     /// <returns>Ok, or why one is not; the next flush tries again.</returns>
     public override ValueTask<ResultCode> FlushAsync()
     {
-        _guestFlushes = true;
+        _guestFlushes = !_isSuspended;
         return _unflushed.Any ? _unflushed.SettleAsync() : Below.FlushAsync();
     }
+
+    /// <summary>Acknowledges no write early until <see cref="Resume"/>, and makes durable those that were. The mark in
+    /// the header goes by itself, as it does when the guest stops writing. Writes that were not acknowledged yet are
+    /// not waited for.</summary>
+    /// <returns>Ok, or why a write is not durable.</returns>
+    public ValueTask<ResultCode> SuspendAsync()
+    {
+        (_isSuspended, _guestFlushes) = (true, false);
+        return _unflushed.SettleAsync();
+    }
+
+    /// <summary>Caches again from the guest's next flush on.</summary>
+    public void Resume() => _isSuspended = false;
 
     /// <summary>No request comes any more: makes all durable, or leaves the header saying that it is not.</summary>
     public async ValueTask CloseAsync()

@@ -38,12 +38,23 @@ internal static class GatewayRequests
 
     /// <summary>Asks a gateway for something.</summary>
     /// <returns>False if there never was such a gateway, or if it does not look at what it is asked.</returns>
-    public static async ValueTask<bool> AddAsync(
+    public static ValueTask<bool> AddAsync(
         IObjectClient client,
         long pool,
         string gateway,
         GatewayRequest request,
         string volume,
+        CancellationToken cancellation
+    ) => AddAsync(client, pool, gateway, request, [volume], cancellation);
+
+    /// <summary>Asks a gateway for the same thing about several volumes, or about as many as it has room for.</summary>
+    /// <returns>False if there never was such a gateway, or if it has no room for any of them.</returns>
+    public static async ValueTask<bool> AddAsync(
+        IObjectClient client,
+        long pool,
+        string gateway,
+        GatewayRequest request,
+        IReadOnlyList<string> volumes,
         CancellationToken cancellation
     )
     {
@@ -55,7 +66,8 @@ internal static class GatewayRequests
             }
 
             List<(GatewayRequest Request, string Volume)> all = Decode(gateway, before);
-            if (all.Contains((request, volume)))
+            (GatewayRequest, string)[] missing = [.. volumes.Select(volume => (request, volume)).Except(all)];
+            if (missing.Length == 0)
             {
                 return true;
             }
@@ -65,7 +77,7 @@ internal static class GatewayRequests
                 return false;
             }
 
-            all.Add((request, volume));
+            all.AddRange(missing.Take(Most - all.Count));
             if (await TryReplaceAsync(client, pool, gateway, before, Encode(all), cancellation))
             {
                 return true;

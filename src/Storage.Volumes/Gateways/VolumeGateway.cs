@@ -35,7 +35,12 @@ public sealed class VolumeGateway
         _address = address;
         Instance = instance;
         Name = name;
+        Peers = new PeerGateways(this);
+        Polls = new PollBudget(time);
     }
+
+    /// <summary>The other gateways that have its volumes open.</summary>
+    public PeerGateways Peers { get; }
 
     /// <summary>Its name, the same at each start.</summary>
     public string Name { get; }
@@ -63,6 +68,9 @@ public sealed class VolumeGateway
 
     /// <summary>What the caches of its volumes share.</summary>
     internal CacheMemory CacheMemory { get; } = new();
+
+    /// <summary>What the locks of its exported volumes share.</summary>
+    internal PollBudget Polls { get; }
 
     internal IObjectClient Client => _client;
 
@@ -153,7 +161,8 @@ public sealed class VolumeGateway
     /// <summary>The list of what this gateway has open in a pool.</summary>
     internal OpenedVolumes OpenedIn(long pool) => new(_store, pool, Name, Instance);
 
-    internal void Warn(string text) => Warning?.Invoke(text);
+    /// <summary>Raises <see cref="Warning"/>.</summary>
+    public void Warn(string text) => Warning?.Invoke(text);
 
     private GatewayPresence PresenceIn(long pool)
     {

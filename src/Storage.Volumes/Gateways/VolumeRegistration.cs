@@ -67,6 +67,15 @@ public sealed class VolumeRegistration
                 LockOwner = Volume.Lock?.Owner ?? 0,
                 ClientNames = [.. listed.Select(client => client.Names)],
                 HasUnlistedNames = distinct.Length > listed.Length,
+                UnlistedHosts =
+                [
+                    .. distinct
+                        .Skip(listed.Length)
+                        .SelectMany(client => client.Names)
+                        .Where(HostNames.IsOfHost)
+                        .Distinct()
+                        .Select(HostNames.HashOf),
+                ],
             };
         }
     }
@@ -78,6 +87,7 @@ public sealed class VolumeRegistration
     /// <param name="client">The client.</param>
     public void AddClient(VolumeClient client)
     {
+        _warned |= client.Names.Any(HostNames.IsOfHost); // a target is meant for several hosts and gateways at once
         if (
             !Volume.IsReadOnly
             && !_warned
@@ -251,6 +261,12 @@ public sealed class VolumeRegistration
                 if (dead.Count > 0)
                 {
                     await ForgetAsync(dead);
+                    if (Volume.Info.PathOwner != 0)
+                    {
+                        // The announced path may have been the earlier life's, and then is none any more.
+                        await _gateway.Store.RefreshAsync(Volume);
+                        _gateway.Peers.TellOfChange(Volume.Info);
+                    }
                 }
 
                 await Task.Delay(times.Silence, _gateway.Time);

@@ -25,7 +25,7 @@ public sealed class VolumeFailures(Volume volume, VolumeStore? store)
     /// <summary>Watches work that nobody awaits. Its exception would otherwise be lost, and a request would wait for
     /// ever.</summary>
     /// <param name="work">The work.</param>
-    internal async void Watch(Task work)
+    public async void Watch(Task work)
     {
         try
         {

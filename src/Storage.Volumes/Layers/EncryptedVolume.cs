@@ -31,6 +31,9 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     // Sectors of which a part is being written: nobody else writes to them meanwhile.
     private readonly Dictionary<long, TaskCompletionSource> _parts = [];
 
+    // Changes that reach the volume below in several steps, so that a flush there does not wait for all of them.
+    private readonly List<Task> _inSteps = [];
+
     /// <summary>Creates the layer.</summary>
     /// <param name="below">The volume that holds the container.</param>
     /// <param name="header">The container's header.</param>
@@ -102,7 +105,7 @@ public sealed class EncryptedVolume : IVolume, IDisposable
         !IsWithin(offset, data.Length) ? new ValueTask<ResultCode>(ResultCode.Invalid)
         : _parts.Count == 0 && offset == Down(offset) && data.Length == Down(data.Length)
             ? WriteWhole(offset, data, cancellation)
-        : WriteInPartsAsync(offset, data, cancellation);
+        : TrackAsync(WriteInPartsAsync(offset, data, cancellation));
 
     // Whole sectors, and what is left before and behind them.
     private async ValueTask<ResultCode> WriteInPartsAsync(
@@ -138,12 +141,14 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     }
 
     /// <inheritdoc/>
-    public async ValueTask<ResultCode> ZeroAsync(
+    public ValueTask<ResultCode> ZeroAsync(
         long offset,
         long length,
         bool keepAllocated = false,
         CancellationToken cancellation = default
-    )
+    ) => TrackAsync(WriteZeroesAsync(offset, length, cancellation));
+
+    private async ValueTask<ResultCode> WriteZeroesAsync(long offset, long length, CancellationToken cancellation)
     {
         if (!IsWithin(offset, length))
         {
@@ -181,7 +186,10 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     /// <param name="length">Bytes.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The outcome, when it is durable.</returns>
-    public async ValueTask<ResultCode> DiscardAsync(long offset, long length, CancellationToken cancellation = default)
+    public ValueTask<ResultCode> DiscardAsync(long offset, long length, CancellationToken cancellation = default) =>
+        TrackAsync(DiscardSectorsAsync(offset, length, cancellation));
+
+    private async ValueTask<ResultCode> DiscardSectorsAsync(long offset, long length, CancellationToken cancellation)
     {
         if (!IsWithin(offset, length))
         {
@@ -241,10 +249,32 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     public long MemoryForExtents(long length) => _below.MemoryForExtents(length);
 
     /// <inheritdoc/>
-    public ValueTask<ResultCode> FlushAsync() => _below.FlushAsync();
+    public ValueTask<ResultCode> FlushAsync() => _inSteps.Count == 0 ? _below.FlushAsync() : FlushLaterAsync();
 
     /// <summary>Forgets the key; no request is under way.</summary>
     public void Dispose() => _cipher.Dispose();
+
+    private async ValueTask<ResultCode> TrackAsync(ValueTask<ResultCode> change)
+    {
+        Task<ResultCode> task = change.AsTask();
+        _inSteps.Add(task);
+        try
+        {
+            return await task;
+        }
+        finally
+        {
+            _inSteps.Remove(task);
+        }
+    }
+
+    private async ValueTask<ResultCode> FlushLaterAsync()
+    {
+        // A change that fails says so itself.
+        await Task.WhenAll(_inSteps)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        return await _below.FlushAsync();
+    }
 
     private void ToData(List<VolumeExtent> extents)
     {

@@ -37,6 +37,10 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
     /// <inheritdoc/>
     public override bool IsHoldingBack => _reads.Waiting.Count + _writes.Waiting.Count > 0;
 
+    /// <summary>Makes the cancellation of a change mean that its sender has withdrawn it. If the change has not begun,
+    /// it ends with <see cref="ResultCode.IoError"/>. If it has, it goes on, so that its end can be awaited.</summary>
+    public bool CancelsOnlyWaiting { get; set; }
+
     // The same for all that share a limit.
     private TimeSpan Now => time.GetElapsedTime(0);
 
@@ -61,9 +65,9 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         BufferSegment data,
         CancellationToken cancellation = default
     ) =>
-        MayGo(_writes, data.Length)
-            ? Below.WriteAsync(offset, data, cancellation)
-            : WriteLaterAsync(offset, data, cancellation);
+        IsWithdrawn(cancellation) ? new(ResultCode.IoError)
+        : MayGo(_writes, data.Length) ? Below.WriteAsync(offset, data, Onward(cancellation))
+        : WriteLaterAsync(offset, data, cancellation);
 
     /// <inheritdoc/>
     public override ValueTask<ResultCode> ZeroAsync(
@@ -72,9 +76,10 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         bool keepAllocated = false,
         CancellationToken cancellation = default
     ) =>
-        MayGo(_writes, BytesOfZeroes(length, keepAllocated))
-            ? Below.ZeroAsync(offset, length, keepAllocated, cancellation)
-            : ZeroLaterAsync(offset, length, keepAllocated, cancellation);
+        IsWithdrawn(cancellation) ? new(ResultCode.IoError)
+        : MayGo(_writes, BytesOfZeroes(length, keepAllocated))
+            ? Below.ZeroAsync(offset, length, keepAllocated, Onward(cancellation))
+        : ZeroLaterAsync(offset, length, keepAllocated, cancellation);
 
     /// <inheritdoc/>
     public override ValueTask<ResultCode> DiscardAsync(
@@ -82,9 +87,9 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         long length,
         CancellationToken cancellation = default
     ) =>
-        MayGo(_writes, 0)
-            ? Below.DiscardAsync(offset, length, cancellation)
-            : DiscardLaterAsync(offset, length, cancellation);
+        IsWithdrawn(cancellation) ? new(ResultCode.IoError)
+        : MayGo(_writes, 0) ? Below.DiscardAsync(offset, length, Onward(cancellation))
+        : DiscardLaterAsync(offset, length, cancellation);
 
     /// <summary>Holds the volume to a rate for the sake of others' guarantees, beside its limits.</summary>
     /// <param name="perSecond">Operations of up to <see cref="Guarantees.OperationBytes"/>; 0 lets it go.</param>
@@ -109,7 +114,7 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
     {
         if (_writes.Waiting.Count > 0)
         {
-            await WaitAsync(_writes, Turn.NoRequest);
+            await WaitAsync(_writes, Turn.NoRequest, default);
         }
     }
 
@@ -128,6 +133,22 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         TellGroup();
     }
 
+    /// <summary>Ends the waiting changes that their senders have withdrawn; see <see cref="CancelsOnlyWaiting"/>.
+    /// </summary>
+    public void DropWithdrawn()
+    {
+        ILookup<bool, Turn> byWithdrawal = _writes.Waiting.ToLookup(turn => IsWithdrawn(turn.Cancellation));
+        _writes.Waiting.Clear();
+        byWithdrawal[false].ToList().ForEach(_writes.Waiting.Enqueue);
+        TellGroup();
+        byWithdrawal[true].ToList().ForEach(turn => turn.Come(false));
+    }
+
+    private bool IsWithdrawn(CancellationToken cancellation) =>
+        CancelsOnlyWaiting && cancellation.IsCancellationRequested;
+
+    private CancellationToken Onward(CancellationToken cancellation) => CancelsOnlyWaiting ? default : cancellation;
+
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ResultCode> ReadLaterAsync(
         long offset,
@@ -135,7 +156,7 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         VolumeRead into,
         CancellationToken cancellation
     ) =>
-        await WaitAsync(_reads, length)
+        await WaitAsync(_reads, length, cancellation)
             ? await Below.ReadAsync(offset, length, into, cancellation)
             : ResultCode.IoError;
 
@@ -145,8 +166,8 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         data.Buffer?.Retain();
         try
         {
-            return await WaitAsync(_writes, data.Length)
-                ? await Below.WriteAsync(offset, data, cancellation)
+            return await WaitAsync(_writes, data.Length, cancellation)
+                ? await Below.WriteAsync(offset, data, Onward(cancellation))
                 : ResultCode.IoError;
         }
         finally
@@ -162,13 +183,15 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         bool keepAllocated,
         CancellationToken cancellation
     ) =>
-        await WaitAsync(_writes, BytesOfZeroes(length, keepAllocated))
-            ? await Below.ZeroAsync(offset, length, keepAllocated, cancellation)
+        await WaitAsync(_writes, BytesOfZeroes(length, keepAllocated), cancellation)
+            ? await Below.ZeroAsync(offset, length, keepAllocated, Onward(cancellation))
             : ResultCode.IoError;
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ResultCode> DiscardLaterAsync(long offset, long length, CancellationToken cancellation) =>
-        await WaitAsync(_writes, 0) ? await Below.DiscardAsync(offset, length, cancellation) : ResultCode.IoError;
+        await WaitAsync(_writes, 0, cancellation)
+            ? await Below.DiscardAsync(offset, length, Onward(cancellation))
+            : ResultCode.IoError;
 
     // Zeroes that are stored count as data; a hole is one operation however long it is.
     private long BytesOfZeroes(long length, bool keepAllocated) => keepAllocated || !Below.ZeroesFast ? length : 0;
@@ -199,11 +222,12 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
     }
 
     // True when the request may begin; false if nobody wants it any more.
-    private ValueTask<bool> WaitAsync(Lane lane, long bytes)
+    private ValueTask<bool> WaitAsync(Lane lane, long bytes, CancellationToken cancellation)
     {
         Turn turn = _free.TryPop(out Turn? pooled) ? pooled : new Turn(_free);
         turn.Ticket = ++_lastTicket;
         turn.Bytes = bytes;
+        turn.Cancellation = cancellation;
         turn.Since = Now;
         lane.Waiting.Enqueue(turn);
         TellGroup();
@@ -401,6 +425,8 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         public long Bytes { get; set; }
 
         public TimeSpan Since { get; set; }
+
+        public CancellationToken Cancellation { get; set; }
 
         public ValueTask<bool> Task => new(this, _core.Version);
 

@@ -52,6 +52,7 @@ internal sealed class MaintenanceLock
     /// <param name="owner">A number drawn at random.</param>
     /// <param name="notice">Told whom the command waits for; may be null.</param>
     /// <param name="evenIfAttached">Whether the volume may have attachments.</param>
+    /// <param name="evenIfExported">Whether the volume may have a target.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <exception cref="VolumeException">Somebody who is alive holds it or has the volume open, or the volume is
     /// gone.</exception>
@@ -64,6 +65,7 @@ internal sealed class MaintenanceLock
         ulong owner,
         Action<string>? notice,
         bool evenIfAttached,
+        bool evenIfExported,
         CancellationToken cancellation
     )
     {
@@ -85,6 +87,11 @@ internal sealed class MaintenanceLock
             if (head.Attachments.Active.Count > 0 && !evenIfAttached && volume.MovedTo is null)
             {
                 throw head.Attachments.InUse(volume.Name);
+            }
+
+            if (!evenIfExported && volume.MovedTo is null)
+            {
+                head.Targets.RefuseExported(volume.Name, snapshot: 0);
             }
 
             if (head.KeyLock is { } keys)

@@ -55,6 +55,8 @@ public sealed class VolumeLock
     private GatewayWatch? _lives;
     private long _livesSeen;
     private bool _looksAtOnce;
+    private long _taken;
+    private bool _hasFenced; // an owner, in this wait
 
     /// <summary>Creates the lock; nothing is asked of the cluster yet.</summary>
     /// <param name="client">The client.</param>
@@ -99,8 +101,13 @@ public sealed class VolumeLock
     public ResultCode Failure { get; private set; }
 
     /// <summary>Whether writes may go out now.</summary>
-    internal bool AllowsWrites =>
-        State == VolumeLockState.Held && _time.GetElapsedTime(_confirmed) < _times.LongestUnconfirmed;
+    internal bool AllowsWrites => IsConfirmedWithin(_times.LongestUnconfirmed);
+
+    /// <summary>The time since it was last taken.</summary>
+    internal TimeSpan HeldFor => _time.GetElapsedTime(_taken);
+
+    /// <summary>Stands for the requests of multipath hosts; null if the volume has none here.</summary>
+    internal LockLease? Lease { get; set; }
 
     /// <summary>The volume's answer to a change: Ok lets waiting writes go, anything else ends them.</summary>
     internal Action<ResultCode, Exception?>? Changed { get; set; }
@@ -120,6 +127,15 @@ public sealed class VolumeLock
     /// <summary>Whether writes wait for the lock.</summary>
     internal Func<bool>? IsNeeded { get; set; }
 
+    // Whoever has asked may have gone away. Multipath hosts are not kept waiting long for that one.
+    private TimeSpan Courtesy => Lease is null ? _times.Courtesy : _times.Poll;
+
+    private bool HasWaiters => IsNeeded?.Invoke() == true || Lease?.IsWaiting == true;
+
+    /// <summary>Whether it is held, and was taken or renewed no longer ago than this.</summary>
+    internal bool IsConfirmedWithin(TimeSpan term) =>
+        State == VolumeLockState.Held && _time.GetElapsedTime(_confirmed) < term;
+
     /// <summary>A write waits for it.</summary>
     internal void Want()
     {
@@ -134,9 +150,10 @@ public sealed class VolumeLock
     [Experimental(NoPromise.Id)]
     public void Look()
     {
+        // Also if it is looking just now, or is just taking the lock: what it reads may be older.
+        _looksAtOnce = State is VolumeLockState.Held or VolumeLockState.Waiting;
         if (State == VolumeLockState.Held)
         {
-            _looksAtOnce = true; // also if it is looking just now: what it reads may be older
             _pause?.Cancel();
         }
     }
@@ -190,28 +207,33 @@ public sealed class VolumeLock
         _steps.ForgetWatched();
         _lives = null;
         _livesSeen = 0;
+        _hasFenced = false;
         _waitingSince = _time.GetTimestamp();
         while (!_closing)
         {
             try
             {
-                if (await TryTakeAsync())
+                long began = _time.GetTimestamp();
+                bool isTaken = await TryTakeAsync();
+                await (isTaken ? LookAtVolumeAsync() : ValueTask.CompletedTask);
+                Lease?.OnStepEnded(began);
+                if (isTaken)
                 {
-                    await LookAtVolumeAsync();
                     _mustYield = false;
-                    _confirmed = _time.GetTimestamp();
+                    (_confirmed, _taken) = (began, _time.GetTimestamp());
                     State = VolumeLockState.Held;
                     Tenure++;
-                    Changed?.Invoke(ResultCode.Ok, null);
+                    Lease?.OnTaken(_hasFenced);
+                    Tell(ResultCode.Ok, null);
                     return true;
                 }
             }
             catch (ObjectOperationException e) when (e.Result != ResultCode.Blocklisted)
             {
                 // The header cannot be read at the moment. Those that wait are told; a later write tries again.
-                Changed?.Invoke(e.Result, null);
+                Tell(e.Result, null);
                 await PauseAsync(s_pauseAfterFailure);
-                if (IsNeeded?.Invoke() != true)
+                if (!HasWaiters)
                 {
                     break;
                 }
@@ -232,22 +254,35 @@ public sealed class VolumeLock
             return true;
         }
 
-        if (held is null && _mustYield && _time.GetElapsedTime(_letGo) < _times.Courtesy)
+        if (held is null && _mustYield && _time.GetElapsedTime(_letGo) < Courtesy)
         {
-            await PauseAsync(_times.ContendedPoll); // it was given up for somebody, who has not taken it yet
+            await PauseAsync(PollSince(_letGo)); // it was given up for somebody, who has not taken it yet
+            return false;
+        }
+
+        if (held is null && Lease?.LetsOthersGoFirst(head) == true)
+        {
+            await PauseAsync(LockLease.HeadStart);
             return false;
         }
 
         if (held is not null)
         {
             _mustYield = false;
-            if (held.Holder != _holder && !_steps.SeemsDead(held, _time, _times.Patience) && !await HasEndedAsync(held))
+            Lease?.OnOwnerSeen(held.Owner);
+            if (
+                held.Holder != _holder
+                && !_steps.SeemsDead(held, _time, _times.Patience)
+                && !((Lease is { } lease ? await lease.IsOwnerGoneAsync(head) : null) ?? await HasEndedAsync(held))
+            )
             {
                 await AskForAsync(held, head.IsWanted);
                 return false;
             }
 
             await _steps.FenceAsync(_authority, held, default);
+            _hasFenced = true;
+            _contended = Lease is null ? _contended : null; // a dead gateway will not ask for its many locks again
         }
 
         var mine = new VolumeLockRecord(Owner, ++_renewals, _time.GetUtcNow().ToUnixTimeMilliseconds(), _holder);
@@ -265,20 +300,29 @@ public sealed class VolumeLock
         if (!isWanted)
         {
             await _steps.AskForAsync(held, default);
-            if (!IsContended && CallGateway is { } call)
-            {
-                await (_lives ??= _steps.WatchGateways(_time, _times)).CallAsync(
-                    held.Holder,
-                    _volume.Name,
-                    call,
-                    default
-                );
-            }
+        }
+
+        if (Lease is { } lease)
+        {
+            lease.CallIfDue(held.Holder);
+        }
+        else if (!isWanted && !IsContended && CallGateway is { } call)
+        {
+            await (_lives ??= _steps.WatchGateways(_time, _times)).CallAsync(held.Holder, _volume.Name, call, default);
         }
 
         // Who is alive lets go soon. Otherwise this may take a while.
         _contended = _time.GetTimestamp();
-        await PauseAsync(_time.GetElapsedTime(_waitingSince) < _times.Contention ? _times.ContendedPoll : _times.Poll);
+        bool isEarly = _time.GetElapsedTime(_waitingSince) < _times.Contention;
+        await PauseAsync(Lease?.PollOfWaiter() ?? (isEarly ? _times.ContendedPoll : _times.Poll));
+    }
+
+    private TimeSpan PollSince(long since) => Lease?.PollSince(since) ?? _times.ContendedPoll;
+
+    private void Tell(ResultCode result, Exception? failure)
+    {
+        Changed?.Invoke(result, failure);
+        Lease?.OnChanged(result);
     }
 
     // A gateway that was killed need not be waited for: its port refuses connections, and it says nothing any more.
@@ -314,13 +358,14 @@ public sealed class VolumeLock
     // Shows signs of life until the lock is lost, wanted by somebody else, or not needed any more.
     private async ValueTask HoldAsync()
     {
-        long written = _time.GetTimestamp();
+        long written = _confirmed;
         while (State == VolumeLockState.Held && !_closing)
         {
             TimeSpan rest = _times.Renewal - _time.GetElapsedTime(written);
             if (!_looksAtOnce)
             {
-                await PauseAsync(IsContended && _times.ContendedPoll < rest ? _times.ContendedPoll : rest);
+                TimeSpan poll = IsContended ? PollSince(_contended!.Value) : rest;
+                await PauseAsync(poll < rest ? poll : rest);
             }
 
             _looksAtOnce = false;
@@ -346,14 +391,18 @@ public sealed class VolumeLock
                 if (renewed && State == VolumeLockState.Held)
                 {
                     _confirmed = began;
-                    Changed?.Invoke(ResultCode.Ok, null);
+                    Tell(ResultCode.Ok, null);
                 }
 
                 if (head.IsWanted && renewed == renews && State == VolumeLockState.Held)
                 {
-                    _mustYield = true;
                     _contended = _time.GetTimestamp();
-                    return;
+                    Lease?.OnStepEnded(began);
+                    if (Lease?.TryYield() != false)
+                    {
+                        _mustYield = true;
+                        return;
+                    }
                 }
             }
             catch (ObjectOperationException e) when (e.Result != ResultCode.Blocklisted)
@@ -386,10 +435,12 @@ public sealed class VolumeLock
 
         if (State == VolumeLockState.Releasing)
         {
+            long began = _time.GetTimestamp();
             await _steps.TryReplaceAsync(_record, null, default);
+            Lease?.OnStepEnded(began);
             _letGo = _time.GetTimestamp();
             _record = null;
-            State = !_closing && IsNeeded?.Invoke() == true ? VolumeLockState.Waiting : VolumeLockState.Free;
+            State = !_closing && HasWaiters ? VolumeLockState.Waiting : VolumeLockState.Free;
         }
     }
 
@@ -400,7 +451,7 @@ public sealed class VolumeLock
             State = VolumeLockState.Lost;
             Failure = result;
             _pause?.Cancel();
-            Changed?.Invoke(result, failure);
+            Tell(result, failure);
         }
     }
 

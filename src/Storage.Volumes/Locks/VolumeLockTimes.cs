@@ -48,6 +48,11 @@ public sealed record VolumeLockTimes
     /// <see cref="Patience"/>.</summary>
     internal TimeSpan Silence { get; init; } = TimeSpan.FromSeconds(0.8);
 
+    /// <summary>A gateway that has shown no sign of life for this long is fenced as soon as a multipath host sends I/O
+    /// through another one. Time in which its signs of life could not be stored does not count.</summary>
+    [Experimental(NoPromise.Id)]
+    public TimeSpan PathSilence { get; init; } = TimeSpan.FromSeconds(5);
+
     /// <summary>How long writes wait at most until a snapshot of several volumes is taken. After that the snapshot has
     /// failed.</summary>
     [Experimental(NoPromise.Id)]

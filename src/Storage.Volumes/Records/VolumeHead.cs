@@ -19,6 +19,9 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
     /// <summary>Who may open the volume.</summary>
     public VolumeAttachments Attachments { get; private init; } = VolumeAttachments.None;
 
+    /// <summary>What is exported by iSCSI or NVMe.</summary>
+    public TargetMarks Targets { get; private init; } = TargetMarks.None;
+
     /// <summary>The command that changes the volume's passphrases (<see cref="KeySlotLock"/>); null if none
     /// does.</summary>
     public VolumeLockRecord? KeyLock { get; private init; }
@@ -35,6 +38,7 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
         {
             Mirror = MirrorMark.Decode(attributes),
             Attachments = VolumeAttachments.Decode(volume, attributes.GetValueOrDefault(VolumeAttachments.Attribute)),
+            Targets = TargetMarks.Decode(volume, attributes.GetValueOrDefault(TargetMarks.Attribute)),
             KeyLock = VolumeLockRecord.Decode(volume, attributes.GetValueOrDefault(KeySlotLock.Attribute)),
         };
 }

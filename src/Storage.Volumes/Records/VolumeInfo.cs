@@ -49,6 +49,10 @@ public sealed record VolumeInfo(
     [Experimental(NoPromise.Id)]
     public VolumeAttachments Attachments { get; init; } = VolumeAttachments.None;
 
+    /// <summary>Whether it, or one of its snapshots, is exported by iSCSI or NVMe.</summary>
+    [Experimental(NoPromise.Id)]
+    public TargetMarks Targets { get; init; } = TargetMarks.None;
+
     /// <summary>Where its data begins if it holds a LUKS2 container, whose header stands before it; 0 if it is not
     /// encrypted.</summary>
     [Experimental(NoPromise.Id)]
@@ -78,6 +82,12 @@ public sealed record VolumeInfo(
     /// <summary>The session that has set an <see cref="UnflushedMark"/>; 0 if none has.</summary>
     [Experimental(NoPromise.Id)]
     public ulong UnflushedBy { get; init; }
+
+    /// <summary>Its <see cref="ReservationRecord"/>. Only targets decode it, so damage stops nothing else.</summary>
+    internal ReadOnlyMemory<byte> PackedReservations { get; init; }
+
+    /// <summary>The lock owner that its <see cref="AnnouncedPath"/> names; 0 for none.</summary>
+    internal ulong PathOwner { get; init; }
 
     /// <summary>How fast clients of its namespace's volumes together may be; known of open volumes.</summary>
     internal VolumeLimits GroupLimits { get; init; } = VolumeLimits.None;
@@ -159,8 +169,10 @@ public sealed record VolumeInfo(
     private const ulong MirrorFeature = 32;
     private const ulong CopyFeature = 64;
     private const ulong AttachmentsFeature = 256;
+    private const ulong TargetsFeature = 512;
     private const ulong KnownFeatures =
         AttachmentsFeature
+        | TargetsFeature
         | ParentFeature
         | ClonesFeature
         | MapFeature
@@ -225,6 +237,7 @@ public sealed record VolumeInfo(
         writer.WriteUInt64(
             (Parent is null ? 0 : ParentFeature)
                 | (Attachments.Any ? AttachmentsFeature : 0)
+                | (Targets.Any ? TargetsFeature : 0)
                 | (HasClones ? ClonesFeature : 0)
                 | (Mirror.IsSome ? MirrorFeature : 0)
                 | (Mirror.IsCopy ? CopyFeature : 0)

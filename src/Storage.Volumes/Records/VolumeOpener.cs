@@ -44,6 +44,17 @@ public sealed record VolumeOpener(
     /// </summary>
     public IEnumerable<IReadOnlyList<string>> Initiators => HasUnlistedNames ? ClientNames.Append([]) : ClientNames;
 
+    /// <summary>Whether an iSCSI or NVMe host is among the clients.</summary>
+    internal bool HasAnyHost => UnlistedHosts.Count > 0 || ClientNames.Any(names => names.Any(HostNames.IsOfHost));
+
+    /// <summary>The hashes of the iSCSI and NVMe names that <see cref="ClientNames"/> has no room for.</summary>
+    internal IReadOnlyList<ulong> UnlistedHosts { get; init; } = [];
+
+    /// <summary>Whether an iSCSI or NVMe host is among the clients, by its name as its target has it.</summary>
+    public bool HasHost(string name) =>
+        ClientNames.Any(names => names.Contains(name))
+        || (UnlistedHosts.Count > 0 && UnlistedHosts.Contains(HostNames.HashOf(name)));
+
     /// <summary>The machine of a client's address.</summary>
     /// <param name="client">HOST:PORT.</param>
     /// <returns>HOST.</returns>

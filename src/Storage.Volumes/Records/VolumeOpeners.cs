@@ -9,7 +9,8 @@ namespace Storage.Volumes;
 /// version u8, count i32, and per gateway a length-prefixed record: gateway (string), instance u64, session u64,
 /// snapshot u64, since i64, flags u8 (1: writes), clients i32, count i32 and that many addresses (strings), absent
 /// clients i32. Records of release 1.3 end there. Newer ones go on: lock owner u64, unlisted names u8, and for each
-/// address a count i32 and that many names (strings). What a later build adds to a record is kept. Immutable.
+/// address a count i32 and that many names (strings); then, if there are unlisted names, a count i32 and that many
+/// hashes u64 of unlisted hosts. What a later build adds to a record is kept. Immutable.
 /// </summary>
 public sealed class VolumeOpeners
 {
@@ -35,10 +36,18 @@ public sealed class VolumeOpeners
     /// <summary>The gateways, in the order in which they came.</summary>
     public IReadOnlyList<VolumeOpener> All { get; }
 
-    /// <summary>Guests on different machines, or behind different gateways, may write to the volume by turns.</summary>
+    /// <summary>Guests on different machines, or behind different gateways, may write to the volume by turns. The
+    /// hosts of a target count as one guest, since a target is meant for several hosts and gateways at once.</summary>
     public bool HaveSeveralWriters =>
         All.Where(opener => opener.Writes)
-            .SelectMany(opener => opener.Clients.Select(client => (opener.Gateway, VolumeOpener.HostOf(client))))
+            .SelectMany(opener =>
+                opener.Clients.Select(
+                    (client, i) =>
+                        opener.ClientNames.ElementAtOrDefault(i)?.Any(HostNames.IsOfHost) == true
+                            ? default
+                            : (opener.Gateway, VolumeOpener.HostOf(client))
+                )
+            )
             .Distinct()
             .Skip(1)
             .Any();
@@ -150,6 +159,15 @@ public sealed class VolumeOpeners
             }
         }
 
+        if (opener.HasUnlistedNames)
+        {
+            writer.WriteInt32(opener.UnlistedHosts.Count);
+            foreach (ulong host in opener.UnlistedHosts)
+            {
+                writer.WriteUInt64(host);
+            }
+        }
+
         return writer.ToArray();
     }
 
@@ -180,9 +198,16 @@ public sealed class VolumeOpeners
             names[i] = ReadStrings(ref reader);
         }
 
+        ulong[] hosts = new ulong[opener.HasUnlistedNames ? reader.ReadCount(sizeof(ulong)) : 0];
+        for (int i = 0; i < hosts.Length; i++)
+        {
+            hosts[i] = reader.ReadUInt64();
+        }
+
         return opener with
         {
             ClientNames = names,
+            UnlistedHosts = hosts.Length == 0 ? opener.UnlistedHosts : hosts,
         };
     }
 

@@ -48,7 +48,7 @@ public sealed class VolumeLookup(VolumeStore store)
 
         ClusterMap map = await store.Client.ConfirmMapAsync(cancellation);
         List<FoundVolume?> answers = await VolumeListing.EachAsync(
-            map.Pools.Where(pool => pool.TierOf == 0 && !ProtectedPools.IsOfS3(pool)),
+            map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool)),
             pool => FindArrivedAsync(pool, place, cancellation)
         );
         FoundVolume[] found = [.. answers.OfType<FoundVolume>().DistinctBy(volume => volume.Info.Place)];

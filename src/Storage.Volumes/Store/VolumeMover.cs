@@ -57,6 +57,7 @@ public sealed class VolumeMover(VolumeStore store)
 
         await store.Groups.ReplaceMemberAsync(source.Place, source.MovedTo!, cancellation);
         VolumeName moved = await store.Moved.FindNameAsync(source, source.MovedTo!, cancellation);
+        await store.Targets.ForgetAsync(source, cancellation);
         await store.Creation.RemoveAbandonedAsync(source.MovedTo!.PoolId, moved, cancellation);
         return await ReadMovedAsync(source, cancellation) with { Name = moved };
     }
@@ -141,6 +142,7 @@ public sealed class VolumeMover(VolumeStore store)
         }
 
         RefuseWithPast(source);
+        store.Targets.RefuseUnlessMovable(source);
         VolumeInfo moved = source with { Name = target, Id = MovedIdOf(source, pool.Id) };
         await store.Namespaces.AddToNamespaceAsync(new ObjectOperation(), moved, cancellation);
     }
@@ -170,7 +172,8 @@ public sealed class VolumeMover(VolumeStore store)
                     volume,
                     async () => source = await SwitchAndNameAsync(volume, target, cancellation),
                     cancellation,
-                    evenIfAttached: true
+                    evenIfAttached: true,
+                    evenIfExported: true
                 );
                 return source;
             }
@@ -264,6 +267,7 @@ public sealed class VolumeMover(VolumeStore store)
             volume.Maintenance,
             cancellation
         );
+        await store.Targets.ForgetAsync(unnamed, cancellation);
         await RemoveUnnamedAsync(unnamed, volume.Maintenance?.Owner ?? 0, cancellation);
         return source;
     }
@@ -317,6 +321,7 @@ public sealed class VolumeMover(VolumeStore store)
         await RemoveUnnamedAsync(after, owner, cancellation); // what an earlier try has left
         await store.WriteHeaderAsync(after, cancellation, owner);
         await CopyNotesAsync(before, after, owner, cancellation);
+        await store.Targets.CopyAsync(before, after, cancellation);
 
         // From this step on the volume is there.
         return await store.ReplaceHeaderAsync(
@@ -330,12 +335,13 @@ public sealed class VolumeMover(VolumeStore store)
         );
     }
 
-    // Limits, the cache, and what users have noted.
+    // Limits, the cache, reservations, and what users have noted.
     private async ValueTask CopyNotesAsync(VolumeInfo from, VolumeInfo to, ulong owner, CancellationToken cancellation)
     {
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
         VolumeStore.Put(operation, VolumeLimits.Attribute, from.Limits.Packed);
         VolumeStore.Put(operation, VolumeInfo.CacheAttribute, HeaderNumber.Encode((ulong)from.CacheBytes));
+        VolumeStore.Put(operation, ReservationRecord.Attribute, from.PackedReservations.ToArray());
         VolumeStore.Put(operation, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(from.Place.ToString()));
         foreach (
             (string key, byte[] value) in await store.Client.ReadOmapAsync(

@@ -119,6 +119,7 @@ public sealed class VolumeRemoval(VolumeStore store)
     private async ValueTask CheckAsync(VolumeInfo info, bool withSnapshots, CancellationToken cancellation)
     {
         store.Mirrors.RefuseMirrored(info);
+        TargetMarks.RefuseAnyOf(info);
         if (!withSnapshots && info is { IsRemoving: false, Maker: null })
         {
             store.RefuseWithDependents(info);

@@ -91,6 +91,10 @@ public sealed partial class VolumeStore
     [Experimental(NoPromise.Id)]
     public VolumeSettings Settings => field ??= new(this);
 
+    /// <summary>The records of iSCSI and NVMe targets.</summary>
+    [Experimental(NoPromise.Id)]
+    public VolumeTargets Targets => field ??= new(this);
+
     /// <summary>The trash.</summary>
     [Experimental(NoPromise.Id)]
     public VolumeTrash Trash => field ??= new(this);

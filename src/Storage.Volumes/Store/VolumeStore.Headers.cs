@@ -124,12 +124,15 @@ public sealed partial class VolumeStore
             Snapshots = VolumeSnapshots.Decode(name, attributes.GetValueOrDefault(VolumeSnapshots.Attribute)),
             Openers = VolumeOpeners.Decode(name, attributes.GetValueOrDefault(VolumeOpeners.Attribute)),
             Attachments = VolumeAttachments.Decode(name, attributes.GetValueOrDefault(VolumeAttachments.Attribute)),
+            Targets = TargetMarks.Decode(name, attributes.GetValueOrDefault(TargetMarks.Attribute)),
             Limits = VolumeLimits.Decode(name, attributes.GetValueOrDefault(VolumeLimits.Attribute)),
             GuaranteedOperations = (long)
                 HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.GuaranteeAttribute)),
             CacheBytes = (long)HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.CacheAttribute)),
             Mirror = MirrorMark.Decode(attributes),
             UnflushedBy = HeaderNumber.Decode(attributes.GetValueOrDefault(UnflushedMark.Attribute)),
+            PackedReservations = attributes.GetValueOrDefault(ReservationRecord.Attribute),
+            PathOwner = HeaderNumber.Decode(attributes.GetValueOrDefault(AnnouncedPath.Attribute)),
             FormerParent = VolumeParent.Decode(name, attributes.GetValueOrDefault(VolumeParent.FormerAttribute)),
             GrowingTo = (long)HeaderNumber.Decode(attributes.GetValueOrDefault(VolumeInfo.GrowthAttribute)),
             MovedFrom = attributes.TryGetValue(VolumeInfo.MovedFromAttribute, out byte[]? place)
@@ -197,6 +200,7 @@ public sealed partial class VolumeStore
             .AddAttribute(OperationCode.CompareAttribute, VolumeState.Attribute, before.State.Encode())
             .AddAttribute(OperationCode.CompareAttribute, VolumeInfo.HeaderAttribute, before.EncodeHeader())
             .AddAttribute(OperationCode.CompareAttribute, VolumeSnapshots.Attribute, before.Snapshots.Encode())
+            .AddAttribute(OperationCode.CompareAttribute, TargetMarks.Attribute, before.Targets.Packed)
             .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, after.EncodeHeader())
             .AddAttribute(OperationCode.SetAttribute, VolumeSnapshots.Attribute, after.Snapshots.Encode());
         if (unlessCommand)

@@ -86,13 +86,14 @@ public sealed partial class VolumeStore
     }
 
     // What a command may do to a volume as a whole it does as the lock's owner, while nobody has the volume open.
-    // Without monitors who fence there are no locks. An attached volume is refused, unless the work keeps
-    // everything that its node relies on.
+    // Without monitors who fence there are no locks. An attached or exported volume is refused, unless the work keeps
+    // everything that its hosts rely on.
     internal async ValueTask RunLockedAsync(
         Volume volume,
         Func<ValueTask> work,
         CancellationToken cancellation,
-        bool evenIfAttached = false
+        bool evenIfAttached = false,
+        bool evenIfExported = false
     )
     {
         Mirrors.RefuseCopy(volume.Info);
@@ -111,6 +112,7 @@ public sealed partial class VolumeStore
             MirrorOwner != 0 ? MirrorOwner : (_client as JobClient)?.Owner ?? Tags.NewOwner(volume.Info),
             Waiting,
             evenIfAttached,
+            evenIfExported,
             cancellation
         );
         volume.Maintenance = held;

@@ -157,6 +157,7 @@ public sealed partial class VolumeStore
 
             snapshot = same;
             Mirrors.RefuseMirrorsSnapshot(info, wanted);
+            info.Targets.RefuseExported(volume with { Snapshot = wanted }, snapshot.Id);
             if (info.State == new VolumeState.RollingBack(wanted) && !info.IsRemoving)
             {
                 throw new VolumeException(

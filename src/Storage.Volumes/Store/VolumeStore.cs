@@ -173,6 +173,11 @@ public sealed partial class VolumeStore
             header.AddAttribute(OperationCode.SetAttribute, VolumeAttachments.Attribute, info.Attachments.Packed);
         }
 
+        if (info.Targets.Any)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, TargetMarks.Attribute, info.Targets.Packed);
+        }
+
         if (info.Mirror.IsSome)
         {
             header.AddAttribute(OperationCode.SetAttribute, MirrorMark.Attribute, info.Mirror.Encode());
@@ -482,7 +487,12 @@ public sealed partial class VolumeStore
         // A guest that comes back after a while asks for the name that it knows.
         var volume = new Volume(_client, info, null, this);
         Mirrors.RefuseMirrored(volume.Info);
-        await RunLockedAsync(volume, () => RenameAsync(volume, newName, cancellation), cancellation);
+        await RunLockedAsync(
+            volume,
+            () => RenameAsync(volume, newName, cancellation),
+            cancellation,
+            evenIfExported: true
+        );
         await new VolumeNames(this).NoteAsync(volume.Info.PoolId, volume.Info.Id, newName, cancellation);
         await Creation.RemoveAbandonedAsync(volume.Info.PoolId, newName, cancellation);
         await Wishes.RefreshAsync(info with { Name = newName }, cancellation);

@@ -107,6 +107,7 @@ public sealed class VolumeTrash(VolumeStore store)
             }
 
             store.Mirrors.RefuseMirrored(found);
+            TargetMarks.RefuseAnyOf(found);
             if (!withSnapshots)
             {
                 store.RefuseWithDependents(found);
@@ -185,8 +186,8 @@ public sealed class VolumeTrash(VolumeStore store)
             throw new VolumeException(VolumeProblem.Invalid, $"the volume belongs to pool {trashed.Name.Pool}");
         }
 
-        // With the lock, so that no purge goes on to remove a volume that has its name back. An attach that raced
-        // with the removal and was cut off may have left an attachment, which only a volume with a name can lose.
+        // With the lock, so that no purge goes on to remove a volume that has its name back. An attach or export that
+        // raced with the removal and was cut off may have left a mark, which only a volume with a name can lose.
         PoolInfo pool = await store.FindPoolAsync(name, cancellation);
         var volume = new Volume(store.Client, await ReadWholeAsync(), null, store);
         await store.RunLockedAsync(
@@ -197,7 +198,8 @@ public sealed class VolumeTrash(VolumeStore store)
                 await MoveEntryAsync(volume, name, VolumeStore.EncodeEntry(trashed.Id), cancellation);
             },
             cancellation,
-            evenIfAttached: true
+            evenIfAttached: true,
+            evenIfExported: true
         );
         await new VolumeNames(store).NoteAsync(pool.Id, trashed.Id, name, cancellation);
         await store.Creation.RemoveAbandonedAsync(pool.Id, name, cancellation);

@@ -73,12 +73,18 @@ internal sealed class VolumeWorld
     /// <summary>A process of its own.</summary>
     /// <param name="steps">It is killed after so many.</param>
     /// <param name="before">Awaited before each of its operations.</param>
-    public VolumeStore NewStore(int steps = int.MaxValue, Func<string, ObjectOperation, Task>? before = null)
+    /// <param name="times">The pace of its locks; by default it has a second of patience.</param>
+    public VolumeStore NewStore(
+        int steps = int.MaxValue,
+        Func<string, ObjectOperation, Task>? before = null,
+        VolumeLockTimes? times = null
+    )
     {
         var client = new MortalClient(new WatchedClient(Cluster.NewClient(++_clients), before), _authority, steps);
         return new VolumeStore(client, Cluster.Loop.TimeProvider, _random, client)
         {
-            LockTimes = new VolumeLockTimes { Patience = TimeSpan.FromSeconds(1), Renewal = TimeSpan.FromSeconds(0.3) },
+            LockTimes = times
+                ?? new VolumeLockTimes { Patience = TimeSpan.FromSeconds(1), Renewal = TimeSpan.FromSeconds(0.3) },
         };
     }
 

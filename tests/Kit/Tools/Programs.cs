@@ -15,8 +15,10 @@ internal static class Programs
         ["cryptsetup"] = "cryptsetup-bin",
         ["fio"] = "fio",
         ["git"] = "git",
+        ["iscsi-test-cu"] = "libiscsi-bin",
         ["libisal.so.2"] = "libisal2",
         ["mkfs.ext4"] = "e2fsprogs",
+        ["mkfs.xfs"] = "xfsprogs",
         ["nbdcopy"] = "libnbd-bin",
         ["nbdfuse"] = "libnbd-bin",
         ["nbdinfo"] = "libnbd-bin",
@@ -29,6 +31,7 @@ internal static class Programs
         ["rclone"] = "rclone",
         ["restic"] = "restic",
         ["sfdisk"] = "fdisk",
+        ["virsh"] = "libvirt-clients",
     };
 
     /// <summary>Why a test that needs these programs cannot run here; null if it can, or has to.</summary>

@@ -12,7 +12,6 @@ namespace Storage.EndToEnd.Tests.Kit;
 public sealed class ClusterFixture : IAsyncLifetime
 {
     private static readonly TimeSpan s_healthPatience = TimeSpan.FromSeconds(90);
-    private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(100);
     private static readonly TcpListener s_claim = ClaimPorts();
 
     public string Root { get; } = FindRoot();
@@ -100,7 +99,19 @@ public sealed class ClusterFixture : IAsyncLifetime
     /// begins.</summary>
     public async Task WholeAsync()
     {
-        await StartAsync([.. await DaemonNamesAsync()]);
+        using JsonDocument daemons = await JsonAsync("daemons");
+        string[] dead =
+        [
+            .. daemons
+                .RootElement.EnumerateArray()
+                .Where(daemon => !daemon.GetProperty("running").GetBoolean())
+                .Select(daemon => daemon.GetProperty("name").GetString()!),
+        ];
+        if (dead.Length > 0)
+        {
+            await StartAsync(dead);
+        }
+
         await WaitHealthyAsync();
     }
 
@@ -125,7 +136,7 @@ public sealed class ClusterFixture : IAsyncLifetime
     public async Task WaitAsync(string what, Func<Task<bool>> condition)
     {
         long start = Stopwatch.GetTimestamp();
-        while (!await condition())
+        for (long asked = start; !await condition(); asked = Stopwatch.GetTimestamp())
         {
             if (Stopwatch.GetElapsedTime(start) > s_healthPatience)
             {
@@ -134,9 +145,14 @@ public sealed class ClusterFixture : IAsyncLifetime
                 Assert.Fail($"{what} did not come about within {s_healthPatience}:\n{status}\n{health}");
             }
 
-            await Task.Delay(s_poll);
+            await PauseAfterAsync(asked);
         }
     }
+
+    /// <summary>Pauses between two looks at a condition, the last of which began at a timestamp. A look often runs a
+    /// command, and commands without a pause would take a core from the daemons that are waited for.</summary>
+    public static Task PauseAfterAsync(long began) =>
+        Task.Delay((int)Math.Clamp(2 * Stopwatch.GetElapsedTime(began).TotalMilliseconds, 100, 2000));
 
     /// <summary>A client of a gateway, without retries: each answer is the one to its request.</summary>
     public AmazonS3Client S3Client(string address) =>

@@ -1,11 +1,12 @@
 using System.Diagnostics;
 using System.Globalization;
+using Storage.EndToEnd.Tests.Kit;
 using Xunit.Abstractions;
 
 namespace Storage.EndToEnd.Tests.Models;
 
 /// <summary>
-/// One seeded run of a model test. Without settings it takes each kind of step once, in an order that the seed decides.
+/// One seeded run of a model test. Without settings it takes most kinds of step once, in an order that the seed decides.
 /// <c>tests/soak models</c> sets <c>STORAGE_MODEL_MINUTES</c> and <c>STORAGE_MODEL_SEED</c>; steps are then drawn by
 /// their weights until the time is over. A seed repeats the choices, but not where a kill hits or who wins a race.
 /// </summary>
@@ -75,10 +76,10 @@ internal sealed class ModelRun
     public static async Task WaitAsync(string what, Func<Task<bool>> condition)
     {
         var waited = Stopwatch.StartNew();
-        while (!await condition())
+        for (long asked = Stopwatch.GetTimestamp(); !await condition(); asked = Stopwatch.GetTimestamp())
         {
             Assert.True(waited.Elapsed < TimeSpan.FromMinutes(5), $"{what} did not come about within 5 minutes");
-            await Task.Delay(200);
+            await ClusterFixture.PauseAfterAsync(asked);
         }
     }
 

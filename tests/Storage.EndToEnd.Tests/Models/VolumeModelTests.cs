@@ -63,17 +63,18 @@ public sealed class VolumeModelTests
                 new(6, CloneAsync),
                 new(3, FlattenAsync),
                 new(3, CopyAsync),
-                new(1, EncryptAsync),
+                new(1, EncryptAsync, InShortRun: 0),
                 new(3, MoveAsync),
                 new(1, RenameAsync),
                 new(2, TrashAsync),
                 new(2, CacheAsync),
-                new(4, ChangeKeyAsync),
+                new(4, ChangeKeyAsync, InShortRun: 0),
                 new(5, GroupAsync),
-                new(5, SendChangesAsync),
-                new(4, BackUpAsync),
+                new(5, SendChangesAsync, InShortRun: 0),
+                new(4, BackUpAsync, InShortRun: 0),
                 new(3, MirrorAsync),
                 new(6, AttachAsync, InShortRun: 0),
+                new(6, ExportAsync),
                 new(8, TwoAtOnceAsync),
                 new(1, KillTheGatewayAsync),
                 new(1, StartOverAsync),
@@ -406,6 +407,9 @@ public sealed class VolumeModelTests
             await PickSnapshotAsync(name)
         );
     }
+
+    private async Task ExportAsync() =>
+        await new VolumeTargetSteps(_run, _checker, _site, _commands).ExportAndUseAsync(await PickAsync());
 
     private async Task TwoAtOnceAsync()
     {

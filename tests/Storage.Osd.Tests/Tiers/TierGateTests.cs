@@ -76,6 +76,32 @@ public sealed class TierGateTests
     }
 
     [Fact]
+    public void Removing_a_missing_object_takes_no_room_in_the_successor_of_a_directory()
+    {
+        var cluster = new OsdCluster(3);
+        cluster.AddTier();
+        DrainDirectory(cluster);
+        for (int osd = 0; osd < 3; osd++)
+        {
+            cluster.Disk(osd).CapacityBytes = 1;
+        }
+
+        cluster.RunFor(3);
+        Assert.Equal(ResultCode.NoSpace, cluster.Write(Name, s_data));
+        ResultCode removal = cluster.Loop.Run(
+            async () =>
+            {
+                var remove = new ObjectOperation().Add(OperationCode.Remove);
+                using OperationResult result = await cluster.Client.ExecuteAsync(Pool, Name, remove);
+                return result.Result;
+            },
+            s_limit
+        );
+        Assert.Equal(ResultCode.NotFound, removal);
+        Assert.Empty(cluster.TiersWith(Name));
+    }
+
+    [Fact]
     public void A_write_that_the_quota_refuses_leaves_no_records()
     {
         var cluster = new OsdCluster(3);

@@ -185,15 +185,7 @@ internal sealed class TierWorld
     /// <summary>Lets the OSDs report.</summary>
     public void AwaitReports() => Cluster.Loop.RunFor(TimeSpan.FromSeconds(4.5));
 
-    private void Run(Func<Task> work) =>
-        Cluster.Loop.Run(
-            async () =>
-            {
-                await work();
-                return true;
-            },
-            TimeSpan.FromSeconds(60)
-        );
+    private void Run(Func<Task> work) => Cluster.Loop.Run(work, TimeSpan.FromSeconds(60));
 
     private async Task ExecuteAsync(string name, ObjectOperation operation, DataUsage use)
     {

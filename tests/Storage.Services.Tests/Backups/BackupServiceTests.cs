@@ -1,6 +1,7 @@
 using Storage.Contracts;
 using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Stores;
+using Storage.Volumes;
 using Xunit;
 using static Storage.Services.Tests.TenantCallers;
 
@@ -16,6 +17,22 @@ public sealed class BackupServiceTests : IDisposable
     private BackupTargetService Targets => _world.Services.BackupTargets;
 
     public void Dispose() => _world.Dispose();
+
+    [Fact]
+    public void BackupsInQuickSuccessionGetSecondsOfTheirOwnByTheClockOfTheirSnapshots() =>
+        _world.Run(async () =>
+        {
+            await _world.AddTargetAsync();
+            await Cluster.CreateAsync("disk", 1);
+            string last = "";
+            for (int i = 0; i < 3; i++)
+            {
+                var backup = (await _world.BackUpAsync("pool/disk")).Backup.Backups.Single();
+                Assert.True(string.CompareOrdinal(backup.Time, last) > 0, $"{backup.Time} follows {last}");
+                Assert.Contains(backup.Time[..10].Replace("-", ""), backup.Snapshot, StringComparison.Ordinal);
+                last = backup.Time;
+            }
+        });
 
     [Fact]
     public void OnlyOperatorsAddTargetsAndNobodySeesTheirSecrets() =>
@@ -64,7 +81,7 @@ public sealed class BackupServiceTests : IDisposable
     [Fact]
     public void ADamagedTargetIsRefusedOrReadAsAValidOne()
     {
-        byte[] whole = TargetRecord.From(_world.Target("fast/shop")).Encode();
+        byte[] whole = BackupTargetRecord.From(_world.Target("fast/shop")).Encode();
         var random = new Random(3);
         int refused = 0;
         for (int round = 0; round < 500; round++)
@@ -72,7 +89,7 @@ public sealed class BackupServiceTests : IDisposable
             byte[] bytes = whole[..random.Next(whole.Length - 3, whole.Length + 1)];
             bytes[random.Next(bytes.Length)] = (byte)random.Next(256);
             Exception? failure = Record.Exception(() =>
-                TargetRecord.Decode("store", bytes).Open(QuickRetries.Few, null).Dispose()
+                BackupTargetRecord.Decode("store", bytes).Open(QuickRetries.Few, null).Dispose()
             );
             Assert.True(failure is null or Wire.MalformedDataException, $"round {round}: {failure}");
             refused += failure is null ? 0 : 1;
@@ -114,6 +131,34 @@ public sealed class BackupServiceTests : IDisposable
             Assert.Empty((await backups.RemoveAsync(removal, bank, default)).Removed);
             await _world.RestoreAsync("fast/shop/disk", "fast/shop/back", shop);
             Assert.Equal(7, await Cluster.ReadAsync("fast/shop/back"));
+        });
+
+    [Fact]
+    public void ARestoredVolumeHasNeitherTheTargetNorTheReservationsOfItsSource() =>
+        _world.Run(async () =>
+        {
+            await _world.AddTargetAsync();
+            await Cluster.CreateAsync("disk", 7);
+            var export = new AddTargetRequest
+            {
+                Volume = "pool/disk",
+                Protocol = "iscsi",
+                Hosts = { "iqn.2026-01.test:a" },
+            };
+            await _world.Services.Targets.AddAsync(export, Caller.Self, default);
+            Block.VolumeInfo disk = await Cluster.Store.GetAsync(VolumeWorld.Name("disk"));
+            var used = new ReservationState { Revision = 5, Generation = 3 };
+            Assert.True(
+                await new ReservationStore(Cluster.Store).TryReplaceAsync(disk, ReservationState.None, used, 0)
+            );
+
+            await _world.BackUpAsync("pool/disk");
+            await _world.RestoreAsync("pool/disk", "pool/back");
+
+            Block.VolumeInfo back = await Cluster.Store.GetAsync(VolumeWorld.Name("back"));
+            Assert.Empty(back.Targets.Snapshots);
+            Assert.Same(ReservationState.None, ReservationStore.Of(back));
+            Assert.NotEqual(disk.Uuid, back.Uuid);
         });
 
     [Fact]

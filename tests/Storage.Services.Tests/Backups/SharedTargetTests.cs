@@ -141,7 +141,7 @@ public sealed class SharedTargetTests : IDisposable
             }
 
             BackupAccess access = await BackupAccess.FindAsync(_world.Services.Context, "store", Caller.Self, default);
-            using S3Bucket bucket = TargetRecord.From(_world.Target()).Open(QuickRetries.Few, null);
+            using S3Bucket bucket = BackupTargetRecord.From(_world.Target()).Open(QuickRetries.Few, null);
             using Repository repository = await Repository.OpenAsync(
                 bucket,
                 null,

@@ -38,7 +38,10 @@ internal sealed class Blob(long pool, PoolCompression algorithm, int blocks, int
     /// <summary>The most units that so many blocks may take compressed; at least one must be saved.</summary>
     public static int MostUnits(int blocks, double ratio) => Math.Min((int)(blocks * ratio), blocks - 1);
 
-    public bool HasChecksums(ReadOnlySpan<byte> stored)
+    public bool HasChecksums(ReadOnlySpan<byte> stored) => HasChecksums(stored, checksums);
+
+    /// <summary>Whether the blocks of some bytes have these checksums, one for each.</summary>
+    public static bool HasChecksums(ReadOnlySpan<byte> stored, ReadOnlySpan<uint> checksums)
     {
         for (int i = 0; i < checksums.Length; i++)
         {

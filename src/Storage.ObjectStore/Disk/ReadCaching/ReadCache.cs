@@ -1,4 +1,4 @@
-using Storage.Coding;
+using System.Runtime.InteropServices;
 using Storage.ObjectStore.Device;
 using Storage.Reactor;
 
@@ -130,18 +130,8 @@ internal sealed class ReadCache : IDisposable
 
     public void Dispose() => Space.Dispose();
 
-    private static bool Matches(ReadOnlySpan<byte> blocks, List<uint> checksums)
-    {
-        for (int i = 0; i < checksums.Count; i++)
-        {
-            if (Crc32C.Compute(blocks.Slice(i * BlockSize, BlockSize)) != checksums[i])
-            {
-                return false;
-            }
-        }
-
-        return true;
-    }
+    private static bool Matches(ReadOnlySpan<byte> blocks, List<uint> checksums) =>
+        Blob.HasChecksums(blocks, CollectionsMarshal.AsSpan(checksums));
 
     private void ReadAndAdmit(long offset, BufferSegment destination, BlockCompletion completion)
     {

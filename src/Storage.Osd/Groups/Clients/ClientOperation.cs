@@ -71,6 +71,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
 
     public OperationCode FirstCode => (OperationCode)_steps[0];
 
+    /// <summary>False if it certainly leaves a missing object missing: a read, or a mere removal.</summary>
+    public bool MayCreate => IsWrite && !(StepCount == 1 && FirstCode == OperationCode.Remove);
+
     /// <summary>For reads: the object that shows what is asked for. Set when the read begins to run.</summary>
     public ObjectId Target { get; set; } = null!;
 

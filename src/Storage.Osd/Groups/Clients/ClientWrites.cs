@@ -196,7 +196,7 @@ internal sealed class ClientWrites
     )
     {
         ObjectId id = operation.Object;
-        var version = new PgVersion(_state.Interval, _state.Info.LastUpdate.Number + 1);
+        PgVersion version = _state.NextVersion;
         TierRecord record =
             _state.Pool.Tiering is null || operation.IsMover
                 ? head.Record

@@ -84,22 +84,34 @@ internal readonly ref struct BlockMap
     /// <summary>As <see cref="Of"/>, but a garbled map counts as none. Only for sums, never for what a client
     /// reads.</summary>
     public static BlockMap OrNone(IObjectStore store, CollectionId collection, ObjectId? id) =>
-        id is null || IsGarbled(store, collection, id) ? default : Of(store, collection, id);
+        id is not null && TryOf(store, collection, id, out BlockMap map) ? map : default;
+
+    /// <summary>As <see cref="Of"/>; false if the object has the attribute, and its bytes are no map.</summary>
+    public static bool TryOf(IObjectStore store, CollectionId collection, ObjectId id, out BlockMap map)
+    {
+        map = default;
+        return !store.TryGetAttribute(collection, id, Attribute, out ReadOnlyMemory<byte> packed)
+            || TryRead(packed.Span, out map);
+    }
 
     /// <summary>Whether an object has the attribute, and its bytes are no map.</summary>
     public static bool IsGarbled(IObjectStore store, CollectionId collection, ObjectId id) =>
-        store.TryGetAttribute(collection, id, Attribute, out ReadOnlyMemory<byte> packed) && IsGarbled(packed.Span);
+        !TryOf(store, collection, id, out _);
 
     /// <summary>Whether some bytes are no map.</summary>
-    public static bool IsGarbled(ReadOnlySpan<byte> packed)
+    public static bool IsGarbled(ReadOnlySpan<byte> packed) => !TryRead(packed, out _);
+
+    private static bool TryRead(ReadOnlySpan<byte> packed, out BlockMap map)
     {
         try
         {
-            return new BlockMap(packed).NamesUnknownTag();
+            map = new BlockMap(packed);
+            return !map.NamesUnknownTag();
         }
         catch (MalformedDataException)
         {
-            return true;
+            map = default;
+            return false;
         }
     }
 

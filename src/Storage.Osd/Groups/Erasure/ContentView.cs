@@ -69,14 +69,15 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes)
     {
         changes.Clear();
-        if (BlockMap.IsGarbled(host.Store, collection, id) || BlockMap.IsGarbled(host.Store, collection, older))
+        if (
+            !BlockMap.TryOf(host.Store, collection, id, out BlockMap map)
+            || !BlockMap.TryOf(host.Store, collection, older, out BlockMap before)
+        )
         {
             changes.Add(new DataExtent(0, StripeLayout.LargestObjectBytes));
             return;
         }
 
-        BlockMap map = BlockMap.Of(host.Store, collection, id);
-        BlockMap before = BlockMap.Of(host.Store, collection, older);
         for (var runs = new CommonRuns(map, before, 0, Math.Max(map.Blocks, before.Blocks)); runs.MoveNext(); )
         {
             if (map.TagOf(runs.First) != before.TagOf(runs.First))

@@ -86,14 +86,8 @@ internal sealed class OsdCounters
     /// <summary>Clients' operations, by pool.</summary>
     public Dictionary<long, Traffic> Pools { get; } = [];
 
-    public void Count(ClientOperation answered, ReadOnlySpan<BufferSegment> answer, TimeSpan took)
+    public void Count(ClientOperation answered, int bytes, TimeSpan took)
     {
-        long bytes = answered.Data.Length;
-        foreach (BufferSegment piece in answer)
-        {
-            bytes += piece.Length;
-        }
-
         ref Traffic sum = ref CollectionsMarshal.GetValueRefOrAddDefault(Pools, answered.Pool, out _);
         sum = answered.IsWrite
             ? sum with

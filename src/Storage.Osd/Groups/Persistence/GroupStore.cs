@@ -156,11 +156,8 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     public bool IsOtherShard(ObjectId id) =>
         state.Layout is not null
         && (
-            HasGarbledMap(id)
-            || (
-                BlockMap.Of(host.Store, state.Collection, id).Shard is not PgInfo.NoShard and int shard
-                && shard != state.Info.Shard
-            )
+            !BlockMap.TryOf(host.Store, state.Collection, id, out BlockMap map)
+            || (map.Shard != PgInfo.NoShard && map.Shard != state.Info.Shard)
         );
 
     /// <summary>Whether an object is a shard whose <see cref="BlockMap"/> cannot be read.</summary>

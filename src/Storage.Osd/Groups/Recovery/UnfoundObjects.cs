@@ -184,12 +184,12 @@ internal sealed class UnfoundObjects
         }
 
         InFlightWrite write = _writer.Rent();
-        var version = new PgVersion(_state.Interval, _state.Info.LastUpdate.Number + 1);
+        PgVersion version = _state.NextVersion;
         bool isLost = _state.Unfound.Contains(head);
         bool stays = _store.VersionOf(head) != PgVersion.Zero && (!isLost || (revert && CanRevert(head)));
         var effects = new List<CloneEffect>();
         SnapSet set = WithClonesThatAreLeft(head, stays, revert, write.Transaction, version, effects);
-        bool stands = !set.IsTombstone || set.Clones.Length > 0 || set.Record.OutlivesObject(_state.IsDirectory);
+        bool stands = !set.IsEmpty || set.Record.OutlivesObject(_state.IsDirectory);
         if (stands && (!stays || set.IsTombstone))
         {
             write.Transaction.Remove(_state.Collection, head);

@@ -39,6 +39,9 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
     /// <summary>There is no live object.</summary>
     public bool IsTombstone => isTombstone;
 
+    /// <summary>There is neither a live object nor a clone.</summary>
+    public bool IsEmpty => isTombstone && clones.Length == 0;
+
     /// <summary>The clones, oldest first. None has an id above <see cref="Sequence"/>.</summary>
     public SnapClone[] Clones => clones;
 

@@ -40,7 +40,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
     /// <summary>Whether there is neither the live object nor a clone.</summary>
     public bool IsEmpty(ObjectId id) =>
         Peek(id) is { IsTombstone: true } head
-            ? head.ToSet().Clones.Length == 0
+            ? head.ToSet().IsEmpty
             : !host.Store.TryStat(state.Collection, id, out _);
 
     /// <summary>The record that an object has after a client's write in a tiered pool. The write confirms an arriving
@@ -256,7 +256,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
             }
 
             SnapSet set = SnapSet.Decode(packed.Span);
-            if (set.IsTombstone && set.Clones.Length == 0 && set.Record == default)
+            if (set.IsEmpty && set.Record == default)
             {
                 return $"{id} is a tombstone without clones";
             }
@@ -298,14 +298,12 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
     /// <summary>Answers with an object's snapshots and the clones that show them.</summary>
     public ResultCode List(ObjectId id, WireWriter reply)
     {
-        bool exists = host.Store.TryStat(state.Collection, id, out _);
-        SnapHead head = Peek(id);
-        if (!exists || IsEmpty(id))
+        if (IsEmpty(id))
         {
             return ResultCode.NotFound;
         }
 
-        SnapSet set = head.ToSet();
+        SnapSet set = Peek(id).ToSet();
         var answer = new WireWriter(64);
         answer.WriteUInt64(set.Sequence);
         answer.WriteBoolean(!set.IsTombstone);

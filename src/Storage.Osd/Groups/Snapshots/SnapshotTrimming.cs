@@ -217,7 +217,7 @@ internal sealed class SnapshotTrimming(
         }
 
         InFlightWrite write = writer.Rent();
-        var version = new PgVersion(state.Interval, state.Info.LastUpdate.Number + 1);
+        PgVersion version = state.NextVersion;
         PgVersion prior = store.VersionOf(id);
         long bytes = 0;
         var effects = new CloneEffect[_dropped.Count];
@@ -231,7 +231,7 @@ internal sealed class SnapshotTrimming(
         }
 
         LogEntryKind kind = LogEntryKind.Modify;
-        if (set.IsTombstone && set.Clones.Length == 0 && !set.Record.OutlivesObject(state.IsDirectory))
+        if (set.IsEmpty && !set.Record.OutlivesObject(state.IsDirectory))
         {
             kind = LogEntryKind.Delete;
             write.Transaction.Remove(state.Collection, id);

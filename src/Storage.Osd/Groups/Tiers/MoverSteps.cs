@@ -131,7 +131,7 @@ internal sealed class MoverSteps(
             || swap.Expected != set.Record
             || swap.Next == set.Record
             || (swap.IfVersion != 0 && swap.IfVersion != store.VersionOf(id).Number)
-            || (swap.OnlyIfEmpty && !(set.IsTombstone && set.Clones.Length == 0))
+            || (swap.OnlyIfEmpty && !set.IsEmpty)
         )
         {
             return ResultCode.GuardFailed;
@@ -193,14 +193,12 @@ internal sealed class MoverSteps(
         InFlightWrite write = replication.Rent();
         if (clone is not null)
         {
-            snapshots.AppendClone(write.Transaction, id, id.WithSnapshot(sequence), hasSet: true, NextVersion);
+            snapshots.AppendClone(write.Transaction, id, id.WithSnapshot(sequence), hasSet: true, state.NextVersion);
             write.Effects = [new CloneEffect(sequence, LogEntryKind.Modify, PgVersion.Zero)];
         }
 
         Commit(operation, write, set.Advance(sequence, clone), write.Effects.Length, clone?.Size ?? 0);
     }
-
-    private PgVersion NextVersion => new(state.Interval, state.Info.LastUpdate.Number + 1);
 
     private bool Commit(ClientOperation operation, InFlightWrite write, SnapSet? set, long objects, long bytes)
     {
@@ -209,12 +207,12 @@ internal sealed class MoverSteps(
         {
             write.Transaction.Touch(state.Collection, id);
             write.Transaction.SetAttribute(state.Collection, id, SnapSet.Attribute, set.Encode());
-            store.SetVersion(write.Transaction, id, NextVersion);
+            store.SetVersion(write.Transaction, id, state.NextVersion);
         }
 
         LogEntryKind kind = set is null ? LogEntryKind.Delete : LogEntryKind.Modify;
         write.Operation = operation;
-        write.Entry = new PgLogEntry(NextVersion, store.VersionOf(id), id, kind, operation.Id, [], write.Effects);
+        write.Entry = new PgLogEntry(state.NextVersion, store.VersionOf(id), id, kind, operation.Id, [], write.Effects);
         if (replication.TryCommit(write, objects, bytes, null))
         {
             return true;

@@ -18,7 +18,7 @@ internal sealed record ObjectOutline(PgVersion Version, long Size, SnapSet Set, 
     public TierRecord Record => Set.Record;
 
     /// <summary>Whether there is neither a live object nor a clone.</summary>
-    public bool IsEmpty => Set.IsTombstone && Set.Clones.Length == 0;
+    public bool IsEmpty => Set.IsEmpty;
 
     /// <summary>Whether both have the same clones, so that they can differ only in the live object.</summary>
     public bool HasHistoryOf(ObjectOutline other) => Set.Encode().AsSpan().SequenceEqual(other.Set.Encode());

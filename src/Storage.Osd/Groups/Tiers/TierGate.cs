@@ -64,7 +64,7 @@ internal sealed class TierGate(
 
         if (IsHere(operation, record))
         {
-            operation.Place = record.Generation == 0 ? default : new ObjectPlace(state.Pool.Id, record.Generation);
+            operation.Place = new ObjectPlace(state.Pool.Id, record.Generation);
             return true;
         }
 
@@ -73,7 +73,7 @@ internal sealed class TierGate(
             return AdmitsAtDirectory(operation, record);
         }
 
-        bool asksIfMissing = operation.Generation == ObjectPlace.Missing && !operation.IsWrite;
+        bool asksIfMissing = operation.Generation == ObjectPlace.Missing && !operation.MayCreate;
         return (asksIfMissing && record.Forward == default && snapshots.IsEmpty(id))
             || Redirect(operation, record.Forward);
     }
@@ -111,12 +111,7 @@ internal sealed class TierGate(
             return false;
         }
 
-        int own = Tiering.IndexOf(state.Pool.Id);
-        long tier = Tiering
-            .Tiers.Skip(own + 1)
-            .Concat(Tiering.Tiers.Take(own).Reverse())
-            .FirstOrDefault(other => !other.IsDraining)
-            .Pool;
+        long tier = TierChoice.Others(state.Pool).FirstOrDefault();
         if (tier == 0)
         {
             return false;
@@ -192,7 +187,7 @@ internal sealed class TierGate(
         }
 
         // A writer's placement settles by itself whatever is in its way in the successor.
-        bool isStuck = isAstray && !Tiering.IsOpen(state.Pool.Id) && (!operation.IsWrite || record != default);
+        bool isStuck = isAstray && !Tiering.IsOpen(state.Pool.Id) && (!operation.MayCreate || record != default);
         if (record.Forward != default || record.IsArriving || isStuck)
         {
             // The stub leads nowhere, a copy was still arriving when this tier became the directory, or leftovers keep
@@ -208,19 +203,25 @@ internal sealed class TierGate(
         }
 
         long successor = Tiering.Tiers.First(tier => tier.Pool != state.Pool.Id).Pool;
-        if (operation.IsWrite && operation.MayWaitForMover)
+        if (!operation.MayCreate)
+        {
+            // Removing a volume removes many objects that it never had, and must work when the successor is full.
+            return Redirect(operation, new ObjectPlace(successor, ObjectPlace.Missing));
+        }
+
+        if (operation.MayWaitForMover)
         {
             WaitForMove(operation, successor);
             return false;
         }
 
-        if (operation.IsWrite && _refusedRoom == operation.Object)
+        if (_refusedRoom == operation.Object)
         {
             waits.Refuse(operation, ResultCode.NoSpace);
             return false;
         }
 
-        return Redirect(operation, operation.IsWrite ? default : new ObjectPlace(successor, ObjectPlace.Missing));
+        return Redirect(operation, default);
     }
 
     private void WaitForMove(ClientOperation operation, long tier)

@@ -32,15 +32,9 @@ internal sealed class RequestCounter(
     /// <summary>A client's operation has succeeded.</summary>
     /// <param name="operation">The operation.</param>
     /// <param name="pool">The pool or tier that has served it.</param>
-    /// <param name="answer">The data of its answer.</param>
-    public void OnServed(ClientOperation operation, PoolInfo pool, ReadOnlySpan<BufferSegment> answer)
+    /// <param name="bytes">Of its data, and of that of its answer.</param>
+    public void OnServed(ClientOperation operation, PoolInfo pool, int bytes)
     {
-        int bytes = operation.Data.Length;
-        foreach (BufferSegment piece in answer)
-        {
-            bytes += piece.Length;
-        }
-
         PoolHeat sums = meter.Of(pool.Id);
         sums.OnServed(bytes);
         int weight = pool.Tiering is { HasSeveral: true } ? 1 : sums.Stride;

@@ -22,15 +22,16 @@ internal static class TierChoice
     public static TierWish WishOf(GroupState group, string name) =>
         IsMetadata(group, name) ? TierWish.Fast : group.Map.TierWishes.Find(group.Pool.OwnerId, name);
 
-    /// <summary>The pool of the fastest tier, from a place in the list on; 0 if there is none.</summary>
-    public static long Fastest(PoolTiering tiering, int from = 0)
+    /// <summary>The pool of the fastest tier; 0 if there is none.</summary>
+    public static long Fastest(PoolTiering tiering)
     {
-        while (from < tiering.Tiers.Count && tiering.Tiers[from].IsDraining)
+        int index = 0;
+        while (index < tiering.Tiers.Count && tiering.Tiers[index].IsDraining)
         {
-            from++;
+            index++;
         }
 
-        return from < tiering.Tiers.Count ? tiering.Tiers[from].Pool : 0;
+        return index < tiering.Tiers.Count ? tiering.Tiers[index].Pool : 0;
     }
 
     /// <summary>The pool of the slowest tier; 0 if there is none.</summary>
@@ -59,6 +60,10 @@ internal static class TierChoice
     /// <summary>The pools of the tiers below one, fastest first.</summary>
     public static long[] Below(PoolInfo tier) => Open(tier.Tiering!.Tiers.Skip(tier.Tiering.IndexOf(tier.Id) + 1));
 
+    /// <summary>The pools of the other tiers: the slower ones, then the faster ones, each with the nearest
+    /// first.</summary>
+    public static long[] Others(PoolInfo tier) => [.. Below(tier), .. Enumerable.Reverse(Above(tier))];
+
     /// <summary>The pools to which an object has to move, in the order in which to try them; none if it may
     /// stay.</summary>
     /// <param name="tier">Where it lies.</param>
@@ -69,7 +74,7 @@ internal static class TierChoice
             (true, TierWish.Auto) => [],
             (true, TierWish.Fast) => Above(tier),
             (true, _) => [.. Below(tier).TakeLast(1)],
-            (false, TierWish.Auto) => [.. Below(tier), .. Enumerable.Reverse(Above(tier))],
+            (false, TierWish.Auto) => Others(tier),
             (false, TierWish.Fast) => Open(tier.Tiering.Tiers),
             (false, _) => Open(tier.Tiering.Tiers.Reverse()),
         };

@@ -65,8 +65,8 @@ internal sealed class TierPolicy
     /// <summary>What the monitors are told, by pool.</summary>
     public Dictionary<long, TierStatistics> Statistics() => _report.Statistics();
 
-    /// <summary>An operation has succeeded.</summary>
-    public void OnServed(ClientOperation operation, ReadOnlySpan<BufferSegment> answer)
+    /// <summary>An operation has succeeded, with so many bytes of data in it and in its answer.</summary>
+    public void OnServed(ClientOperation operation, int bytes)
     {
         if (
             (operation.Flags & (OperationFlags.Background | OperationFlags.Mover)) == 0
@@ -75,7 +75,7 @@ internal sealed class TierPolicy
         )
         {
             _moves.OnServed(operation.Arrived);
-            Requests.OnServed(operation, pool, answer);
+            Requests.OnServed(operation, pool, bytes);
         }
     }
 

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: storage-csi
+description: Volumes of a Storage cluster as persistent volumes of Kubernetes
+type: application
+version: 1.4.0
+appVersion: 1.4.0
+kubeVersion: ">=1.30.0-0"

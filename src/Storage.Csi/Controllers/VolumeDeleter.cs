@@ -1,0 +1,153 @@
+using Storage.Block;
+using Storage.Volumes;
+
+namespace Storage.Csi.Controllers;
+
+/// <summary>Deletes volumes and snapshots, which callers take to be independent. A volume whose snapshots live on is
+/// renamed, and goes with the last of them. Each deletion makes its own change first and looks at the other's
+/// afterwards, so one of two that race sees both.</summary>
+internal sealed class VolumeDeleter(ControllerCall call)
+{
+    public async Task<DeleteVolumeResponse> DeleteAsync(DeleteVolumeRequest request)
+    {
+        if (VolumeId.TryParse(request.VolumeId) is { } id)
+        {
+            await DeleteAsync(id);
+        }
+
+        return new DeleteVolumeResponse();
+    }
+
+    /// <summary>Deletes a volume; succeeds if there is none.</summary>
+    /// <exception cref="RpcException">It is attached or mirrored.</exception>
+    public async Task DeleteAsync(VolumeId id)
+    {
+        if (await call.FindAsync(id) is { } volume && !StoredNames.IsDeleted(volume))
+        {
+            RefuseInUse(volume);
+            if (volume.Snapshots.Visible.Count == 0 && await TryRemoveAsync(volume))
+            {
+                return;
+            }
+
+            await call.Services.Volumes.RenameAsync(
+                new() { Volume = id.Reference, NewName = StoredNames.OfDeleted(id) },
+                call.Caller,
+                call.Cancellation
+            );
+        }
+
+        await CollectAsync(id);
+    }
+
+    /// <summary>Removes a snapshot, and its volume if that was kept only for it; succeeds if there is none.</summary>
+    public async Task RemoveSnapshotAsync(SnapshotId id)
+    {
+        await RemoveOnlyAsync(id);
+        await CollectAsync(id.Volume);
+    }
+
+    private static void RefuseInUse(VolumeInfo volume)
+    {
+        if (volume.Attachments.Active is [var attachment, ..])
+        {
+            throw CsiErrors.Precondition($"volume {volume.Name} is attached to {attachment.Name}: detach it first");
+        }
+
+        if (volume.Mirror.IsSome)
+        {
+            throw CsiErrors.Precondition(
+                $"volume {volume.Name} is mirrored: run 'storage mirror disable {volume.Name}' first"
+            );
+        }
+    }
+
+    // This follows the header, not the name: the volume's deletion may rename it meanwhile.
+    private async Task RemoveOnlyAsync(SnapshotId id)
+    {
+        if (
+            await call.FindAsync(id.Volume) is { IsRemoving: false } volume
+            && volume.Snapshots.Find(id.Name) is not null
+        )
+        {
+            await call.Store.RemoveSnapshotAsync(volume, id.Name, call.Cancellation);
+        }
+    }
+
+    // Removes a volume that was deleted before, unless a snapshot needs it.
+    private async Task CollectAsync(VolumeId id)
+    {
+        if (await call.FindAsync(id) is not { } volume)
+        {
+            await RemoveLeftNameAsync(id);
+            return;
+        }
+
+        if (!StoredNames.IsDeleted(volume))
+        {
+            return;
+        }
+
+        if (!volume.IsRemoving)
+        {
+            if (volume.Snapshots.Visible.Any(snapshot => StoredNames.IsRequested(snapshot.Name)))
+            {
+                return;
+            }
+
+            // Clones that were cut off and never asked for again have left these.
+            foreach (VolumeSnapshot helper in volume.Snapshots.Visible.Where(one => StoredNames.IsHelper(one.Name)))
+            {
+                await RemoveOnlyAsync(new SnapshotId(id, helper.Name));
+            }
+        }
+
+        if (!await TryRemoveAsync(volume))
+        {
+            throw CsiErrors.Of(StatusCode.Aborted, $"volume {id} has got a snapshot meanwhile; repeat this call");
+        }
+    }
+
+    // A removal takes the header first and the name last.
+    private async Task RemoveLeftNameAsync(VolumeId id)
+    {
+        if (
+            VolumeUuid.OriginOf(id.Uuid) is { } origin
+            && await call.Store.Moved.ReadAsync(origin, call.Cancellation) is null
+            && await call.FindAsync(id) is null
+        )
+        {
+            await call.Services.Volumes.RemoveAsync(new() { Volume = id.Reference }, call.Caller, call.Cancellation);
+        }
+    }
+
+    // What others have made goes to the trash for its usual time: a volume that was provisioned by hand, and one with
+    // snapshots of an operator, a schedule or a backup. False if the volume has got a snapshot since it was read.
+    private async Task<bool> TryRemoveAsync(VolumeInfo volume)
+    {
+        VolumeNotes notes = await VolumeNotes.ReadAsync(call, volume);
+        var request = new Contracts.RemoveVolumeRequest
+        {
+            Volume = new VolumeId(volume.Uuid).Reference,
+            WithSnapshots = volume.Snapshots.Visible.Any(snapshot => !StoredNames.IsHelper(snapshot.Name)),
+        };
+        if (notes[VolumeNotes.Unfinished] is null && notes.Number(VolumeNotes.Keep) is { } seconds)
+        {
+            request.KeepSeconds = seconds;
+        }
+        else
+        {
+            request.Now = notes[VolumeNotes.Request] is not null && !request.WithSnapshots;
+        }
+
+        try
+        {
+            await call.Services.Volumes.RemoveAsync(request, call.Caller, call.Cancellation);
+            return true;
+        }
+        catch (ServiceException e) when (e.Code == ErrorCode.HasSnapshots)
+        {
+            return false;
+        }
+    }
+}

@@ -1,0 +1,55 @@
+using Storage.Block;
+using Storage.Volumes;
+
+namespace Storage.Csi.Failover;
+
+/// <summary>Detaches a volume by force from a node that was found silent.</summary>
+/// <returns>True if no write of the node takes effect any more. False if nothing was done, because the node has shown
+/// a sign of life since, or has got the volume anew.</returns>
+internal delegate Task<bool> FenceIfSilent(CancellationToken cancellation);
+
+/// <summary>What a failover asks of the storage cluster. A volume is named by its id, and a node by the name to which
+/// volumes are attached.</summary>
+internal interface IVolumeFence
+{
+    /// <summary>Watches the node's map of a volume for <see cref="VolumeFence.Silence"/>.</summary>
+    /// <returns>The way to fence it; null if it shows a sign of life.</returns>
+    Task<FenceIfSilent?> WatchAsync(string volume, string node, CancellationToken cancellation);
+}
+
+/// <summary>Asks the cluster's services. A volume that does not exist is silent, and needs no fence.</summary>
+internal sealed class VolumeFence(ICsiCluster cluster) : IVolumeFence
+{
+    private static readonly FenceIfSilent s_needless = _ => Task.FromResult(true);
+
+    /// <summary>How long a map has to be watched before it counts as dead.</summary>
+    public static TimeSpan Silence { get; } = new VolumeLockTimes().Patience;
+
+    public async Task<FenceIfSilent?> WatchAsync(string volume, string node, CancellationToken cancellation)
+    {
+        if (VolumeId.TryParse(volume) is not { } id)
+        {
+            return s_needless;
+        }
+
+        try
+        {
+            NodeSilence? silence = await cluster.CallAsync(
+                (services, token) => services.Attachments.WatchAsync(id.Reference, node, Caller.Self, token),
+                cancellation
+            );
+            return silence is null ? null : token => FenceAsync(id.Reference, silence, token);
+        }
+        catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound)
+        {
+            return s_needless;
+        }
+    }
+
+    // A volume that was removed meanwhile fails here, and the next attempt finds that it needs no fence.
+    private Task<bool> FenceAsync(string volume, NodeSilence silence, CancellationToken cancellation) =>
+        cluster.CallAsync(
+            (services, token) => services.Attachments.TryDetachSilentAsync(volume, silence, Caller.Self, token),
+            cancellation
+        );
+}

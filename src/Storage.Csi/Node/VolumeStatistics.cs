@@ -1,0 +1,85 @@
+using System.Collections.Concurrent;
+using Storage.Mapping;
+using Measurement = System.Threading.Tasks.Task<(Storage.Csi.Node.Occupancy Bytes, Storage.Csi.Node.Occupancy Inodes)>;
+using Unit = Storage.Csi.V1.VolumeUsage.Types.Unit;
+
+namespace Storage.Csi.Node;
+
+/// <summary>Tells how full a volume is and how it fares. It answers in time also while the volume's requests wait.
+/// </summary>
+/// <param name="host">The machine.</param>
+/// <param name="patience">How long a file system may take to answer.</param>
+internal sealed class VolumeStatistics(NodeHost host, TimeSpan patience)
+{
+    // A file system that does not answer holds one thread, however often the kubelet asks.
+    private readonly ConcurrentDictionary<string, Lazy<Measurement>> _running = new(StringComparer.Ordinal);
+
+    /// <summary>Describes a volume that is staged or published at a path.</summary>
+    /// <exception cref="RpcException">NOT_FOUND: it is not.</exception>
+    public async Task<NodeGetVolumeStatsResponse> ReadAsync(
+        VolumeId volume,
+        string path,
+        CancellationToken cancellation
+    )
+    {
+        (MappedVolume map, MountEntry mount) = host.Locate(volume, path);
+        string? problem = ProblemOf(map, mount);
+
+        // The kubelet drops the condition of an answer that has no usage.
+        VolumeUsage[] usage = [new() { Unit = Unit.Bytes, Total = map.Size }];
+        if (mount.FileSystem is not null && map.State != MapState.Failed)
+        {
+            try
+            {
+                (Occupancy bytes, Occupancy inodes) = await _running
+                    .GetOrAdd(mount.Path, point => new(() => MeasureAsync(point)))
+                    .Value.WaitAsync(patience, cancellation);
+                usage = [UsageOf(Unit.Bytes, bytes), UsageOf(Unit.Inodes, inodes)];
+            }
+            catch (TimeoutException)
+            {
+                problem ??= "The file system does not answer. Check the cluster with 'storage status'.";
+            }
+            catch (IOException e)
+            {
+                problem ??= $"The file system has stopped ({e.Message}). Delete the pods that use the volume.";
+            }
+        }
+
+        return new()
+        {
+            Usage = { usage },
+            VolumeCondition = new() { Abnormal = problem is not null, Message = problem ?? "The volume works." },
+        };
+    }
+
+    private static string? ProblemOf(MappedVolume map, MountEntry mount) =>
+        map.State == MapState.Failed ? $"Requests fail: {map.Problem}. Delete the pods that use the volume."
+        : map.State != MapState.Live ? $"Requests wait: {map.Problem}."
+        : mount.HasStopped ? "The file system refuses writes after an error. Delete the pods that use the volume."
+        : mount.SkipsJournal
+            ? "The journal was not replayed, so the last changes before the snapshot may be missing. Mount the "
+                + "volume for writing once."
+        : null;
+
+    private static VolumeUsage UsageOf(Unit unit, Occupancy occupancy) =>
+        new()
+        {
+            Unit = unit,
+            Total = occupancy.Total,
+            Used = occupancy.Used,
+            Available = occupancy.Available,
+        };
+
+    private async Measurement MeasureAsync(string path)
+    {
+        try
+        {
+            return await host.Mounts.MeasureAsync(path);
+        }
+        finally
+        {
+            _running.TryRemove(path, out _);
+        }
+    }
+}

@@ -1,0 +1,11 @@
+using Storage.Gateway;
+using Storage.Hosting;
+
+namespace Storage.Daemons.Gateways;
+
+/// <summary>The names by which clients on a gateway's own machine match attachments.</summary>
+internal static class MachineNames
+{
+    public static IReadOnlyList<string> Of(DaemonContext context) =>
+        [.. Initiator.NamesOfThisMachine().Prepend(context.Label.Host).Distinct()];
+}

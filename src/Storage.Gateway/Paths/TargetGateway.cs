@@ -1,0 +1,178 @@
+using Storage.Block;
+using Storage.Messaging;
+using Storage.Reactor.Metrics;
+using Storage.Volumes;
+
+namespace Storage.Gateway;
+
+/// <summary>Serves a <see cref="GatewayCore"/>'s volumes to iSCSI and NVMe hosts, as one of their several paths. One
+/// instance serves both protocols. Used on the loop only.</summary>
+public sealed class TargetGateway : ITargetProvider, IDisposable
+{
+    private static readonly TimeSpan s_tick = TimeSpan.FromMilliseconds(200);
+
+    private readonly GatewayCore _core;
+    private readonly List<ExportedVolume> _exports = [];
+    private readonly PathCounters _counters = new();
+    private ITimer? _timer; // runs while a volume is exported
+    private long _ticked;
+
+    /// <summary>Creates it. It asks nothing of the cluster before a session is opened.</summary>
+    /// <param name="core">The gateway's volumes. Its name is its portals' <see cref="TargetPortal.OpenerName"/>.
+    /// </param>
+    /// <param name="directory">The targets.</param>
+    /// <param name="portals">The portals.</param>
+    public TargetGateway(GatewayCore core, ITargetDirectory directory, IPortals portals)
+    {
+        (_core, Directory, Portals) = (core, directory, portals);
+        portals.Changed += OnPortalsChanged;
+    }
+
+    /// <inheritdoc/>
+    public RequestMemory Memory => _core.Memory;
+
+    /// <inheritdoc/>
+    public ITargetDirectory Directory { get; }
+
+    /// <inheritdoc/>
+    public IPortals Portals { get; }
+
+    private TimeProvider Time => _core.Store.Time;
+
+    /// <inheritdoc/>
+    public async ValueTask<TargetSession> OpenAsync(
+        Target target,
+        TargetHost host,
+        Nexus nexus,
+        Initiator initiator,
+        CancellationToken cancellation
+    )
+    {
+        initiator = initiator with { Names = [.. initiator.Names.Prepend(host.Name).Distinct()] };
+        VolumeSession volume = await OpenVolumeAsync(target, initiator, cancellation);
+        ExportedVolume export = volume.Open.Export ??= Export(volume.Open);
+        var session = new TargetSession(export, volume, Directory, (target, host, nexus));
+        try
+        {
+            bool isDurable = await export.JoinAsync(session) == ResultCode.Ok;
+
+            // The header lists the host by now. A removal therefore waits for this session, or is seen here.
+            session.OnTargetChanged(await Directory.FindAsync(target.Protocol, target.Name, cancellation));
+
+            // A host that was removed and added again meanwhile has proved a secret that no longer counts.
+            return isDurable && !session.HasEnded && session.Target.FindHost(host.Name) == host
+                ? session
+                : throw new VolumeException(
+                    VolumeProblem.Conflict,
+                    $"target {target.Name} or its volume has changed while {host.Name} logged in: log in again"
+                );
+        }
+        catch
+        {
+            session.Dispose();
+            throw;
+        }
+    }
+
+    /// <inheritdoc/>
+    public void ContainFailures(Action<string, Exception> report) => _core.ContainFailures(report);
+
+    /// <summary>Adds the figures of sessions and paths to a page of metrics.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        TargetProtocol[] open =
+        [
+            .. _exports.SelectMany(export => export.Sessions).Select(each => each.Target.Protocol),
+        ];
+        page.Gauge("storage_target_sessions", "iSCSI sessions and NVMe controllers that have a volume open")
+            .Add(open.Count(protocol => protocol == TargetProtocol.Iscsi), ("protocol", "iscsi"))
+            .Add(open.Count(protocol => protocol == TargetProtocol.Nvme), ("protocol", "nvme"));
+        _counters.Write(page);
+    }
+
+    /// <summary>Stops following the portals. The protocols end their sessions themselves.</summary>
+    public void Dispose()
+    {
+        Portals.Changed -= OnPortalsChanged;
+        _timer?.Dispose();
+    }
+
+    private async ValueTask<VolumeSession> OpenVolumeAsync(
+        Target target,
+        Initiator initiator,
+        CancellationToken cancellation
+    )
+    {
+        VolumeSession volume = await _core.OpenAsync(target.Volume.ToString(), initiator, cancellation);
+        if (volume.Open.Volume.Lock is { State: VolumeLockState.Lost })
+        {
+            volume.Open.Volume.Lose(); // it was fenced under its NBD clients, who keep it open
+            volume.Dispose();
+            volume = await _core.OpenAsync(target.Volume.ToString(), initiator, cancellation);
+        }
+
+        if (volume.Info.Uuid != target.VolumeUuid)
+        {
+            volume.Dispose();
+            throw new VolumeException(
+                VolumeProblem.NotFound,
+                $"the volume of target {target.Name} is no longer called {target.Volume}: try again"
+            );
+        }
+
+        return volume;
+    }
+
+    private ExportedVolume Export(OpenVolume open)
+    {
+        var export = new ExportedVolume(open, _core.Registry, Portals, _counters);
+        export.Closed += () => _exports.Remove(export);
+        _exports.Add(export);
+        if (_timer is null)
+        {
+            _ticked = Time.GetTimestamp();
+            _timer = Time.CreateTimer(_ => OnTick(), null, s_tick, s_tick);
+        }
+
+        return export;
+    }
+
+    private void OnPortalsChanged() => ForEachExport(export => export.TellOfPaths(havePortalsChanged: true));
+
+    private void OnTick()
+    {
+        TimeSpan gap = Time.GetElapsedTime(_ticked);
+        _ticked = Time.GetTimestamp();
+        if (_exports.Count == 0)
+        {
+            _timer!.Dispose();
+            _timer = null;
+        }
+        else if (gap < LockLease.TermOf(_core.Store.LockTimes))
+        {
+            ForEachExport(static export => export.OnTick());
+        }
+        else
+        {
+            // Hosts may have given this path up and repeated their writes on another. The first copies still lie in
+            // the sockets here, and would overwrite newer data.
+            _core.Options.Warn($"the gateway was frozen for {gap.TotalSeconds:0} s; its targets' hosts connect again");
+            ForEachExport(static export => export.EndPaths());
+        }
+    }
+
+    private void ForEachExport(Action<ExportedVolume> action)
+    {
+        foreach (ExportedVolume export in _exports.ToArray())
+        {
+            try
+            {
+                action(export);
+            }
+            catch (Exception failure) when (export.Failures.AreContained)
+            {
+                export.Failures.Report(failure);
+            }
+        }
+    }
+}

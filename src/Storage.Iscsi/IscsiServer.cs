@@ -1,0 +1,108 @@
+using System.Net;
+using Storage.Gateway;
+using Storage.Reactor;
+using Storage.Reactor.Metrics;
+using Storage.Reactor.Sockets;
+
+namespace Storage.Iscsi;
+
+/// <summary>
+/// Serves targets over iSCSI (RFC 7143) at ErrorRecoveryLevel 0, with one connection for each session. It lives on one
+/// loop. A host that breaks the protocol loses its connection and nothing else.
+/// </summary>
+public sealed class IscsiServer : IDisposable
+{
+    private readonly ReactorLoop _loop;
+    private readonly List<StreamListener> _listeners = [];
+    private readonly ConnectionTable<IscsiConnection> _connections;
+
+    /// <summary>Creates a server that does not listen yet.</summary>
+    /// <param name="loop">The loop that it and the targets live on.</param>
+    /// <param name="targets">What to serve.</param>
+    /// <param name="options">Settings.</param>
+    public IscsiServer(ReactorLoop loop, ITargetProvider targets, IscsiOptions? options = null)
+    {
+        (_loop, Targets, Options) = (loop, targets, options ?? new IscsiOptions());
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(Options.QueueDepth, nameof(options));
+        ArgumentOutOfRangeException.ThrowIfNegative(Options.OwnBytesPerConnection, nameof(options));
+        ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(Options.WatchPeriod, TimeSpan.Zero, nameof(options));
+        ArgumentOutOfRangeException.ThrowIfLessThanOrEqual(Options.SilenceTimeout, TimeSpan.Zero, nameof(options));
+        _connections = new(loop, Options.MaxConnections, Options.WatchPeriod);
+        Sessions = new SessionTable(Options);
+        targets.ContainFailures((volume, failure) => ReportFailure($"volume {volume}", failure));
+    }
+
+    /// <summary>Told why a connection has ended, when that was not in good order; on the loop.</summary>
+    public event Action<EndPoint?, string>? ConnectionFailed;
+
+    /// <summary>The first address at which it listens.</summary>
+    public EndPoint LocalEndPoint => _listeners[0].LocalEndPoint;
+
+    /// <summary>Connections at the moment.</summary>
+    public int Connections => _connections.Count;
+
+    /// <summary>Unexpected exceptions since the start, each of which has ended a login or a volume's connections.
+    /// </summary>
+    public long Failures { get; private set; }
+
+    /// <summary>Logins that were refused since the start.</summary>
+    public long RefusedLogins { get; internal set; }
+
+    internal IEventLoop Loop => _loop;
+
+    internal ITargetProvider Targets { get; }
+
+    internal RequestLatency Latency { get; } = new();
+
+    internal IscsiOptions Options { get; }
+
+    internal SessionTable Sessions { get; }
+
+    /// <summary>The unsolicited data that waiting commands of all connections hold, in bytes.</summary>
+    internal long UnsolicitedBytes { get; set; }
+
+    /// <summary>Listens at one more address.</summary>
+    /// <param name="endPoint">The address; port 0 picks one.</param>
+    /// <exception cref="IoException">The address cannot be had. The call may be repeated.</exception>
+    public void Listen(IPEndPoint endPoint) =>
+        _listeners.Add(new StreamListener(_loop, endPoint, _ => Accept(), StreamOptions.Default));
+
+    /// <summary>Adds the server's own figures to a page of metrics.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        Latency.WriteTo(
+            page.Histogram("storage_iscsi_request_seconds", "From the arrival of a command's data to its answer")
+        );
+        page.Gauge("storage_iscsi_connections", "Connections of hosts").Add(Connections);
+        page.Counter("storage_iscsi_refused_logins_total", "Logins that were refused").Add(RefusedLogins);
+        page.Counter("storage_iscsi_failures_total", "Exceptions that ended connections").Add(Failures);
+    }
+
+    /// <summary>Stops listening and closes all connections. Their commands end in the background.</summary>
+    public void Dispose()
+    {
+        if (!_connections.IsClosed)
+        {
+            _listeners.ForEach(listener => listener.Dispose());
+            _connections.Close(connection => connection.Close());
+        }
+    }
+
+    internal void Remove(IscsiConnection connection, EndPoint? remote, string? problem)
+    {
+        _connections.Remove(connection);
+        if (problem is not null)
+        {
+            ConnectionFailed?.Invoke(remote, problem);
+        }
+    }
+
+    /// <summary>Tells of an unexpected exception that the server outlives.</summary>
+    internal void ReportFailure(string what, Exception failure)
+    {
+        Failures++;
+        ConnectionFailed?.Invoke(null, $"{what} has failed, and its hosts are disconnected: {failure}");
+    }
+
+    private IscsiConnection? Accept() => _connections.TryAccept(() => new IscsiConnection(this));
+}

@@ -1,0 +1,129 @@
+using System.Security;
+using System.Security.Cryptography;
+using System.Text;
+using Storage.Cluster;
+using Storage.Coding;
+using static System.FormattableString;
+
+namespace Storage.Nodes.Guests;
+
+/// <summary>A volume as the disk of a guest, in the words of QEMU and of libvirt. Its requests wait for a gateway that
+/// is away, and after that the guest pauses instead of seeing errors.</summary>
+/// <param name="Export">The name of the volume or snapshot, as gateways take it.</param>
+/// <param name="Serial">What the guest sees as the disk's serial number; see <see cref="SerialOf"/>.</param>
+public sealed record GuestDisk(string Export, string Serial)
+{
+    // The first releases of libvirt with the attribute tlsHostname, and with <reconnect> for NBD.
+    private static readonly Version s_tlsHostname = new(8, 2);
+    private static readonly Version s_reconnect = new(9, 2);
+
+    /// <summary>The gateway's TCP address, unless <see cref="Socket"/> is set.</summary>
+    public NodeAddress Gateway { get; init; }
+
+    /// <summary>The path of the gateway's Unix socket; null for TCP.</summary>
+    public string? Socket { get; init; }
+
+    /// <summary>The folder of the identity that QEMU shows; null without TLS.</summary>
+    public string? Certificates { get; init; }
+
+    /// <summary>The name that the gateway's certificate must have; null for the host of <see cref="Gateway"/>.
+    /// </summary>
+    public string? TlsHostname { get; init; }
+
+    /// <summary>The guest may only read.</summary>
+    public bool IsReadOnly { get; init; }
+
+    /// <summary>libvirt's name of the device: <c>vd…</c> for virtio-blk, <c>sd…</c> for SCSI.</summary>
+    public string Target { get; init; } = "vda";
+
+    /// <summary>How long requests wait for the gateway; whole seconds count.</summary>
+    public TimeSpan ReconnectDelay { get; init; } = TimeSpan.FromMinutes(5);
+
+    internal bool IsScsi => Target.StartsWith("sd", StringComparison.Ordinal);
+
+    private long DelaySeconds => (long)ReconnectDelay.TotalSeconds;
+
+    /// <summary>Makes a serial number of 20 hexadecimal digits, which fill virtio-blk's field. It stays the same when
+    /// the volume is renamed or moved.</summary>
+    /// <param name="uuid">The volume's UUID.</param>
+    /// <param name="snapshotId">The snapshot's id; 0 for the volume itself.</param>
+    public static string SerialOf(string uuid, ulong snapshotId) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(Invariant($"{uuid}/{snapshotId}"))), 0, 10);
+
+    /// <summary>QEMU's arguments, not quoted for a shell. Their ids differ from those of any other disk.</summary>
+    public IReadOnlyList<string> ToQemuArguments()
+    {
+        List<string> arguments = [];
+        string server = Socket is null
+            ? Invariant($"inet,file.server.host={Value(Gateway.Host)},file.server.port={Gateway.Port}")
+                + ",file.server.keep-alive=on"
+            : $"unix,file.server.path={Value(Socket)}";
+        string tls = "";
+        if (Certificates is not null)
+        {
+            arguments.AddRange("-object", $"tls-creds-x509,id=tls-{Serial},endpoint=client,dir={Value(Certificates)}");
+            tls =
+                $",file.tls-creds=tls-{Serial}"
+                + (TlsHostname is null ? "" : $",file.tls-hostname={Value(TlsHostname)}");
+        }
+
+        arguments.AddRange(
+            "-blockdev",
+            $"driver=raw,node-name=disk-{Serial},{(IsReadOnly ? "read-only=on" : "discard=unmap")},file.driver=nbd,"
+                + $"file.server.type={server},file.export={Value(Export)}{tls},"
+                + Invariant($"file.reconnect-delay={DelaySeconds}")
+        );
+        if (IsScsi)
+        {
+            arguments.AddRange("-device", $"virtio-scsi-pci,id=scsi-{Serial}");
+        }
+
+        string device = IsScsi ? $"scsi-hd,bus=scsi-{Serial}.0" : "virtio-blk-pci";
+        arguments.AddRange("-device", $"{device},drive=disk-{Serial},serial={Serial},werror=stop,rerror=stop");
+        return arguments;
+    }
+
+    /// <summary>libvirt's <c>disk</c> element. libvirt takes the folder of certificates from its own settings.
+    /// </summary>
+    /// <param name="libvirt">The release that has to accept it; null for a recent one.</param>
+    /// <exception cref="OperatorException">That release cannot be given <see cref="TlsHostname"/>.</exception>
+    public string ToLibvirtXml(Version? libvirt)
+    {
+        if (TlsHostname is not null && libvirt is not null && libvirt < s_tlsHostname)
+        {
+            throw new OperatorException(
+                $"--tls-hostname needs libvirt {s_tlsHostname}, and this is {libvirt}. Give --gateway an address that "
+                    + "the gateway's certificate has."
+            );
+        }
+
+        // Without tls='no', nbd_tls = 1 in qemu.conf would ask for TLS at a gateway that has none.
+        string tls =
+            (Certificates is null ? "tls='no'" : "tls='yes'")
+            + (TlsHostname is null ? "" : $" tlsHostname='{Text(TlsHostname)}'");
+        string discard = IsReadOnly ? "" : " discard='unmap'";
+        string?[] lines =
+        [
+            "<disk type='network' device='disk'>",
+            $"  <driver name='qemu' type='raw' cache='none'{discard} error_policy='stop' rerror_policy='stop'/>",
+            $"  <source protocol='nbd' name='{Text(Export)}' {tls}>",
+            Socket is null
+                ? Invariant($"    <host name='{Text(Gateway.Host)}' port='{Gateway.Port}'/>")
+                : $"    <host transport='unix' socket='{Text(Socket)}'/>",
+            KnowsReconnect(libvirt) ? Invariant($"    <reconnect delay='{DelaySeconds}'/>") : null,
+            "  </source>",
+            $"  <target dev='{Text(Target)}' bus='{(IsScsi ? "scsi" : "virtio")}'/>",
+            $"  <serial>{Serial}</serial>",
+            IsReadOnly ? "  <readonly/>" : null,
+            "</disk>",
+        ];
+        return string.Join('\n', lines.OfType<string>());
+    }
+
+    internal static bool KnowsReconnect(Version? libvirt) => libvirt is null || libvirt >= s_reconnect;
+
+    // A single comma would begin the next option.
+    private static string Value(string text) => text.Replace(",", ",,", StringComparison.Ordinal);
+
+    private static string Text(string text) => SecurityElement.Escape(text);
+}

@@ -1,0 +1,112 @@
+using System.Net;
+using Storage.Gateway;
+using Storage.Reactor;
+using Storage.Reactor.Metrics;
+using Storage.Reactor.Sockets;
+
+namespace Storage.Nvme;
+
+/// <summary>
+/// Serves targets over NVMe/TCP, and the discovery subsystem at every address it listens at. It lives on the gateway's
+/// loop. A host that breaks the protocol loses its own connections and nothing else.
+/// </summary>
+public sealed class NvmeServer : IDisposable
+{
+    private static readonly StreamOptions s_streams = StreamOptions.Default;
+
+    private readonly List<StreamListener> _listeners = [];
+    private readonly ConnectionTable<NvmeConnection> _connections;
+
+    /// <summary>Makes a server, which takes hosts from the first <see cref="Listen"/> on.</summary>
+    /// <param name="loop">The gateway's loop, on which all members are called.</param>
+    /// <param name="targets">What to export.</param>
+    /// <param name="options">Settings.</param>
+    public NvmeServer(ReactorLoop loop, ITargetProvider targets, NvmeOptions? options = null)
+    {
+        Loop = loop;
+        Targets = targets;
+        Options = options ?? new NvmeOptions();
+        _connections = new(loop, Options.MaxConnections, Options.StallTimeout);
+        Tls = new NvmeTls(loop, targets.Directory, s_streams);
+        targets.ContainFailures((volume, failure) => ReportFailure($"volume {volume}", failure));
+    }
+
+    /// <summary>Told why a connection was refused or has ended, when it was not in good order.</summary>
+    public event Action<EndPoint?, string>? ConnectionFailed;
+
+    /// <summary>Connections at the moment.</summary>
+    public int Connections => _connections.Count;
+
+    /// <summary>Unexpected exceptions since the start, each of which has ended some connections.</summary>
+    public long Failures { get; private set; }
+
+    internal ReactorLoop Loop { get; }
+
+    internal RequestLatency Latency { get; } = new();
+
+    internal ITargetProvider Targets { get; }
+
+    internal NvmeOptions Options { get; }
+
+    internal NvmeTls Tls { get; }
+
+    internal DhWorker DhWorker { get; } = new();
+
+    internal ControllerTable Controllers { get; } = new();
+
+    internal DiscoveryGenerations Generations { get; } = new();
+
+    /// <summary>Listens at one more address. Every address serves both discovery and I/O.</summary>
+    /// <param name="endPoint">The address and port; port 0 picks one.</param>
+    /// <returns>The address with the port that was picked.</returns>
+    /// <exception cref="IoException">The address cannot be had now; the call may be repeated.</exception>
+    public EndPoint Listen(EndPoint endPoint)
+    {
+        _listeners.Add(new StreamListener(Loop, endPoint, _ => Accept(), s_streams));
+        return _listeners[^1].LocalEndPoint;
+    }
+
+    /// <summary>Adds the server's own figures to a page of metrics.</summary>
+    public void WriteMetrics(MetricPage page)
+    {
+        Latency.WriteTo(
+            page.Histogram("storage_nvme_request_seconds", "From the start of a command to its completion")
+        );
+        page.Gauge("storage_nvme_connections", "Admin and I/O queues of hosts").Add(Connections);
+        page.Gauge("storage_nvme_controllers", "Paths of hosts to subsystems").Add(Controllers.Count);
+        page.Counter("storage_nvme_failures_total", "Exceptions that ended connections").Add(Failures);
+    }
+
+    /// <summary>Stops listening and closes all connections; what they have under way ends in the background.</summary>
+    public void Dispose()
+    {
+        if (!_connections.IsClosed)
+        {
+            Tls.Dispose();
+            _listeners.ForEach(listener => listener.Dispose());
+            _connections.Close(connection => connection.Close());
+        }
+    }
+
+    internal void Remove(NvmeConnection connection) => _connections.Remove(connection);
+
+    internal void Report(EndPoint? remote, string problem) => ConnectionFailed?.Invoke(remote, problem);
+
+    /// <summary>Tells of an unexpected exception that the server outlives.</summary>
+    internal void ReportFailure(string what, Exception failure)
+    {
+        Failures++;
+        Report(null, $"{what} has failed, and its hosts are disconnected: {failure}");
+    }
+
+    private NvmeConnection? Accept()
+    {
+        NvmeConnection? connection = _connections.TryAccept(() => new NvmeConnection(this));
+        if (connection is null && !_connections.IsClosed)
+        {
+            Report(null, $"a host was turned away, because {Options.MaxConnections} connections are in use");
+        }
+
+        return connection;
+    }
+}

@@ -1,0 +1,5 @@
+package PVE::Cluster;
+
+# Site.pm has its functions.
+
+1;

@@ -1,0 +1,5 @@
+package PVE::INotify;
+
+# Site.pm has its functions.
+
+1;

@@ -1,0 +1,5 @@
+package PVE::QemuServer::Monitor;
+
+# Site.pm has its functions.
+
+1;
