@@ -1,5 +1,6 @@
 using Amazon.S3;
 using Amazon.S3.Model;
+using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Cluster;
 using Storage.S3.Tests.Kit;
 using Storage.Tests.Kit.Client;
@@ -17,7 +18,8 @@ public sealed class SmallObjectTests
     public async Task ANewObjectIsOneOperationAndSoIsReadingIt()
     {
         S3World world = await S3World.CreateAsync(1 << 10);
-        using AmazonS3Client client = world.Gateway();
+        var stopped = new TestClock(default, speed: 0, timerSpeed: 1); // what the gateway remembers never expires
+        using AmazonS3Client client = world.ClientOf(new(world.Cluster, world.Options, stopped, NullLogger.Instance));
         await client.PutBucketAsync(Bucket);
         await PutAsync(client, "first", "…"); // the gateway knows the user and the bucket then
 
