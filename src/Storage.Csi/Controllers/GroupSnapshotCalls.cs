@@ -5,7 +5,7 @@ using VolumeGroupSnapshot = Storage.Csi.V1.VolumeGroupSnapshot;
 
 namespace Storage.Csi.Controllers;
 
-/// <summary>Snapshots of several volumes at one instant. Each has a group of its own, whose name is its id.</summary>
+/// <summary>Snapshots of several volumes at one instant. Each has a group of its own, named after its id.</summary>
 internal sealed class GroupSnapshotCalls(ControllerCall call)
 {
     private readonly SnapshotGroups _groups = new(call);
@@ -28,9 +28,17 @@ internal sealed class GroupSnapshotCalls(ControllerCall call)
         }
 
         List<VolumeInfo> volumes = [];
-        foreach (VolumeId id in ids)
+        try
         {
-            volumes.Add(await call.GetAsync(id));
+            foreach (VolumeId id in ids)
+            {
+                volumes.Add(await call.GetAsync(id));
+            }
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.NotFound)
+        {
+            await RemoveUnfinishedAsync(name, ids);
+            throw;
         }
 
         foreach (VolumeInfo volume in volumes)
@@ -125,6 +133,19 @@ internal sealed class GroupSnapshotCalls(ControllerCall call)
             },
         };
         return snapshot.Snapshots.Count == record.Parts.Count ? snapshot : null;
+    }
+
+    // What an earlier call for these volumes has begun can never be finished once one of them is deleted.
+    private async Task RemoveUnfinishedAsync(string name, HashSet<VolumeId> ids)
+    {
+        if (
+            await _groups.FindAsync(name) is { } group
+            && group.Find(name) is not { IsWhole: true }
+            && (await _groups.ReadMembersAsync(group)).All(member => ids.Contains(new VolumeId(member.Uuid)))
+        )
+        {
+            await RemoveAsync(name, []);
+        }
     }
 
     // The group goes last, so that a repeat finds the volumes. Only the caller still knows one that is half removed.

@@ -4,7 +4,7 @@ using Storage.Block;
 namespace Storage.Csi.Controllers;
 
 /// <summary>Takes, finds and deletes snapshots of single volumes. A caller's name must be unique among the snapshots of
-/// all volumes, so each snapshot has a group of its name with only its volume, if the identity may have groups.
+/// all volumes, so each snapshot has a group for its name with only its volume, if the identity may have groups.
 /// </summary>
 internal sealed class SnapshotCalls(ControllerCall call)
 {
@@ -33,17 +33,21 @@ internal sealed class SnapshotCalls(ControllerCall call)
             return new CreateSnapshotResponse { Snapshot = Describe(taken) };
         }
 
-        VolumeInfo volume = await call.GetAsync(id.Volume);
-        await VolumeNotes.AdoptAsync(call, volume);
-        var groups = new SnapshotGroups(call);
-        await groups.ClaimAsync(name, volume);
         try
         {
+            VolumeInfo volume = await call.GetAsync(id.Volume);
+            await VolumeNotes.AdoptAsync(call, volume);
+            await new SnapshotGroups(call).ClaimAsync(name, volume);
             await TakeAsync(volume, name);
         }
         catch (Exception e) when (CsiErrors.IsFinal(e))
         {
-            await groups.RemoveAsync(name);
+            // The caller never learns the id of an unfinished snapshot, which would keep its volume for ever.
+            if (await call.FindAsync(id) is null)
+            {
+                await RemoveAsync(id);
+            }
+
             throw;
         }
 
@@ -72,24 +76,32 @@ internal sealed class SnapshotCalls(ControllerCall call)
             return new DeleteSnapshotResponse();
         }
 
-        var groups = new SnapshotGroups(call);
-        if (StoredNames.IsOfGroup(id.Name))
+        if (
+            StoredNames.IsOfGroup(id.Name)
+            && await new SnapshotGroups(call).FindAsync(id.Name) is not null
+            && await call.FindAsync(id) is not null
+        )
         {
-            if (await groups.FindAsync(id.Name) is not null && await call.FindAsync(id) is not null)
-            {
-                throw CsiErrors.Invalid($"snapshot {id} is a part of group snapshot {id.Name}: delete that instead");
-            }
+            throw CsiErrors.Invalid($"snapshot {id} is a part of group snapshot {id.Name}: delete that instead");
         }
-        else if (
+
+        await RemoveAsync(id);
+        return new DeleteSnapshotResponse();
+    }
+
+    // The name goes last, because the snapshot's removal may be refused.
+    private async Task RemoveAsync(SnapshotId id)
+    {
+        await new VolumeDeleter(call).RemoveSnapshotAsync(id);
+        var groups = new SnapshotGroups(call);
+        if (
             StoredNames.IsRequested(id.Name)
+            && !StoredNames.IsOfGroup(id.Name)
             && await groups.FindAsync(id.Name) is { } claim
             && (await groups.ReadMembersAsync(claim)).All(member => member.Uuid == id.Volume.Uuid)
         )
         {
             await groups.RemoveAsync(id.Name);
         }
-
-        await new VolumeDeleter(call).RemoveSnapshotAsync(id);
-        return new DeleteSnapshotResponse();
     }
 }

@@ -9,7 +9,7 @@ internal sealed class SnapshotGroups(ControllerCall call)
     /// <summary>The name that the services take for a group.</summary>
     /// <exception cref="RpcException">The driver's identity may have no groups.</exception>
     public async Task<VolumeName> NameAsync(string name) =>
-        (await call.FindHomeAsync())?.Name(name)
+        (await call.FindHomeAsync())?.Name(GroupOf(name))
         ?? throw CsiErrors.Of(
             StatusCode.PermissionDenied,
             "group snapshots need an identity with 'volumes rw' on a whole pool, and the driver's has only namespaces "
@@ -18,7 +18,7 @@ internal sealed class SnapshotGroups(ControllerCall call)
 
     public async Task<VolumeGroup?> FindAsync(string name) =>
         await call.FindHomeAsync() is { } home
-            ? await call.Store.Groups.GetGroupAsync(home.Name(name), call.Cancellation).OrNullAsync()
+            ? await call.Store.Groups.GetGroupAsync(home.Name(GroupOf(name)), call.Cancellation).OrNullAsync()
             : null;
 
     /// <summary>The volumes of a group that still exist.</summary>
@@ -59,7 +59,7 @@ internal sealed class SnapshotGroups(ControllerCall call)
         if (await call.FindHomeAsync() is { } home)
         {
             await call.Services.Groups.RemoveAsync(
-                new() { Group = home.Name(name).ToString() },
+                new() { Group = home.Name(GroupOf(name)).ToString() },
                 call.Caller,
                 call.Cancellation
             );
@@ -93,6 +93,8 @@ internal sealed class SnapshotGroups(ControllerCall call)
             }
         }
     }
+
+    private static string GroupOf(string name) => VolumeGroup.OfOneSnapshot + name;
 
     private static RpcException Taken(string name) =>
         CsiErrors.Exists($"the name of snapshot {name} is taken for another source");

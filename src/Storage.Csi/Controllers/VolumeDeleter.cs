@@ -1,4 +1,6 @@
+using Microsoft.Extensions.Logging;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Volumes;
 
 namespace Storage.Csi.Controllers;
@@ -19,7 +21,7 @@ internal sealed class VolumeDeleter(ControllerCall call)
     }
 
     /// <summary>Deletes a volume; succeeds if there is none.</summary>
-    /// <exception cref="RpcException">It is attached or mirrored.</exception>
+    /// <exception cref="RpcException">It is attached or mirrored, or has a target.</exception>
     public async Task DeleteAsync(VolumeId id)
     {
         if (await call.FindAsync(id) is { } volume && !StoredNames.IsDeleted(volume))
@@ -35,6 +37,18 @@ internal sealed class VolumeDeleter(ControllerCall call)
                 call.Caller,
                 call.Cancellation
             );
+        }
+
+        if (await call.FindAsync(id) is { IsRemoving: false } kept && StoredNames.IsDeleted(kept))
+        {
+            try
+            {
+                await LiftPrivilegesAsync(kept);
+            }
+            catch (Exception e) when (CsiErrors.CodeOf(e) == StatusCode.NotFound)
+            {
+                // It has gone with its last snapshot meanwhile.
+            }
         }
 
         await CollectAsync(id);
@@ -59,6 +73,41 @@ internal sealed class VolumeDeleter(ControllerCall call)
             throw CsiErrors.Precondition(
                 $"volume {volume.Name} is mirrored: run 'storage mirror disable {volume.Name}' first"
             );
+        }
+
+        // The rename would not mind a target. That of a caller's snapshot holds up only this snapshot's deletion.
+        VolumeName? exported = volume.Targets.Contains(0)
+            ? volume.Name
+            : volume
+                .Snapshots.Visible.Where(one => volume.Targets.Contains(one.Id) && !StoredNames.IsRequested(one.Name))
+                .Select(one => volume.Name with { Snapshot = one.Name })
+                .FirstOrDefault();
+        if (exported is not null)
+        {
+            throw CsiErrors.Precondition($"{exported} has a target: run 'storage target rm {exported}' first");
+        }
+    }
+
+    // Snapshots may keep a volume for years, and others need what it was promised. The guarantee is lifted even if the
+    // header shows none: a call that was cut off may have left it in the pool's list.
+    private async Task LiftPrivilegesAsync(VolumeInfo volume)
+    {
+        var id = new VolumeId(volume.Uuid);
+        if ((await call.ListPlacesAsync()).Contains(new Place(volume.Name.Pool, null)))
+        {
+            await new MutableParameters(new() { MinIops = 0 }, null).ApplyAsync(call, id);
+        }
+        else if (volume.GuaranteedOperations > 0)
+        {
+            call.Log.LogWarning(
+                "the deleted volume {Volume} keeps its guarantee, which the driver's identity may not lift",
+                volume.Name
+            );
+        }
+
+        if (call.Store.Client.Map!.TierWishes.Of(VolumeWishes.Own(volume.Place)) == TierWish.Fast)
+        {
+            await new MutableParameters(null, "auto").ApplyAsync(call, id);
         }
     }
 

@@ -13,6 +13,8 @@ public sealed class QosService(ServiceContext context)
 {
     private static readonly TimeSpan s_measurement = TimeSpan.FromSeconds(5);
 
+    private readonly Dictionary<long, SemaphoreSlim> _measuring = [];
+
     /// <summary>Tells a volume's limits and guarantee.</summary>
     /// <exception cref="VolumeException">There is no such volume.</exception>
     public async Task<VolumeQos> GetAsync(GetVolumeQosRequest request, Caller caller, CancellationToken cancellation)
@@ -65,7 +67,7 @@ public sealed class QosService(ServiceContext context)
         var guarantees = new Guarantees(context.Store, volume.PoolId);
         if (request.Measure || (request.MinIops > 0 && await guarantees.GetCapacityAsync(cancellation) == 0))
         {
-            await guarantees.SetCapacityAsync(await MeasureAsync(volume, caller, cancellation), cancellation);
+            await MeasureInTurnAsync(volume, request.Measure, caller, cancellation);
         }
 
         if (request.HasMinIops)
@@ -147,6 +149,29 @@ public sealed class QosService(ServiceContext context)
             Limits = RateMessages.Describe(limits),
             IopsSize = limits.OperationBytes,
         };
+
+    // Measurements at the same time would share the pool, and each would note its share as all that the pool can do.
+    private async Task MeasureInTurnAsync(VolumeInfo volume, bool anew, Caller caller, CancellationToken cancellation)
+    {
+        if (!_measuring.TryGetValue(volume.PoolId, out SemaphoreSlim? turn))
+        {
+            _measuring[volume.PoolId] = turn = new SemaphoreSlim(1);
+        }
+
+        await turn.WaitAsync(cancellation);
+        try
+        {
+            var guarantees = new Guarantees(context.Store, volume.PoolId);
+            if (anew || await guarantees.GetCapacityAsync(cancellation) == 0)
+            {
+                await guarantees.SetCapacityAsync(await MeasureAsync(volume, caller, cancellation), cancellation);
+            }
+        }
+        finally
+        {
+            turn.Release();
+        }
+    }
 
     // A promise has to hold when the pool has lost its largest failure domain.
     private async Task<long> MeasureAsync(VolumeInfo volume, Caller caller, CancellationToken cancellation)

@@ -43,6 +43,10 @@ public sealed record VolumeGroup(
     /// <summary>How the keys of all groups begin.</summary>
     public const string Keys = ".group/";
 
+    /// <summary>How the names of the groups begin that the CSI driver makes for one snapshot each. They come and go
+    /// with those snapshots, and do not say that their volumes belong together.</summary>
+    public const string OfOneSnapshot = "csi.snapshot.";
+
     private const byte FormatVersion = 1;
 
     internal static byte[] KeyOf(VolumeName group) => Encoding.UTF8.GetBytes(Keys + group.Name);

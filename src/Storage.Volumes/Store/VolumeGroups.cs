@@ -66,28 +66,17 @@ public sealed class VolumeGroups(VolumeStore store)
         return VolumeGroup.Decode(name with { Snapshot = null }, result.InlineOf(0));
     }
 
-    /// <summary>Lists a pool's groups, in bytewise order.</summary>
+    /// <summary>Lists a pool's groups in bytewise order, without those of <see cref="VolumeGroup.OfOneSnapshot"/>.
+    /// </summary>
     public async ValueTask<IReadOnlyList<VolumeGroup>> ListGroupsAsync(
         string pool,
         CancellationToken cancellation = default
-    )
-    {
-        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
-        List<KeyValuePair<string, byte[]>> entries = (
-            await store.Tenant.ReadDirectoryAsync(
-                info.Id,
-                $"list the groups of pool {pool}",
-                VolumeGroup.Keys,
-                cancellation
-            )
-        ).Entries;
-        return
+    ) =>
         [
-            .. entries.Select(entry =>
-                VolumeGroup.Decode(new VolumeName(pool, entry.Key[VolumeGroup.Keys.Length..]), entry.Value)
+            .. (await ListAllAsync(pool, cancellation)).Where(group =>
+                !group.Name.ShortName.StartsWith(VolumeGroup.OfOneSnapshot, StringComparison.Ordinal)
             ),
         ];
-    }
 
     /// <summary>Finds a group's volumes, also those that were moved. Those that were removed are not among
     /// them.</summary>
@@ -182,7 +171,7 @@ public sealed class VolumeGroups(VolumeStore store)
             IReadOnlyList<VolumeGroup> groups;
             try
             {
-                groups = await ListGroupsAsync(pool.Name, cancellation);
+                groups = await ListAllAsync(pool.Name, cancellation);
             }
             catch (ObjectOperationException e) when (e.Result is ResultCode.NotPermitted or ResultCode.NoSuchPool)
             {
@@ -456,6 +445,25 @@ public sealed class VolumeGroups(VolumeStore store)
             await Task.Delay(pause, store.Time);
             pause = pause * 2 < OpenerCalls.s_glance ? pause * 2 : pause;
         }
+    }
+
+    private async ValueTask<IReadOnlyList<VolumeGroup>> ListAllAsync(string pool, CancellationToken cancellation)
+    {
+        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = (
+            await store.Tenant.ReadDirectoryAsync(
+                info.Id,
+                $"list the groups of pool {pool}",
+                VolumeGroup.Keys,
+                cancellation
+            )
+        ).Entries;
+        return
+        [
+            .. entries.Select(entry =>
+                VolumeGroup.Decode(new VolumeName(pool, entry.Key[VolumeGroup.Keys.Length..]), entry.Value)
+            ),
+        ];
     }
 
     private async ValueTask<IReadOnlyList<VolumeInfo>> ReadForSnapshotAsync(

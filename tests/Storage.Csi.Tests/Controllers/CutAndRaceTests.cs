@@ -102,6 +102,34 @@ public sealed class CutAndRaceTests
             }
         });
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AnUnfinishedSnapshotDoesNotKeepADeletedVolume(bool ofGroup) =>
+        _world.Run(async () =>
+        {
+            bool hasEnded = false;
+            for (int steps = 0; !hasEnded; steps++)
+            {
+                string volume = await _csi.CreateAsync("a");
+                hasEnded = await _world.EndsWithinAsync(steps, store => TakeAsync(new(store)));
+                await _csi.DeleteAsync(volume);
+                Task<Func<Task>> repeat = TakeAsync(_csi);
+                await Task.WhenAny(repeat);
+                await (repeat.IsCompletedSuccessfully ? (await repeat)() : FailsAsync(StatusCode.NotFound, repeat));
+                List<string> left = await _csi.DirectoryAsync();
+                Assert.True(left.Count == 0, $"a cut after {steps} steps has left {string.Join(", ", left)}");
+
+                // Returns the way to delete it.
+                async Task<Func<Task>> TakeAsync(TestController csi)
+                {
+                    VolumeGroupSnapshot? group = ofGroup ? await csi.SnapshotGroupAsync("g", volume) : null;
+                    string? snapshot = ofGroup ? null : await csi.SnapshotAsync("s", volume);
+                    return () => ofGroup ? csi.DeleteAsync(group!) : csi.DeleteAsync(snapshot!);
+                }
+            }
+        });
+
     [Fact]
     public void TwoControllersMakeOneClone() =>
         _world.Run(async () =>
