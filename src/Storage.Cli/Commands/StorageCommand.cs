@@ -98,7 +98,7 @@ internal static class StorageCommand
     {
         var configuration = new ParserConfiguration { ResponseFileTokenReplacer = null }; // a name may begin with @
         ParseResult parsed = Build(words.Contains).Parse(words, configuration);
-        return parsed is { Errors.Count: 0, CommandResult.Command: Verb }
+        return parsed.CommandResult.Command is Verb && (parsed.Errors.Count == 0 || parsed.Action is HelpWithExamples)
             ? parsed
             : Build().Parse(words, configuration);
     }

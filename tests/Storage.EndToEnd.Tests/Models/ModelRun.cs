@@ -6,7 +6,7 @@ using Xunit.Abstractions;
 namespace Storage.EndToEnd.Tests.Models;
 
 /// <summary>
-/// One seeded run of a model test. Without settings it takes most kinds of step once, in an order that the seed decides.
+/// One seeded run of a model test. Without settings it takes most kinds of step once, in an order that its seed picks.
 /// <c>tests/soak models</c> sets <c>STORAGE_MODEL_MINUTES</c> and <c>STORAGE_MODEL_SEED</c>; steps are then drawn by
 /// their weights until the time is over. A seed repeats the choices, but not where a kill hits or who wins a race.
 /// </summary>
