@@ -22,7 +22,7 @@ internal static class StoredNames
 
     public static string OfSnapshot(string name) => Tagged("csi", name);
 
-    /// <summary>The name of the group, of its snapshot, and of each volume's part in that.</summary>
+    /// <summary>The id of a group snapshot, which also names each volume's part in it.</summary>
     public static string OfGroupSnapshot(string name) => Tagged("csigroup", name);
 
     /// <summary>The snapshot of which a volume is cloned from another.</summary>
