@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using Microsoft.Extensions.Logging;
 using Storage.Block;
@@ -10,12 +11,13 @@ using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Faults;
 using Storage.Nbd;
+using Storage.Reactor;
 using Storage.Reactor.Metrics;
 using Storage.Volumes;
 
 namespace Storage.Daemons;
 
-/// <summary>A block gateway as a process. It serves NBD, iSCSI and NVMe/TCP on one loop.</summary>
+/// <summary>A block gateway as a process. It serves NBD, iSCSI and NVMe/TCP on one or more loops.</summary>
 /// <param name="context">The process.</param>
 /// <param name="file">What the folder says.</param>
 /// <param name="faultFolder">Where to be told of faults to play; null for none.</param>
@@ -25,12 +27,14 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
 {
     private static readonly TimeSpan s_lastWrites = TimeSpan.FromSeconds(3);
 
+    private readonly ConcurrentBag<NbdGuard> _callGuards = [];
     private FaultSocket? _faults;
     private DaemonWeb? _web;
     private GatewayApi? _api;
     private ClientSession? _session;
     private NbdServer? _server;
     private PortalKeeper? _portals;
+    private GatewayLoops? _loops;
     private GatewayCore? _core;
     private GatewayChores? _chores;
     private MapAdmin? _admin;
@@ -59,24 +63,16 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             .Thread.InvokeAsync(() =>
             {
                 _admin = new MapAdmin(_session.Inner, home.Identity);
-                var authority = new AdminVolumeAuthority(() => _admin.Client);
-                var store = new VolumeStore(
-                    _session.Inner,
-                    _session.Thread.Loop.TimeProvider,
-                    ClientSession.NewRandom(),
-                    authority
-                )
-                {
-                    CallGateway = (other, volume, _) =>
-                        NbdCall.AskAsync(
-                            _session.Thread.Loop,
-                            other,
-                            volume.ToString(),
-                            home.Identity.AllowsPlain ? null : _guard.Context
-                        ),
-                };
+                VolumeStore store = StoreOf(_session);
                 var endPoint = new IPEndPoint(IPAddress.Parse(address.Host), address.Port);
-                _core = new GatewayCore(store, OptionsFor(address, endPoint));
+                _loops = new GatewayLoops(
+                    _session.Thread,
+                    store,
+                    OptionsFor(address, endPoint),
+                    settings.Loops,
+                    StartLoopAsync
+                );
+                _core = _loops.First.Core;
                 _server = NbdSockets.Serve(context, _session.Thread.Loop, _core, _guard, endPoint, settings.Socket);
                 _api = new GatewayApi(context, _session, "nbd", address, store, _core.Options.Keys);
                 _chores = new GatewayChores(_core, text => context.Log.LogInformation("{Done}", text));
@@ -87,7 +83,7 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             .ConfigureAwait(false);
         _web = new DaemonWeb(context, () => _session.Inner.Map)
         {
-            Metrics = (page, _) => _session.Thread.InvokeAsync(() => WriteMetrics(page)),
+            Metrics = (page, _) => _session.Thread.InvokeAsync(() => WriteMetricsAsync(page)),
             CephMetrics = (page, _) => _session.Thread.InvokeAsync(() => _core!.Meters.WriteAsCeph(page)),
         }.Start();
         _faults = faultFolder is null
@@ -149,7 +145,32 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
             await _session.DisposeAsync().ConfigureAwait(false);
             _admin?.Dispose();
             _guard?.Dispose();
+            _callGuards.ToList().ForEach(guard => guard.Dispose());
         }
+    }
+
+    private async Task<(LoopThread, VolumeStore)> StartLoopAsync(int number)
+    {
+        ClientSession session = await _session!.StartFurtherAsync(number).ConfigureAwait(false);
+        return (session.Thread, StoreOf(session));
+    }
+
+    private VolumeStore StoreOf(ClientSession session)
+    {
+        NbdGuard guard = _guard!.Copy();
+        _callGuards.Add(guard);
+        ReactorLoop loop = session.Thread.Loop;
+        var authority = new AdminVolumeAuthority(() => _admin!.Client);
+        return new VolumeStore(session.Inner, loop.TimeProvider, ClientSession.NewRandom(), authority)
+        {
+            CallGateway = (other, volume, _) =>
+                NbdCall.AskAsync(
+                    loop,
+                    other,
+                    volume.ToString(),
+                    context.Home.Identity.AllowsPlain ? null : guard.Context
+                ),
+        };
     }
 
     private GatewayOptions OptionsFor(NodeAddress address, IPEndPoint endPoint) =>
@@ -178,12 +199,13 @@ public sealed class NbdProcess(DaemonContext context, DaemonFile file, string? f
         return _chores!.FinishAsync(s_lastWrites);
     }
 
-    private void WriteMetrics(MetricPage page)
+    private async Task WriteMetricsAsync(MetricPage page)
     {
-        _session!.WriteMetrics(page);
+        await _session!.WriteMetricsAsync(page);
         _api?.WriteMetrics(page);
-        _core!.WriteMetrics(page);
-        _server!.WriteMetrics(page);
-        _portals?.WriteMetrics(page);
+        await _loops!.WriteMetricsAsync(page);
+        await _server!.WriteMetricsAsync(page);
+        await (_portals?.WriteMetricsAsync(page) ?? Task.CompletedTask);
+        page.AddUp();
     }
 }

@@ -29,6 +29,10 @@ public sealed class S3Process(
     private GatewayRegistration? _registration;
     private Task _upkeep = Task.CompletedTask;
 
+    /// <summary>The loops that it may use for its traffic to OSDs, 1 to <see cref="Gateway.GatewayLoops.Most"/>.
+    /// </summary>
+    public int Loops { get; init; } = 1;
+
     /// <summary>What a gateway's folder says of its settings.</summary>
     public static S3Options OptionsOf(DaemonFile file, string? domain = null) =>
         new()
@@ -53,7 +57,8 @@ public sealed class S3Process(
         _session = await ClientSession
             .OpenAsync(context, file, faultFolder is not null, isExposed)
             .ConfigureAwait(false);
-        var gateway = new S3Gateway(_session.Client, options, TimeProvider.System, context.Log);
+        var loops = new ClientLoops(_session, Loops, context.Warn);
+        var gateway = new S3Gateway(loops.Client, options, TimeProvider.System, context.Log);
         _server = S3Server.Build(gateway, options, logging.Apply);
         await _server.StartAsync(CancellationToken.None).ConfigureAwait(false);
         _upkeep = Task.WhenAll(RunAsync(gateway.CollectGarbageAsync), RunAsync(gateway.ReleaseMemoryAsync));
@@ -63,9 +68,10 @@ public sealed class S3Process(
             Metrics = (page, _) =>
             {
                 gateway.WriteMetrics(page, asCeph: false);
-                return _session.Thread.InvokeAsync(() =>
+                page.Gauge("storage_gateway_loops", "Loops that it may use").Add(Loops);
+                return _session.Thread.InvokeAsync(async () =>
                 {
-                    _session.WriteMetrics(page);
+                    await _session.WriteMetricsAsync(page);
                     _api.WriteMetrics(page);
                 });
             },

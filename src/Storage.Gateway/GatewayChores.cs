@@ -44,7 +44,7 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
         catch (TimeoutException)
         {
             core.Options.Warn(
-                $"writes to {core.OpenVolumes} volumes did not end within {patience.TotalSeconds} s; the next start "
+                $"writes to {core.Loop?.All.Volumes ?? core.OpenVolumes} volumes did not end within {patience.TotalSeconds} s; the next start "
                     + "takes over their locks"
             );
         }

@@ -24,20 +24,35 @@ public sealed class GatewayCore : IVolumeProvider
     /// <param name="store">The cluster's volumes, with monitors that can fence.</param>
     /// <param name="options">Settings.</param>
     public GatewayCore(VolumeStore store, GatewayOptions options)
+        : this(store, options, null) { }
+
+    /// <summary>Creates the core of one of several loops, or of the only one if <paramref name="loop"/> is null.
+    /// </summary>
+    internal GatewayCore(VolumeStore store, GatewayOptions options, GatewayLoop? loop)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(options.RequestMemoryBytes, RequestMemory.LeastBytes);
-        (Store, Options) = (store, options);
-        Registry = store.Openers.CreateGateway(options.Name, options.Address);
+        (Store, Options, Loop) = (store, options, loop);
+        GatewayCore? first = loop is { Number: > 0 } ? loop.All.First.Core : null;
+        Registry = first?.Registry.CreateBranch(store, loop!.Number, loop.Thread.Calls, loop.All.First.Thread.Calls)
+            ?? store.Openers.CreateGateway(options.Name, options.Address);
         Registry.Warning += options.Warn;
-        Meters = new VolumeMeters(store.Client, store.Time);
-        Memory = new RequestMemory(
-            options.RequestMemoryBytes,
-            new IdleWatch(store.Time, s_idleAfter, Reactor.BufferPool.Shared.Trim)
-        );
+        Meters = first?.Meters ?? new VolumeMeters(store.Client, store.Time);
+        var idle = new IdleWatch(store.Time, s_idleAfter, Reactor.BufferPool.Shared.Trim);
+        Memory = loop is null
+            ? new RequestMemory(options.RequestMemoryBytes, idle)
+            : new RequestMemory(options.RequestMemoryBytes, idle, loop.Thread.Loop, first?.Memory);
         _rights = new VolumeRights(store.Client);
-        _table = new OpenVolumeTable(Registry, options);
+        _table = new OpenVolumeTable(Registry, options, loop) { Groups = first?._table.Groups ?? [] };
         _requests = new OperatorRequests(Registry, _table);
+        if (first is not null)
+        {
+            // Volumes of the last run are opened here before any protocol has a server on this loop.
+            ContainFailures((volume, failure) => options.Warn($"volume {volume} has failed: {failure}"));
+        }
     }
+
+    /// <inheritdoc/>
+    public GatewayLoop? Loop { get; }
 
     /// <summary>The cluster's volumes.</summary>
     public VolumeStore Store { get; }
@@ -69,6 +84,7 @@ public sealed class GatewayCore : IVolumeProvider
     /// <param name="cancellation">The client went away.</param>
     /// <exception cref="VolumeException">As without a passphrase; or the passphrase is wrong, or the volume is not
     /// encrypted.</exception>
+    /// <exception cref="OtherLoopException">The volume has to be opened on another loop.</exception>
     public async ValueTask<VolumeSession> OpenAsync(
         string name,
         Initiator initiator,
@@ -84,6 +100,8 @@ public sealed class GatewayCore : IVolumeProvider
             // This spares the header a client that will be refused. The check that counts comes after it is listed.
             _refusals += OpenVolume.AccessOf(found.Info, client) == Access.None ? 1 : 0;
             OpenVolume.RefuseUnlessAttached(found.Info, client);
+            VolumeHome? claim = Loop?.All.Claim(found.Info.Uuid);
+            using VolumeHome? home = claim?.Number == Loop?.Number ? claim : throw new OtherLoopException(claim!);
             if (
                 !await _requests.WaitIfMovingAsync(found.Info, cancellation)
                 && await _table.TryJoinAsync(found, client, keys, cancellation) is { } open
@@ -111,7 +129,7 @@ public sealed class GatewayCore : IVolumeProvider
         if (!volume.IsReadOnly)
         {
             // Another gateway inspects a volume here when one of its clients waits for the lock.
-            _table.PollLock(info);
+            PollLock(info);
         }
 
         bool isReadOnly =
@@ -161,9 +179,13 @@ public sealed class GatewayCore : IVolumeProvider
         Meters.Write(page);
         page.Gauge("storage_gateway_request_memory_bytes", "Held by requests").Add(Memory.Lent);
         page.Gauge("storage_gateway_request_memory_short", "Requests wait for memory").Add(Memory.IsShort);
+        WriteRefusals(page);
+    }
+
+    /// <summary>Adds the one figure of <see cref="WriteMetrics"/> that each loop counts for itself.</summary>
+    internal void WriteRefusals(MetricPage page) =>
         page.Counter("storage_gateway_attachment_refusals_total", "Clients that attachments have kept out")
             .Add(_refusals);
-    }
 
     /// <summary>Opens the volumes again that the gateway had open before it restarted, and keeps them for their
     /// clients. A guest that does not use its disk connects again only when it does.</summary>
@@ -175,11 +197,36 @@ public sealed class GatewayCore : IVolumeProvider
     }
 
     /// <summary>The gateway ends, and its clients will come back after its restart: headers go on listing the clients
-    /// that are cut off from now on.</summary>
-    public void Stop() => _table.Stop();
+    /// that are cut off from now on. The core of the first loop stops the others.</summary>
+    public void Stop()
+    {
+        _table.Stop();
+        if (Loop is { Number: 0 })
+        {
+            Loop.All.StopOthers();
+        }
+    }
 
-    /// <summary>Waits until no volume is open and every lock is given up.</summary>
-    public Task WhenIdleAsync() => _table.WhenIdleAsync();
+    /// <summary>Waits until no volume is open and every lock is given up. The core of the first loop also waits for
+    /// the others.</summary>
+    public Task WhenIdleAsync() =>
+        Loop is { Number: 0, All.Others: var others }
+            ? Task.WhenAll(
+                others.Select(loop => loop.Thread.InvokeAsync(loop.Core.WhenIdleAsync)).Append(_table.WhenIdleAsync())
+            )
+            : _table.WhenIdleAsync();
+
+    private void PollLock(VolumeInfo volume)
+    {
+        if (Loop?.All.HomeOf(volume.Uuid) is not { } home || home == Loop.Number)
+        {
+            _table.PollLock(volume);
+        }
+        else if (Loop.All.Others.Prepend(Loop.All.First).FirstOrDefault(loop => loop.Number == home) is { } other)
+        {
+            other.Send(() => other.Core._table.PollLock(volume));
+        }
+    }
 
     private IEnumerable<PoolInfo> ReadablePools(ClusterMap map) =>
         map.VisiblePools.Where(pool =>
@@ -210,6 +257,22 @@ public sealed class GatewayCore : IVolumeProvider
             : throw VolumeRights.Refusal(who, name);
     }
 
+    private async Task KeepForAsync(VolumeName volume, Initiator absent, CancellationToken cancellation)
+    {
+        try
+        {
+            using VolumeSession session = await OpenAsync(volume.ToString(), absent, cancellation);
+            session.WasCutOff = true;
+            session.AskToReconnect();
+        }
+        catch (OtherLoopException elsewhere)
+        {
+            using VolumeHome home = elsewhere.Home;
+            GatewayLoop loop = await home.GetLoopAsync();
+            await loop.Thread.InvokeAsync(() => loop.Core.KeepForAsync(volume, absent, cancellation));
+        }
+    }
+
     private async Task ResumeAsync(PoolInfo pool, CancellationToken cancellation)
     {
         foreach (
@@ -225,9 +288,7 @@ public sealed class GatewayCore : IVolumeProvider
 
                 try
                 {
-                    using VolumeSession session = await OpenAsync(volume.ToString(), new(address, names), cancellation);
-                    session.WasCutOff = true;
-                    session.AskToReconnect();
+                    await KeepForAsync(volume, new(address, names), cancellation);
                 }
                 catch (Exception e) when (e is VolumeException or Wire.MalformedDataException)
                 {

@@ -8,6 +8,9 @@ public interface IVolumeProvider
     /// <summary>The memory that the requests of all protocols share.</summary>
     RequestMemory Memory { get; }
 
+    /// <summary>Its loop, if the gateway has several; else null.</summary>
+    GatewayLoop? Loop => null;
+
     /// <summary>Opens a volume or a snapshot for a client.</summary>
     /// <param name="name">The name as the client wrote it: NAME, POOL/NAME or NAME@SNAPSHOT.</param>
     /// <param name="initiator">The client.</param>
@@ -16,6 +19,7 @@ public interface IVolumeProvider
     /// <exception cref="VolumeException">There is no such volume, or it cannot be opened now, or it is attached to
     /// another node. The message is meant for the client.</exception>
     /// <exception cref="IOException">The client lacks the right to the volume.</exception>
+    /// <exception cref="OtherLoopException">The volume has to be opened on another loop.</exception>
     ValueTask<VolumeSession> OpenAsync(string name, Initiator initiator, CancellationToken cancellation);
 
     /// <summary>Describes a volume or a snapshot to a client without opening it.</summary>

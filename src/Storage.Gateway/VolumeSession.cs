@@ -259,7 +259,7 @@ public sealed class VolumeSession : IDisposable
         if (_leave is { } leave)
         {
             _leave = null;
-            _meter?.Clients -= 1;
+            _meter?.AddClients(-1);
             leave(this);
         }
     }

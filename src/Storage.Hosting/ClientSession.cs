@@ -20,6 +20,8 @@ namespace Storage.Hosting;
 public sealed class ClientSession : IAsyncDisposable
 {
     private readonly bool _ownsThread;
+    private readonly List<Task<ClientSession>> _further = []; // locked while it is used
+    private bool _isDisposed;
 
     private ClientSession(LoopThread thread, ObjectClient inner, bool ownsThread)
     {
@@ -46,6 +48,20 @@ public sealed class ClientSession : IAsyncDisposable
 
     // Null for a command that has none.
     private IdentityFolder? Identity { get; init; }
+
+    // Makes a daemon's session for the loop of a number; null for a command.
+    private Func<int, Task<ClientSession>>? StartFurther { get; set; }
+
+    private ClientSession[] Further
+    {
+        get
+        {
+            lock (_further)
+            {
+                return [.. _further.Where(start => start.IsCompletedSuccessfully).Select(start => start.Result)];
+            }
+        }
+    }
 
     /// <summary>Whom a command proves to be; null if it has no identity.</summary>
     public Principal? Principal { get; private init; }
@@ -111,6 +127,22 @@ public sealed class ClientSession : IAsyncDisposable
             Identity = context.Home.Identity,
             Keeper = context.NewKeeper(() => inner.Map),
         };
+        session.StartFurther = async number =>
+        {
+            var its = new LoopThread($"client {number}", context.Fail, context.Warn);
+            FaultPoints? followed = faults is null ? null : new FaultPoints(its.Loop);
+            ObjectClient client = await StartAsync(
+                    its,
+                    context.Home.MonitorsOf(file),
+                    null,
+                    self => context.NewTransport(its.Loop, self, joining, followed, isExposed: false),
+                    context.Label.Host,
+                    inner.Map
+                )
+                .ConfigureAwait(false);
+            await thread.InvokeAsync(() => faults?.Lead(followed!)).ConfigureAwait(false);
+            return new ClientSession(its, client, ownsThread: true);
+        };
         session.Keeper.Start();
         await joining.AwaitAsync(thread, () => inner.Map is not null).ConfigureAwait(false);
         return session;
@@ -139,6 +171,20 @@ public sealed class ClientSession : IAsyncDisposable
             Identity = context.Home.Identity,
             Client = failed is null ? new(thread.Loop, inner) : new(thread.Calls, inner),
         };
+    }
+
+    /// <summary>Starts one more loop of a daemon, with a client of its own. It ends with this session. For any thread.
+    /// </summary>
+    /// <param name="number">The loop's number, from 1.</param>
+    /// <exception cref="ObjectDisposedException">This session has ended.</exception>
+    public Task<ClientSession> StartFurtherAsync(int number)
+    {
+        lock (_further)
+        {
+            ObjectDisposedException.ThrowIf(_isDisposed, this);
+            _further.Add(Task.Run(() => StartFurther!(number)));
+            return _further[^1];
+        }
     }
 
     /// <summary>Makes a client of the admin API for a process that lives long: it connects again when the certificate
@@ -175,12 +221,20 @@ public sealed class ClientSession : IAsyncDisposable
             }
         );
 
-    /// <summary>Adds how a gateway fares with the OSDs; on the loop.</summary>
-    public void WriteMetrics(MetricPage page)
+    /// <summary>Adds how a gateway fares with the OSDs, on all its loops together.</summary>
+    public async Task WriteMetricsAsync(MetricPage page)
     {
-        page.Gauge("storage_gateway_queue_operations", "Operations that wait for an OSD").Add(Inner.OperationsPending);
+        ClientSession[] all = [this, .. Further];
+        (int Pending, TimeSpan Longest)[] each = await Task.WhenAll(
+            all.Select(one =>
+                one.Thread.InvokeAsync(() => Task.FromResult((one.Inner.OperationsPending, one.Inner.LongestWait)))
+            )
+        );
+        page.Gauge("storage_gateway_loops_running", "Loops that have started").Add(all.Length);
+        page.Gauge("storage_gateway_queue_operations", "Operations that wait for an OSD")
+            .Add(each.Sum(one => one.Pending));
         page.Gauge("storage_gateway_longest_wait_seconds", "Of any operation, within about the last half minute")
-            .Add(Inner.LongestWait.TotalSeconds);
+            .Add(each.Max(one => one.Longest).TotalSeconds);
     }
 
     private static async Task<ObjectClient> StartAsync(
@@ -188,7 +242,8 @@ public sealed class ClientSession : IAsyncDisposable
         IReadOnlyList<NodeAddress> monitors,
         SharedLoop? shared,
         Func<PeerIdentity, TcpTransport> connect,
-        string? host = null
+        string? host = null,
+        ClusterMap? map = null
     )
     {
         try
@@ -210,6 +265,11 @@ public sealed class ClientSession : IAsyncDisposable
                         NewRandom()
                     );
                     transport.Map = () => client.Map;
+                    if (map is not null)
+                    {
+                        client.Seed(map);
+                    }
+
                     return Task.FromResult(client);
                 })
                 .ConfigureAwait(false);
@@ -230,6 +290,18 @@ public sealed class ClientSession : IAsyncDisposable
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
+        lock (_further)
+        {
+            _isDisposed = true;
+        }
+
+        // Whoever has asked for a loop is told if it could not start.
+        await ((Task)Task.WhenAll(_further)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        foreach (ClientSession further in Further)
+        {
+            await further.DisposeAsync().ConfigureAwait(false);
+        }
+
         if (Keeper is not null)
         {
             await Keeper.DisposeAsync().ConfigureAwait(false);

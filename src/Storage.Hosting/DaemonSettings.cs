@@ -9,6 +9,10 @@ public sealed record DaemonSettings(DaemonLogging Logging, TimeSpan StopLimit, D
     /// <summary>Where nothing else is asked for; systemd waits for 90 s.</summary>
     public static readonly TimeSpan DefaultStopLimit = TimeSpan.FromSeconds(60);
 
+    /// <summary>The loops that a gateway may use where nothing else is asked for: one for each core that the process
+    /// may use, up to 16.</summary>
+    public static int DefaultLoops => Math.Min(Environment.ProcessorCount, 16);
+
     /// <summary>The most that may be asked for.</summary>
     public static readonly TimeSpan LongestStopLimit = TimeSpan.FromDays(1);
 }

@@ -10,7 +10,7 @@ namespace Storage.Iscsi;
 /// <summary>One connection, which is also one session. It hands each PDU to the part that answers it, and owns the
 /// session's beginning and end.</summary>
 #pragma warning disable CA1001 // the source has no timer, and holds nothing once it is cancelled in OnClosed
-internal sealed class IscsiConnection : IStreamHandler, IPduHandler, IServedConnection
+internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, IServedConnection
 #pragma warning restore CA1001
 {
     private const int MostSilentPeriods = 3;
@@ -18,11 +18,11 @@ internal sealed class IscsiConnection : IStreamHandler, IPduHandler, IServedConn
     // Answers for which no memory was taken, such as echoes of pings. Beyond this the host has to read first.
     private const long MostUncountedBytes = 256 << 10;
 
-    private readonly IscsiServer _server;
     private readonly CommandWindow _window;
     private readonly CancellationTokenSource _gone = new();
     private readonly TaskCompletionSource _released = new();
     private readonly StallWatch _answers;
+    private IscsiServer _server;
     private IByteStream _stream = null!;
     private PduReader _reader = null!;
     private PduWriter _writer = null!;
@@ -54,7 +54,7 @@ internal sealed class IscsiConnection : IStreamHandler, IPduHandler, IServedConn
     }
 
     /// <summary>When the host came, by the loop's clock.</summary>
-    public TimeSpan AcceptedAt { get; }
+    public TimeSpan AcceptedAt { get; private set; }
 
     /// <summary>Whether it may make room for a newer connection, because it has no target.</summary>
     public bool MayBeDisplaced => _deadline is not null && _nexus is null && !_isClosed;
@@ -72,12 +72,8 @@ internal sealed class IscsiConnection : IStreamHandler, IPduHandler, IServedConn
     {
         (_stream, _remote) = (stream, stream.RemoteEndPoint);
         (_reader, _writer) = (new PduReader(stream, this), new PduWriter(stream, _window));
-        _login = new LoginPhase(_server, this, _writer);
-        _deadline = _server.Loop.Schedule(
-            _server.Options.LoginTimeout,
-            static connection => ((IscsiConnection)connection!).Fail("the login took too long"),
-            this
-        );
+        _login = new LoginPhase(this, _writer);
+        LimitLogin(TimeSpan.Zero);
     }
 
     public int OnReceived(IByteStream stream, BufferSegment data)
@@ -143,7 +139,7 @@ internal sealed class IscsiConnection : IStreamHandler, IPduHandler, IServedConn
         }
 
         // The header decides, since the login may be over by the time that the data have arrived.
-        if (_login is not null && !_answering.IsCompleted)
+        if (_login is not null && (_isMoving || !_answering.IsCompleted))
         {
             throw new IscsiProtocolException("it sends a login request before the last one is answered");
         }
@@ -313,6 +309,13 @@ internal sealed class IscsiConnection : IStreamHandler, IPduHandler, IServedConn
 
     private bool IsBackedUp => _stream.QueuedBytes > MostUncountedBytes + (_tasks?.UnsentBytes ?? 0);
 
+    private void LimitLogin(TimeSpan spent) =>
+        _deadline = _server.Loop.Schedule(
+            spent < _server.Options.LoginTimeout ? _server.Options.LoginTimeout - spent : TimeSpan.Zero,
+            static connection => ((IscsiConnection)connection!).Fail("the login took too long"),
+            this
+        );
+
     private void Dispatch(PduHeader header, ReadOnlySpan<byte> data)
     {
         switch (header.Opcode)
@@ -427,6 +430,7 @@ internal sealed class IscsiConnection : IStreamHandler, IPduHandler, IServedConn
                 _server.Sessions.Remove(target, nexus);
             }
 
+            _home?.Dispose();
             _released.SetResult();
         }
     }

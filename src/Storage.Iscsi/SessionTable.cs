@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Storage.Gateway;
 using Storage.Volumes;
 
@@ -5,12 +6,16 @@ namespace Storage.Iscsi;
 
 /// <summary>The sessions that have a target. A session stays here until its last command has ended, which may be after
 /// its connection has.</summary>
-internal sealed class SessionTable(IscsiOptions options)
+/// <param name="options">The server's settings.</param>
+/// <param name="first">The table of the first loop; null on that loop. All sessions of a target are on one loop.
+/// </param>
+internal sealed class SessionTable(IscsiOptions options, SessionTable? first)
 {
     private const int MostOfHost = 16; // for one target
 
     private readonly Dictionary<(string Target, Nexus Nexus), (IscsiConnection Connection, TargetHost Host)> _all = [];
-    private ushort _lastHandle;
+    private readonly TenantCounts _tenants = first?._tenants ?? new();
+    private readonly StrongBox<uint> _handles = first?._handles ?? new();
 
     /// <summary>The connection that has a nexus; null if none has.</summary>
     public IscsiConnection? Find(Target target, Nexus nexus) => _all.GetValueOrDefault((target.Name, nexus)).Connection;
@@ -31,7 +36,7 @@ internal sealed class SessionTable(IscsiOptions options)
 
         // A tenant can add any number of targets and hosts.
         int share = (options.MaxConnections + 1) / 2;
-        if (host.AddedBy is { } tenant && _all.Values.Count(other => other.Host.AddedBy == tenant) >= share)
+        if (host.AddedBy is { } tenant && !_tenants.TryAdd(tenant, share))
         {
             throw TooMany($"the hosts that {tenant} has added have {share} sessions at this gateway");
         }
@@ -39,11 +44,17 @@ internal sealed class SessionTable(IscsiOptions options)
         _all.Add((target.Name, nexus), (connection, host));
     }
 
-    public void Remove(Target target, Nexus nexus) => _all.Remove((target.Name, nexus));
+    public void Remove(Target target, Nexus nexus)
+    {
+        if (_all.Remove((target.Name, nexus), out var session) && session.Host.AddedBy is { } tenant)
+        {
+            _tenants.Remove(tenant);
+        }
+    }
 
     /// <summary>A TSIH for a new session. It only has to differ between sessions of one nexus, and is never 0.
     /// </summary>
-    public ushort NextHandle() => _lastHandle = (ushort)((_lastHandle % ushort.MaxValue) + 1);
+    public ushort NextHandle() => (ushort)(((Interlocked.Increment(ref _handles.Value) - 1) % ushort.MaxValue) + 1);
 
     private static LoginRefusedException TooMany(string why) => new(LoginStatus.OutOfResources, why);
 }

@@ -118,7 +118,8 @@ internal sealed partial class NbdConnection
                 Refuse(option, NbdOptionReply.TlsRequired, "this server needs TLS and an identity (nbds://)");
                 break;
             case NbdOption.ExportName when !_extended:
-                Await(ServeExportNameAsync(Encoding.UTF8.GetString(content)));
+                string export = Encoding.UTF8.GetString(content);
+                Await(() => ServeExportNameAsync(export));
                 break;
             case NbdOption.Abort:
                 Reply(option, NbdOptionReply.Ack);
@@ -126,7 +127,7 @@ internal sealed partial class NbdConnection
                 _socket.CloseWhenFlushed();
                 break;
             case NbdOption.List when length == 0:
-                Await(ServeListAsync());
+                Await(ServeListAsync);
                 break;
             case NbdOption.Info or NbdOption.Go:
                 ReceiveInfo(option, content);
@@ -177,8 +178,9 @@ internal sealed partial class NbdConnection
     }
 
     /// <summary>Reads no further until an answer that takes time is given.</summary>
-    private void Await(Task answer)
+    private void Await(Func<Task> serve)
     {
+        Task answer = serve();
         if (answer.IsCompletedSuccessfully)
         {
             return;
@@ -196,6 +198,11 @@ internal sealed partial class NbdConnection
             catch (OperationCanceledException)
             {
                 return; // the client went away
+            }
+            catch (OtherLoopException elsewhere)
+            {
+                MoveAndRepeat(elsewhere.Home, serve);
+                return;
             }
             catch (Exception exception)
                 when (exception is IOException or MalformedDataException or ObjectDisposedException)
@@ -287,7 +294,7 @@ internal sealed partial class NbdConnection
             wantsName |= BinaryPrimitives.ReadUInt16BigEndian(content[(2 + (i * 2))..]) == (ushort)NbdInfo.Name;
         }
 
-        Await(ServeInfoAsync(option, name, wantsName));
+        Await(() => ServeInfoAsync(option, name, wantsName));
     }
 
     private async Task ServeInfoAsync(NbdOption option, string name, bool wantsName)
@@ -382,7 +389,7 @@ internal sealed partial class NbdConnection
             return;
         }
 
-        Await(ServeMetaContextAsync(option, name, wanted));
+        Await(() => ServeMetaContextAsync(option, name, wanted));
     }
 
     private async Task ServeMetaContextAsync(NbdOption option, string name, List<string> wanted)

@@ -12,11 +12,11 @@ namespace Storage.Nbd;
 internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
 #pragma warning restore CA1001
 {
-    private readonly NbdServer _server;
     private readonly CancellationTokenSource _gone = new();
     private readonly ConnectionMemory _memory;
     private readonly StallWatch _stalls;
     private readonly bool _isLocal;
+    private NbdServer _server;
     private IByteStream _socket = null!;
     private EndPoint? _remote;
     private ILoopTimer? _deadline;
@@ -56,7 +56,7 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
     public bool IsShakingHands => _phase is Phase.ClientFlags or Phase.Options;
 
     /// <summary>When the client came, by the loop's clock.</summary>
-    public TimeSpan AcceptedAt { get; }
+    public TimeSpan AcceptedAt { get; private set; }
 
     /// <summary>Whether it may make room for a newer connection: the client has been greeted, and has no
     /// export.</summary>
@@ -85,11 +85,7 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
             return; // an earlier program has shaken hands
         }
 
-        _deadline = _server.Loop.Schedule(
-            _server.Options.HandshakeTimeout,
-            static c => ((NbdConnection)c!).Fail("the handshake took too long"),
-            this
-        );
+        LimitHandshake(TimeSpan.Zero);
         SendGreeting();
     }
 
@@ -174,6 +170,13 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
             _socket.Close();
         }
     }
+
+    private void LimitHandshake(TimeSpan spent) =>
+        _deadline = _server.Loop.Schedule(
+            spent < _server.Options.HandshakeTimeout ? _server.Options.HandshakeTimeout - spent : TimeSpan.Zero,
+            static c => ((NbdConnection)c!).Fail("the handshake took too long"),
+            this
+        );
 
     // Requests of a failed volume may never end, so the memory that they count for is given back at once. Their
     // buffers stay theirs: an operation that is under way may still read them.

@@ -32,6 +32,9 @@ public sealed class NbdGuard(IdentityFolder identity, Func<ClusterMap?> map) : I
         }
     }
 
+    /// <summary>Makes a guard with the same rules, for another loop.</summary>
+    public NbdGuard Copy() => new(identity, map) { AllowsPlain = AllowsPlain, SharedKeys = SharedKeys };
+
     /// <summary>No more clients are taken.</summary>
     public void Dispose() => _context?.Dispose();
 

@@ -43,13 +43,16 @@ public sealed record NbdOptions
 
 /// <summary>
 /// Serves volumes over NBD: fixed newstyle handshake with GO, INFO and LIST, structured replies,
-/// <c>base:allocation</c>. Lives on one loop; a client that breaks the protocol loses its connection and nothing else.
+/// <c>base:allocation</c>. It listens on one loop. If the gateway has several, a connection moves to the loop of its volume, where
+/// another instance serves it. A client that breaks the protocol loses its connection and nothing else.
 /// </summary>
 public sealed class NbdServer : IDisposable
 {
     private readonly List<StreamListener> _listeners = [];
     internal static readonly StreamOptions Streams = new() { HighWatermark = 8 << 20 };
     private readonly ConnectionTable<NbdConnection> _connections;
+    private readonly PerLoop<NbdServer> _loops;
+    private readonly NbdServer? _first; // null on the loop that listens
 
     /// <summary>Starts to listen.</summary>
     /// <param name="loop">The loop that it and the volumes' client live on.</param>
@@ -60,8 +63,13 @@ public sealed class NbdServer : IDisposable
     public NbdServer(ReactorLoop loop, EndPoint endPoint, IVolumeProvider volumes, NbdOptions? options = null)
         : this(loop, volumes, options) => Listen(endPoint);
 
-    private NbdServer(ReactorLoop loop, IVolumeProvider volumes, NbdOptions? options)
+    private NbdServer(ReactorLoop loop, IVolumeProvider volumes, NbdOptions? options, NbdServer? first = null)
     {
+        _first = first;
+        _loops = first?._loops
+            ?? new(this, other =>
+                new(other.Thread.Loop, other.Core, Options! with { Guard = Options.Guard?.Copy() }, this)
+            );
         Loop = loop;
         Volumes = volumes;
         Options = options ?? new NbdOptions();
@@ -72,12 +80,12 @@ public sealed class NbdServer : IDisposable
         );
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(Options.MaxRequestsPerConnection, nameof(options));
         ArgumentOutOfRangeException.ThrowIfNegative(Options.OwnBytesPerConnection, nameof(options));
-        _connections = new(loop, Options.MaxConnections, Options.StallTimeout);
+        _connections = first?._connections.CreateFor(loop) ?? new(loop, Options.MaxConnections, Options.StallTimeout);
         Memory = volumes.Memory;
         volumes.ContainFailures((volume, failure) => ReportFailure($"volume {volume}", failure));
     }
 
-    /// <summary>Told why a connection ended, when it was not in good order; on the loop.</summary>
+    /// <summary>Told why a connection ended, when it was not in good order; on the connection's loop.</summary>
     public event Action<EndPoint?, string>? ConnectionFailed;
 
     /// <summary>Where it listens.</summary>
@@ -91,6 +99,8 @@ public sealed class NbdServer : IDisposable
     public long Failures { get; private set; }
 
     internal ReactorLoop Loop { get; }
+
+    internal ConnectionTable<NbdConnection> Table => _connections;
 
     internal RequestLatency Latency { get; } = new();
 
@@ -106,6 +116,13 @@ public sealed class NbdServer : IDisposable
         Latency.WriteTo(page.Histogram("storage_nbd_request_seconds", "From a request's arrival to its answer"));
         page.Gauge("storage_nbd_connections", "Clients").Add(Connections);
         page.Counter("storage_nbd_failures_total", "Exceptions that ended a volume's connections").Add(Failures);
+    }
+
+    /// <summary>Adds the figures of all loops to a page of metrics, which is to be added up afterwards.</summary>
+    public Task WriteMetricsAsync(MetricPage page)
+    {
+        WriteMetrics(page);
+        return _loops.VisitOthersAsync(other => other.WriteMetrics(page));
     }
 
     /// <summary>Listens at one more address.</summary>
@@ -173,22 +190,54 @@ public sealed class NbdServer : IDisposable
 
         // Who is shaking hands gets through with it.
         long began = Loop.TimeProvider.GetTimestamp();
-        while (
-            _connections.ToArray().Any(connection => connection.IsShakingHands)
-            && Loop.TimeProvider.GetElapsedTime(began) < patience / 2
-        )
+        while (await IsAnyShakingHandsAsync() && Loop.TimeProvider.GetElapsedTime(began) < patience / 2)
         {
             await Task.Delay(TimeSpan.FromMilliseconds(5), Loop.TimeProvider);
         }
 
-        Task<HandedClient?>[] clients = [.. _connections.ToArray().Select(connection => connection.HandOverAsync())];
-        await Task.WhenAny(Task.WhenAll(clients), Task.Delay(patience / 2, Loop.TimeProvider));
+        Task<HandedClient[][]> others = _loops.AskOthersAsync(other => other.HandClientsOverAsync(patience / 2));
+        HandedClient[] own = await HandClientsOverAsync(patience / 2);
+        HandedClient[] all = [.. own, .. (await others).SelectMany(clients => clients)];
         Dispose();
-        return new NbdHandOver(listeners, [.. (await Task.WhenAll(clients)).OfType<HandedClient>()]);
+        return new NbdHandOver(listeners, all);
     }
 
     /// <summary>Stops listening and closes all connections; what they have under way ends in the background.</summary>
     public void Dispose()
+    {
+        CloseOwn();
+        if (_first is null)
+        {
+            _loops.CloseOthers();
+        }
+        else
+        {
+            Options.Guard?.Dispose();
+        }
+    }
+
+    /// <summary>The instance of another loop, on which this is called.</summary>
+    internal NbdServer On(GatewayLoop loop) => _loops.On(loop);
+
+    internal void Remove(NbdConnection connection, EndPoint? remote, string? problem)
+    {
+        _connections.Remove(connection);
+        if (problem is not null)
+        {
+            Report(remote, problem);
+        }
+    }
+
+    /// <summary>Tells of an unexpected exception that the server outlives.</summary>
+    internal void ReportFailure(string what, Exception failure)
+    {
+        Failures++;
+        Report(null, $"{what} has failed, and its clients are disconnected: {failure}");
+    }
+
+    private void Report(EndPoint? remote, string problem) => (_first ?? this).ConnectionFailed?.Invoke(remote, problem);
+
+    private void CloseOwn()
     {
         if (!_connections.IsClosed)
         {
@@ -197,20 +246,20 @@ public sealed class NbdServer : IDisposable
         }
     }
 
-    internal void Remove(NbdConnection connection, EndPoint? remote, string? problem)
-    {
-        _connections.Remove(connection);
-        if (problem is not null)
-        {
-            ConnectionFailed?.Invoke(remote, problem);
-        }
-    }
+    // In the order in which a connection travels, so that it is seen in one of the three places.
+    private async Task<bool> IsAnyShakingHandsAsync() =>
+        HasHandshake()
+        || _connections.Moving > 0
+        || (await _loops.AskOthersAsync(other => Task.FromResult(other.HasHandshake()))).Contains(true);
 
-    /// <summary>Tells of an unexpected exception that the server outlives.</summary>
-    internal void ReportFailure(string what, Exception failure)
+    private bool HasHandshake() => _connections.ToArray().Any(connection => connection.IsShakingHands);
+
+    private async Task<HandedClient[]> HandClientsOverAsync(TimeSpan patience)
     {
-        Failures++;
-        ConnectionFailed?.Invoke(null, $"{what} has failed, and its clients are disconnected: {failure}");
+        Task<HandedClient?>[] clients = [.. _connections.ToArray().Select(connection => connection.HandOverAsync())];
+        await Task.WhenAny(Task.WhenAll(clients), Task.Delay(patience, Loop.TimeProvider));
+        CloseOwn();
+        return [.. (await Task.WhenAll(clients)).OfType<HandedClient>()];
     }
 
     private async Task ContinueAsync(HandedClient client)
@@ -222,7 +271,20 @@ public sealed class NbdServer : IDisposable
             connection = new NbdConnection(this, isLocal: peer is null); // it was let in already
             _connections.Add(connection);
             var initiator = Initiator.At(peer ?? new LocalClient(0), Options.HostNames);
-            VolumeSession session = await Volumes.OpenAsync(client.Export, initiator, default);
+            VolumeSession session;
+            try
+            {
+                session = await Volumes.OpenAsync(client.Export, initiator, default);
+            }
+            catch (OtherLoopException elsewhere)
+            {
+                using VolumeHome home = elsewhere.Home;
+                GatewayLoop loop = await home.GetLoopAsync();
+                await loop.Thread.InvokeAsync(() => On(loop).ContinueAsync(client));
+                _connections.Remove(connection);
+                return;
+            }
+
             connection.Continue(client, session);
             StreamSocket.Take(Loop, client.Descriptor, client.Received, connection, Streams);
         }
@@ -235,7 +297,7 @@ public sealed class NbdServer : IDisposable
             }
 
             StreamSocket.Drop(client.Descriptor);
-            ConnectionFailed?.Invoke(null, $"{client.Export} could not be opened again: {e.Message}");
+            Report(null, $"{client.Export} could not be opened again: {e.Message}");
         }
     }
 

@@ -7,8 +7,9 @@ using Storage.Reactor.Sockets;
 namespace Storage.Nvme;
 
 /// <summary>
-/// Serves targets over NVMe/TCP, and the discovery subsystem at every address it listens at. It lives on the gateway's
-/// loop. A host that breaks the protocol loses its own connections and nothing else.
+/// Serves targets over NVMe/TCP, and the discovery subsystem at every address it listens at. It listens on the gateway's
+/// loop. A host that breaks the protocol loses its own connections and nothing else. If the gateway has
+/// several loops, a queue moves to that of its volume with its Connect, and another instance serves it there.
 /// </summary>
 public sealed class NvmeServer : IDisposable
 {
@@ -16,17 +17,26 @@ public sealed class NvmeServer : IDisposable
 
     private readonly List<StreamListener> _listeners = [];
     private readonly ConnectionTable<NvmeConnection> _connections;
+    private readonly PerLoop<NvmeServer> _loops;
+    private readonly NvmeServer _first; // the one that listens
 
     /// <summary>Makes a server, which takes hosts from the first <see cref="Listen"/> on.</summary>
     /// <param name="loop">The gateway's loop, on which all members are called.</param>
     /// <param name="targets">What to export.</param>
     /// <param name="options">Settings.</param>
     public NvmeServer(ReactorLoop loop, ITargetProvider targets, NvmeOptions? options = null)
+        : this(loop, targets, options, null) { }
+
+    private NvmeServer(ReactorLoop loop, ITargetProvider targets, NvmeOptions? options, NvmeServer? first)
     {
+        _first = first ?? this;
+        _loops = first?._loops ?? new(this, other => new(other.Thread.Loop, targets.On(other), options, this));
+        DhWorker = first?.DhWorker ?? new();
+        Controllers = new ControllerTable(first?.Controllers);
         Loop = loop;
         Targets = targets;
         Options = options ?? new NvmeOptions();
-        _connections = new(loop, Options.MaxConnections, Options.StallTimeout);
+        _connections = first?._connections.CreateFor(loop) ?? new(loop, Options.MaxConnections, Options.StallTimeout);
         Tls = new NvmeTls(loop, targets.Directory, s_streams);
         targets.ContainFailures((volume, failure) => ReportFailure($"volume {volume}", failure));
     }
@@ -50,9 +60,11 @@ public sealed class NvmeServer : IDisposable
 
     internal NvmeTls Tls { get; }
 
-    internal DhWorker DhWorker { get; } = new();
+    internal DhWorker DhWorker { get; }
 
-    internal ControllerTable Controllers { get; } = new();
+    internal ControllerTable Controllers { get; }
+
+    internal ConnectionTable<NvmeConnection> Table => _connections;
 
     internal DiscoveryGenerations Generations { get; } = new();
 
@@ -77,6 +89,13 @@ public sealed class NvmeServer : IDisposable
         page.Counter("storage_nvme_failures_total", "Exceptions that ended connections").Add(Failures);
     }
 
+    /// <summary>Adds the figures of all loops to a page of metrics, which is to be added up afterwards.</summary>
+    public Task WriteMetricsAsync(MetricPage page)
+    {
+        WriteMetrics(page);
+        return _loops.VisitOthersAsync(other => other.WriteMetrics(page));
+    }
+
     /// <summary>Stops listening and closes all connections; what they have under way ends in the background.</summary>
     public void Dispose()
     {
@@ -85,12 +104,19 @@ public sealed class NvmeServer : IDisposable
             Tls.Dispose();
             _listeners.ForEach(listener => listener.Dispose());
             _connections.Close(connection => connection.Close());
+            if (_first == this)
+            {
+                _loops.CloseOthers();
+            }
         }
     }
 
+    /// <summary>The instance of another loop, on which this is called.</summary>
+    internal NvmeServer On(GatewayLoop loop) => _loops.On(loop);
+
     internal void Remove(NvmeConnection connection) => _connections.Remove(connection);
 
-    internal void Report(EndPoint? remote, string problem) => ConnectionFailed?.Invoke(remote, problem);
+    internal void Report(EndPoint? remote, string problem) => _first.ConnectionFailed?.Invoke(remote, problem);
 
     /// <summary>Tells of an unexpected exception that the server outlives.</summary>
     internal void ReportFailure(string what, Exception failure)

@@ -361,9 +361,16 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
         }
 
         timeout = KeepCoresAwake(timeout);
-        if (_options.Spin > TimeSpan.Zero && _ring.CanSpin && SpinFor(timeout))
+        if (_options.Spin > TimeSpan.Zero && _ring.CanSpin)
         {
-            return;
+            Enter(wait: false, null);
+            TimeSpan began = ReadClock();
+            bool hasWork = SpinFor(timeout);
+            Statistics.Spun += ReadClock() - began;
+            if (hasWork)
+            {
+                return;
+            }
         }
 
         Volatile.Write(ref _sleeping, 1);
@@ -409,7 +416,6 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
 
     private bool SpinFor(TimeSpan? timeout)
     {
-        Enter(wait: false, null);
         TimeSpan until = ReadClock() + (timeout < _options.Spin ? timeout.Value : _options.Spin);
         do
         {

@@ -17,4 +17,7 @@ public sealed class ReactorStatistics
 
     /// <summary>Operations completed.</summary>
     public long Completions { get; internal set; }
+
+    /// <summary>The time for which the loop has watched its rings without work, in place of sleeping.</summary>
+    public TimeSpan Spun { get; internal set; }
 }

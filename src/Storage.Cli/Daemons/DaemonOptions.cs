@@ -44,6 +44,15 @@ internal static class DaemonOptions
             HelpName = "PATH",
         };
 
+    public static Option<int?> LoopsOption { get; } =
+        new("--loops")
+        {
+            Description =
+                $"Event loops that the gateway may use, 1 to {Gateway.GatewayLoops.Most}; each starts when it is "
+                + "needed. Default: one for each core, at most 16.",
+            HelpName = "N",
+        };
+
     public static Option<string?> StopTimeoutOption { get; } =
         new("--stop-timeout")
         {
@@ -86,6 +95,18 @@ internal static class DaemonOptions
     /// <summary>The folder of the socket at which the daemon takes faults; null, the default, if it takes
     /// none.</summary>
     public static string? FaultFolder(Invocation run) => run.Get(FaultInjectionOption) ? Folder(run) : null;
+
+    /// <summary>The loops that a gateway may use.</summary>
+    /// <exception cref="OperatorException">The number is out of range.</exception>
+    public static int Loops(Invocation run) =>
+        run.Get(LoopsOption) switch
+        {
+            null => DaemonSettings.DefaultLoops,
+            int count and >= 1 and <= Gateway.GatewayLoops.Most => count,
+            var count => throw new OperatorException(
+                $"--loops {count}: 1 to {Gateway.GatewayLoops.Most} are possible."
+            ),
+        };
 
     public static bool InsecureNetwork(Invocation run) => run.Get(InsecureNetworkOption);
 
@@ -142,6 +163,7 @@ internal static class DaemonOptions
     /// <summary>Adds the options to a gateway's run verb.</summary>
     public static Verb AddToGateway(Verb verb)
     {
+        verb.Add(LoopsOption);
         verb.Add(ApiOption);
         verb.Add(ApiSocketOption);
         return AddTo(verb);

@@ -75,6 +75,7 @@ internal static class NbdVerbs
                         );
                     }
 
+                    int loops = DaemonOptions.Loops(run);
                     return DaemonHost.RunAsync("nbd", settings, context => new NbdProcess(
                         context,
                         file,
@@ -82,6 +83,7 @@ internal static class NbdVerbs
                         new NbdSettings
                         {
                             RequestMemory = requestMemory,
+                            Loops = loops,
                             Socket = run.Get(socket) is { } path ? Path.GetFullPath(path) : null,
                             KeyFolder = run.Get(keys)
                                 ?? (

@@ -101,13 +101,17 @@ internal static class S3DaemonVerbs
                             ? (int)Least("--connections", most, 1)
                             : options.MostConnections,
                     };
+                    int loops = DaemonOptions.Loops(run);
                     return DaemonHost.RunAsync("s3", settings, context => new S3Process(
                         context,
                         file,
                         settings.Logging,
                         DaemonOptions.FaultFolder(run),
                         options
-                    ));
+                    )
+                    {
+                        Loops = loops,
+                    });
                 }
             );
     }

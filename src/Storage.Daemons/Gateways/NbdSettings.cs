@@ -11,6 +11,9 @@ public sealed record NbdSettings
     /// <summary>Bytes that the requests of all clients may hold together; null for the default.</summary>
     public long? RequestMemory { get; init; }
 
+    /// <summary>The loops that it may use, 1 to <see cref="Gateway.GatewayLoops.Most"/>.</summary>
+    public int Loops { get; init; } = 1;
+
     /// <summary>Path of a Unix socket to listen at as well; null for none.</summary>
     public string? Socket { get; init; }
 

@@ -56,10 +56,10 @@ internal sealed class PortalKeeper : IDisposable
 
     private ReactorLoop Loop => _session.Thread.Loop;
 
-    public void WriteMetrics(MetricPage page)
+    public async Task WriteMetricsAsync(MetricPage page)
     {
-        _targets.WriteMetrics(page);
-        _servers?.WriteMetrics(page);
+        await _targets.WriteMetricsAsync(page);
+        await (_servers?.WriteMetricsAsync(page) ?? Task.CompletedTask);
         foreach (
             (TargetProtocol protocol, string label) in new[]
             {

@@ -56,10 +56,10 @@ internal sealed class TargetServers : IDisposable
         );
     }
 
-    public void WriteMetrics(MetricPage page)
+    public async Task WriteMetricsAsync(MetricPage page)
     {
-        _iscsi?.WriteMetrics(page);
-        _nvme?.WriteMetrics(page);
+        await (_iscsi?.WriteMetricsAsync(page) ?? Task.CompletedTask);
+        await (_nvme?.WriteMetricsAsync(page) ?? Task.CompletedTask);
     }
 
     public void Dispose()

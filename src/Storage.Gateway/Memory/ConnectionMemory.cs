@@ -12,11 +12,13 @@ namespace Storage.Gateway;
 /// <param name="resume">Called when what it waited for is there.</param>
 public sealed class ConnectionMemory(RequestMemory shared, long own, long most, Action resume)
 {
+    private RequestMemory _shared = shared;
     private MemoryBudget _budget = shared.Whole;
     private Action? _leaveBudget;
     private long _lent;
     private long _ready; // lent for the request that waited, and not taken yet
     private long _wanted; // what it waits for
+    private bool _hasWaited; // since then another loop may write the two fields above, under the lock
 
     /// <summary>Bytes that its requests hold.</summary>
     public long Held { get; private set; }
@@ -36,9 +38,18 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
     {
         if (!IsClosed)
         {
+            using RequestMemory.Guard guard = _shared.Enter();
             Invariant.Holds(_lent + _ready + _wanted == 0);
-            (_budget, _leaveBudget) = shared.Join(volume);
+            (_budget, _leaveBudget) = _shared.Join(volume);
         }
+    }
+
+    /// <summary>The connection has moved to another loop of its gateway, before it has borrowed anything.</summary>
+    /// <param name="memory">That loop's instance.</param>
+    public void MoveTo(RequestMemory memory)
+    {
+        Invariant.Holds(_lent + _ready + _wanted == 0 && memory.Whole == _budget);
+        _shared = memory;
     }
 
     /// <summary>Takes memory for a request before it is allocated.</summary>
@@ -52,13 +63,22 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
         }
 
         long missing = Math.Max(0, Held + bytes - own - _lent);
+        if (missing == 0 && !_hasWaited)
+        {
+            Held += bytes;
+            _shared.NoteRequest(bytes);
+            return true;
+        }
+
+        using RequestMemory.Guard guard = _shared.Enter();
         if (missing > _ready)
         {
             // Connections that kept a part while they waited for the rest could wait for each other for ever.
             ReturnReady();
+            missing += _budget.HasRoomFor(missing + _shared.Step) ? _shared.Step : 0;
             if (!_budget.TryLend(this, missing))
             {
-                _wanted = missing;
+                (_wanted, _hasWaited) = (missing, true);
                 return false;
             }
 
@@ -66,7 +86,8 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
         }
 
         Held += bytes;
-        shared.NoteRequest(bytes);
+        _shared.NoteRequest(bytes);
+        _hasWaited = false;
         _lent += missing;
         _ready -= missing;
         ReturnReady();
@@ -82,8 +103,15 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
         Held -= bytes;
         Invariant.Holds(Held >= 0);
         long left = _lent - Math.Max(0, Held - own);
+        if (left > 0 && Held > 0 && _shared.Step > 0 && !_budget.IsShort)
+        {
+            // Read without the lock: if somebody has just begun to wait, the next request that ends sees it.
+            left = left > 2 * _shared.Step ? left - _shared.Step : 0;
+        }
+
         if (left > 0)
         {
+            using RequestMemory.Guard guard = _shared.Enter();
             _lent -= left;
             _budget.TakeBack(left);
             LeaveBudgetIfDone();
@@ -93,6 +121,7 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
     /// <summary>The connection asks for nothing more; what its requests hold they still give back.</summary>
     public void Close()
     {
+        using RequestMemory.Guard guard = _shared.Enter();
         IsClosed = true;
         ReturnReady();
         if (WaitsAt is { } queue)
@@ -108,7 +137,7 @@ public sealed class ConnectionMemory(RequestMemory shared, long own, long most, 
     internal void OnLent()
     {
         (_ready, _wanted, WaitsAt) = (_wanted, 0, null);
-        resume();
+        _shared.Resume(resume);
     }
 
     private void ReturnReady()

@@ -22,6 +22,10 @@ internal sealed class MemoryBudget(long limit, MemoryBudget? parent)
     /// <summary>Whether a connection waits here or at a parent.</summary>
     public bool IsShort => _waiting.Count > 0 || parent is { IsShort: true };
 
+    /// <summary>Whether so many bytes would be lent at once.</summary>
+    public bool HasRoomFor(long bytes) =>
+        _waiting.Count == 0 && Lent + bytes <= limit && parent?.HasRoomFor(bytes) != false;
+
     /// <summary>Lends at once, or puts the connection into a queue and calls it back in its turn.</summary>
     public bool TryLend(ConnectionMemory connection, long bytes)
     {

@@ -13,6 +13,7 @@ internal sealed class VolumeMeter(long pool, VolumeName name)
         _discards,
         _readBytes,
         _writeBytes;
+    private int _clients;
 
     public long Pool => pool;
 
@@ -29,7 +30,9 @@ internal sealed class VolumeMeter(long pool, VolumeName name)
 
     public long Errors { get; private set; }
 
-    public int Clients { get; set; }
+    public int Clients => Volatile.Read(ref _clients);
+
+    public void AddClients(int change) => Interlocked.Add(ref _clients, change);
 
     /// <summary>The last hour in which it had a client.</summary>
     public long LastUsedHour { get; set; }

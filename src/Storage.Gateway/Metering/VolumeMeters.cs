@@ -4,11 +4,13 @@ using Storage.Reactor.Metrics;
 
 namespace Storage.Gateway;
 
-/// <summary>A gateway's counts by volume, for scrapers and for bills. Used on its loop.</summary>
+/// <summary>A gateway's counts by volume, for scrapers and for bills. Any loop may add a client and count, and the
+/// first loop reads the counts.</summary>
 /// <param name="client">Writes the ledgers.</param>
 /// <param name="time">The loop's clock.</param>
 public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
 {
+    private readonly Lock _lock = new();
     private readonly Dictionary<VolumeName, VolumeMeter> _meters = [];
     private readonly UsageLedger _ledger = new(client, $"{client.ClientId:x}");
     private Task _writing = Task.CompletedTask;
@@ -17,12 +19,13 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
     internal VolumeMeter AddClient(VolumeInfo volume)
     {
         VolumeName name = volume.Name with { Snapshot = null };
+        using Lock.Scope scope = _lock.EnterScope();
         if (!_meters.TryGetValue(name, out VolumeMeter? meter) || meter.Pool != volume.PoolId)
         {
             _meters[name] = meter = new VolumeMeter(volume.PoolId, name);
         }
 
-        meter.Clients++;
+        meter.AddClients(1);
         return meter;
     }
 
@@ -34,7 +37,7 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
     {
         (string, string) read = ("op", "read"),
             write = ("op", "write");
-        foreach (VolumeMeter meter in _meters.Values)
+        foreach (VolumeMeter meter in All())
         {
             (string, string)[] of = meter.Name.Labels("volume");
             UsageCounts counts = meter.Counts;
@@ -56,7 +59,7 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
     /// <summary>Adds the counts under the names that Ceph gives them.</summary>
     public void WriteAsCeph(MetricPage page)
     {
-        foreach (VolumeMeter meter in _meters.Values)
+        foreach (VolumeMeter meter in All())
         {
             Add(meter, "read", meter.Counts.Reads, meter.Counts.BytesOut, meter.ReadTime);
             Add(meter, "write", meter.Counts.Writes, meter.Counts.BytesIn, meter.WriteTime);
@@ -72,6 +75,25 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
         }
     }
 
+    private VolumeMeter[] All()
+    {
+        lock (_lock)
+        {
+            return [.. _meters.Values];
+        }
+    }
+
+    private void ForgetIfUnused(VolumeMeter meter)
+    {
+        lock (_lock)
+        {
+            if (meter.Clients == 0 && meter.Counts == meter.Billed && _meters.GetValueOrDefault(meter.Name) == meter)
+            {
+                _meters.Remove(meter.Name);
+            }
+        }
+    }
+
     private async Task WriteAfterAsync(Task before)
     {
         // A failure of the earlier write goes to its own caller.
@@ -79,20 +101,21 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
         );
         long hour = UsageKey.HourOf(time.GetUtcNow());
-        foreach (VolumeMeter meter in _meters.Values.ToArray())
+        foreach (VolumeMeter meter in All())
         {
-            if (meter.Counts != meter.Billed)
+            UsageCounts counts = meter.Counts; // once, since another loop may be counting
+            if (counts != meter.Billed)
             {
                 _ledger.Add(
                     meter.Pool,
                     new UsageKey(hour, UsageKey.Volume, meter.Name.Tenant, meter.Name.ToString()),
-                    meter.Counts.With(meter.Billed, (now, known) => now - known)
+                    counts.With(meter.Billed, (now, known) => now - known)
                 );
-                (meter.Billed, meter.LastUsedHour) = (meter.Counts, hour);
+                (meter.Billed, meter.LastUsedHour) = (counts, hour);
             }
-            else if (meter.Clients == 0 && meter.LastUsedHour < hour - 1)
+            else if (meter.LastUsedHour < hour - 1)
             {
-                _meters.Remove(meter.Name);
+                ForgetIfUnused(meter);
             }
         }
 

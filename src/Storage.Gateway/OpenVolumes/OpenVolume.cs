@@ -42,6 +42,9 @@ internal sealed class OpenVolume
 
     public OpenVolumeId Id { get; }
 
+    /// <summary>Keeps it on its loop until it is closed; null if the gateway has only one.</summary>
+    public VolumeHome? Home { get; set; }
+
     /// <summary>The volume below all layers.</summary>
     public Volume Volume { get; }
 

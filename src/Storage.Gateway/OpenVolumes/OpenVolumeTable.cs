@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Storage.Block;
 using Storage.Volumes;
 
@@ -7,17 +8,23 @@ namespace Storage.Gateway;
 /// is connected or expected any more.</summary>
 /// <param name="registry">Enters the gateway in headers.</param>
 /// <param name="options">The gateway's settings.</param>
-internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions options)
+/// <param name="loop">Its loop; null if the gateway has only one.</param>
+internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions options, GatewayLoop? loop)
 {
     private readonly Dictionary<OpenVolumeId, OpenVolume> _current = []; // those that new clients join
     private readonly List<OpenVolume> _all = []; // until they are closed; also lost ones that were replaced
     private readonly Dictionary<OpenVolumeId, Task> _closing = [];
-    private readonly Dictionary<(long Pool, string Namespace), GroupLimits> _groups = [];
     private TaskCompletionSource? _idle;
     private bool _isStopping;
 
     /// <summary>The number of volumes that new clients can join.</summary>
     public int Count => _current.Count;
+
+    /// <summary>The limits of namespaces, which all loops share.</summary>
+    public ConcurrentDictionary<(long Pool, string Namespace), GroupLimits> Groups { get; init; } = [];
+
+    /// <summary>Keeps a volume that is at home on this loop here; null if the gateway has only one loop.</summary>
+    public VolumeHome? Keep(VolumeInfo volume) => loop?.All.Claim(volume.Uuid);
 
     /// <summary>The open volume with an id, and its open snapshots.</summary>
     public OpenVolume[] WithId(string volume) => [.. _current.Values.Where(open => open.Id.Volume == volume)];
@@ -51,8 +58,10 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         bool isFirst = open is null || IsUnusable(open);
         if (isFirst)
         {
+            found.ReadClient = loop?.Helpers is { } helpers ? helpers.Pick : null;
             var layers = new LayerStack(found, registry, options, GroupOf(found.Info), keys);
             _all.Add(_current[id] = open = new OpenVolume(found, registry, layers, client));
+            open.Home = Keep(found.Info);
         }
 
         open!.References++;
@@ -141,9 +150,11 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         }
         else if (ours is null or { State: VolumeLockState.Free } && !_closing.ContainsKey(id))
         {
-            // The gateway may have left a lock behind before it restarted.
+            // The gateway may have left a lock behind before it restarted. By the time that the lock is read, it may
+            // also be that of another loop, which has opened the volume meanwhile.
             _ = registry.Store.GiveUpLeftLockAsync(volume, registry.Name, owner =>
                 _current.GetValueOrDefault(id)?.Volume.Lock?.Owner == owner
+                || (loop?.All.HomeOf(volume.Uuid) is { } home && home != loop.Number)
             );
         }
     }
@@ -169,20 +180,8 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
 
     private static bool IsUnusable(OpenVolume open) => open.Volume.IsLost || open.Entered.IsFaulted;
 
-    private GroupLimits? GroupOf(VolumeInfo volume)
-    {
-        if (volume.Name.Namespace is not { } inside)
-        {
-            return null;
-        }
-
-        if (!_groups.TryGetValue((volume.PoolId, inside), out GroupLimits? group))
-        {
-            _groups[(volume.PoolId, inside)] = group = new GroupLimits();
-        }
-
-        return group;
-    }
+    private GroupLimits? GroupOf(VolumeInfo volume) =>
+        volume.Name.Namespace is { } inside ? Groups.GetOrAdd((volume.PoolId, inside), static _ => new()) : null;
 
     // Drops one reference. The client is the one to take out of the header, if any.
     private void Release(OpenVolume open, VolumeClient? client, bool mayReturn)
@@ -261,6 +260,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         finally
         {
             _all.Remove(open);
+            open.Home?.Dispose();
             if (wasCurrent)
             {
                 _closing.Remove(open.Id);

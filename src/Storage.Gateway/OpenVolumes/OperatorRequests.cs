@@ -75,6 +75,7 @@ internal sealed class OperatorRequests
 
     private async Task LeaveAsync(OpenVolume open)
     {
+        using VolumeHome? home = _table.Keep(open.Volume.Info); // new clients have to wait on this loop
         open.IsMoving = true;
         ForgetAbsent(open);
         AskToReconnect(open);

@@ -14,6 +14,7 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
     private readonly GatewayCore _core;
     private readonly List<ExportedVolume> _exports = [];
     private readonly PathCounters _counters = new();
+    private readonly PerLoop<TargetGateway> _loops;
     private ITimer? _timer; // runs while a volume is exported
     private long _ticked;
 
@@ -22,11 +23,26 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
     /// </param>
     /// <param name="directory">The targets.</param>
     /// <param name="portals">The portals.</param>
-    public TargetGateway(GatewayCore core, ITargetDirectory directory, IPortals portals)
+    /// <param name="directoryOf">Makes the directory of a further loop, on which it is called. Null takes the targets
+    /// that the cluster stores.</param>
+    public TargetGateway(
+        GatewayCore core,
+        ITargetDirectory directory,
+        IPortals portals,
+        Func<GatewayCore, ITargetDirectory>? directoryOf = null
+    )
     {
         (_core, Directory, Portals) = (core, directory, portals);
+        directoryOf ??= static other => new StoredTargetDirectory(other.Store, other.Options.Warn);
+        _loops = new(this, loop => new TargetGateway(loop.Core, directoryOf(loop.Core), this));
         portals.Changed += OnPortalsChanged;
     }
+
+    private TargetGateway(GatewayCore core, ITargetDirectory directory, TargetGateway first) =>
+        (_core, Directory, Portals, _loops) = (core, directory, first.Portals, first._loops);
+
+    /// <inheritdoc/>
+    public GatewayLoop? Loop => _core.Loop;
 
     /// <inheritdoc/>
     public RequestMemory Memory => _core.Memory;
@@ -38,6 +54,11 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
     public IPortals Portals { get; }
 
     private TimeProvider Time => _core.Store.Time;
+
+    private bool IsFirst => Loop is not { Number: > 0 };
+
+    /// <inheritdoc/>
+    public ITargetProvider On(GatewayLoop loop) => _loops.On(loop);
 
     /// <inheritdoc/>
     public async ValueTask<TargetSession> OpenAsync(
@@ -90,11 +111,22 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
         _counters.Write(page);
     }
 
+    /// <summary>Adds the figures of all loops to a page of metrics, which is to be added up afterwards.</summary>
+    public Task WriteMetricsAsync(MetricPage page)
+    {
+        WriteMetrics(page);
+        return _loops.VisitOthersAsync(other => other.WriteMetrics(page));
+    }
+
     /// <summary>Stops following the portals. The protocols end their sessions themselves.</summary>
     public void Dispose()
     {
-        Portals.Changed -= OnPortalsChanged;
         _timer?.Dispose();
+        if (IsFirst)
+        {
+            Portals.Changed -= OnPortalsChanged;
+            _loops.CloseOthers();
+        }
     }
 
     private async ValueTask<VolumeSession> OpenVolumeAsync(
@@ -103,25 +135,46 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
         CancellationToken cancellation
     )
     {
-        VolumeSession volume = await _core.OpenAsync(target.Volume.ToString(), initiator, cancellation);
+        VolumeSession volume = await OpenByNameAsync(target, initiator, cancellation);
         if (volume.Open.Volume.Lock is { State: VolumeLockState.Lost })
         {
             volume.Open.Volume.Lose(); // it was fenced under its NBD clients, who keep it open
             volume.Dispose();
-            volume = await _core.OpenAsync(target.Volume.ToString(), initiator, cancellation);
+            volume = await OpenByNameAsync(target, initiator, cancellation);
         }
 
         if (volume.Info.Uuid != target.VolumeUuid)
         {
             volume.Dispose();
-            throw new VolumeException(
-                VolumeProblem.NotFound,
-                $"the volume of target {target.Name} is no longer called {target.Volume}: try again"
-            );
+            throw HasOtherName(target);
         }
 
         return volume;
     }
+
+    private async ValueTask<VolumeSession> OpenByNameAsync(
+        Target target,
+        Initiator initiator,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            return await _core.OpenAsync(target.Volume.ToString(), initiator, cancellation);
+        }
+        catch (OtherLoopException elsewhere)
+        {
+            // The caller keeps the target's volume on this loop, so the name has led to another volume.
+            elsewhere.Home.Dispose();
+            throw HasOtherName(target);
+        }
+    }
+
+    private static VolumeException HasOtherName(Target target) =>
+        new(
+            VolumeProblem.NotFound,
+            $"the volume of target {target.Name} is no longer called {target.Volume}: try again"
+        );
 
     private ExportedVolume Export(OpenVolume open)
     {
@@ -137,7 +190,13 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
         return export;
     }
 
-    private void OnPortalsChanged() => ForEachExport(export => export.TellOfPaths(havePortalsChanged: true));
+    private void OnPortalsChanged()
+    {
+        TellOfPaths();
+        _loops.TellOthers(other => other.TellOfPaths());
+    }
+
+    private void TellOfPaths() => ForEachExport(export => export.TellOfPaths(havePortalsChanged: true));
 
     private void OnTick()
     {

@@ -2,7 +2,8 @@ using Storage.Volumes;
 
 namespace Storage.Gateway;
 
-/// <summary>The portals at which this gateway's targets can be reached. It is used on the gateway's loop.</summary>
+/// <summary>The portals at which this gateway's targets can be reached. It raises its event on the gateway's
+/// first loop, and any loop may read it.</summary>
 public interface IPortals
 {
     /// <summary>Raised when a portal was added or removed, or has changed its address or its state.</summary>

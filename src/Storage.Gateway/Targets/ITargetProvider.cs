@@ -15,6 +15,13 @@ public interface ITargetProvider
     /// <summary>The portals of this gateway and of the others.</summary>
     IPortals Portals { get; }
 
+    /// <summary>Its loop, if the gateway has several; else null. A session has to be opened on the loop that
+    /// <see cref="GatewayLoops.Claim"/> names for the target's <see cref="Target.VolumeUuid"/>.</summary>
+    GatewayLoop? Loop => null;
+
+    /// <summary>The provider of another loop of the gateway, on which this is called.</summary>
+    ITargetProvider On(GatewayLoop loop) => throw new NotSupportedException("this gateway has one loop");
+
     /// <summary>Opens a target's volume for a host that has authenticated. This does not take the lock.</summary>
     /// <param name="target">The target, as the directory gave it.</param>
     /// <param name="host">One of its hosts. Its name becomes one of the initiator's names.</param>

@@ -16,6 +16,7 @@ public sealed class FaultPoints(IEventLoop loop)
 {
     private static readonly TimeSpan s_longest = TimeSpan.FromHours(1);
     private readonly List<Fault> _disk = [];
+    private readonly List<FaultPoints> _followers = [];
 
     internal MessageFilter Filter { get; } = new(loop);
 
@@ -24,6 +25,13 @@ public sealed class FaultPoints(IEventLoop loop)
 
     /// <summary>An OSD's store; null in other daemons.</summary>
     public DiskObjectStore? Store { get; set; }
+
+    /// <summary>From now on another loop of the daemon is cut off from the same peers as this one.</summary>
+    internal void Lead(FaultPoints follower)
+    {
+        _followers.Add(follower);
+        follower.Follow(Filter.Cuts, loop.Now);
+    }
 
     /// <summary>Carries a command out.</summary>
     /// <exception cref="OperatorException">It makes no sense here.</exception>
@@ -55,6 +63,11 @@ public sealed class FaultPoints(IEventLoop loop)
                 break;
         }
 
+        if (command.Action is FaultAction.Cut or FaultAction.Heal)
+        {
+            _followers.ForEach(follower => follower.Follow(Filter.Cuts, loop.Now));
+        }
+
         return new FaultReply { Active = Active(), Blocks = blocks };
     }
 
@@ -67,6 +80,25 @@ public sealed class FaultPoints(IEventLoop loop)
         return duration > TimeSpan.Zero && duration <= s_longest
             ? duration
             : throw new OperatorException($"a fault may last up to {s_longest.TotalHours:0} h, not {duration}.");
+    }
+
+    // Called on the leader's loop, by whose clock the cuts end.
+    private void Follow(IEnumerable<MessageCut> cuts, TimeSpan now)
+    {
+        MessageCut[] wanted = [.. cuts.Where(cut => cut.Ends > now)];
+        loop.Post(
+            _ =>
+            {
+                Array.ForEach(wanted, cut => Filter.Cut(cut.Name, cut.Peer, cut.Directions, cut.Ends - now));
+                foreach (
+                    string name in Filter.Cuts.Select(cut => cut.Name).Except(wanted.Select(cut => cut.Name)).ToArray()
+                )
+                {
+                    Filter.Heal(name);
+                }
+            },
+            null
+        );
     }
 
     private DiskObjectStore NeedStore() =>

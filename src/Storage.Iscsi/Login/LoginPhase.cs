@@ -8,7 +8,7 @@ using static System.Buffers.Binary.BinaryPrimitives;
 namespace Storage.Iscsi;
 
 /// <summary>Takes one connection from its first PDU to the full feature phase (RFC 7143 §6.3).</summary>
-internal sealed class LoginPhase(IscsiServer server, IscsiConnection connection, PduWriter writer)
+internal sealed class LoginPhase(IscsiConnection connection, PduWriter writer)
 {
     private const int SecurityStage = 0,
         OperationalStage = 1,
@@ -28,13 +28,14 @@ internal sealed class LoginPhase(IscsiServer server, IscsiConnection connection,
     private ushort _connectionId;
     private bool _hasDeclaredSegment;
 
+    private IscsiServer Server => connection.Server;
+
     /// <summary>Answers a login request. Afterwards the connection is logged in, ends, or waits for the next.</summary>
     /// <param name="request">A copy of the header.</param>
     /// <param name="text">A copy of the data segment.</param>
     /// <param name="cancellation">The connection has ended.</param>
-    public async Task AnswerAsync(byte[] request, byte[] text, CancellationToken cancellation)
-    {
-        try
+    public Task AnswerAsync(byte[] request, byte[] text, CancellationToken cancellation) =>
+        RefuseIfFailsAsync(request, async () =>
         {
             CheckHeader(new PduHeader(request));
             _text.Append(text);
@@ -45,10 +46,17 @@ internal sealed class LoginPhase(IscsiServer server, IscsiConnection connection,
             }
 
             await AnswerKeysAsync(request, _text.Take(), cancellation);
+        });
+
+    private async Task RefuseIfFailsAsync(byte[] request, Func<Task> step)
+    {
+        try
+        {
+            await step();
         }
         catch (Exception e) when (StatusOf(e) is { } status)
         {
-            server.RefusedLogins++;
+            Server.RefusedLogins++;
             Respond(request, 0, status, []);
             connection.EndWhenFlushed(
                 $"the login{(_hostName == "" ? "" : $" of {_hostName}")} is refused: {e.Message}"
@@ -134,20 +142,26 @@ internal sealed class LoginPhase(IscsiServer server, IscsiConnection connection,
         }
 
         int next = transits ? request[1] & 3 : _stage;
-        if (next == FullFeaturePhase)
+        int flags = (_stage << 2) | (transits ? PduHeader.Final | next : 0);
+        _stage = next;
+        if (next != FullFeaturePhase)
         {
-            await OpenSessionAsync(cancellation);
+            Respond(request, flags, LoginStatus.Success, text);
+        }
+        else if (_target is null || !connection.MoveIfNeeded(_target, () => RefuseIfFailsAsync(request, FinishAsync)))
+        {
+            await FinishAsync();
         }
 
-        Respond(request, (_stage << 2) | (transits ? PduHeader.Final | next : 0), LoginStatus.Success, text);
-        _stage = next;
-        if (next == FullFeaturePhase)
+        async Task FinishAsync()
         {
+            await OpenSessionAsync(cancellation);
+            Respond(request, flags, LoginStatus.Success, text);
             connection.EnterFullFeaturePhase(_hostName, _agreed);
         }
     }
 
-    private ushort OwnPortal => server.Targets.Portals.Own(TargetProtocol.Iscsi).Id;
+    private ushort OwnPortal => Server.Targets.Portals.Own(TargetProtocol.Iscsi).Id;
 
     private async Task<Authentication> IdentifyAsync(
         OrderedDictionary<string, string> keys,
@@ -155,7 +169,7 @@ internal sealed class LoginPhase(IscsiServer server, IscsiConnection connection,
     )
     {
         _hostName = NameIn(keys, "InitiatorName");
-        ITargetDirectory directory = server.Targets.Directory;
+        ITargetDirectory directory = Server.Targets.Directory;
         switch (keys.GetValueOrDefault("SessionType", "Normal"))
         {
             case "Discovery":
@@ -219,9 +233,9 @@ internal sealed class LoginPhase(IscsiServer server, IscsiConnection connection,
         var nexus = Nexus.OfIscsi(_hostName, _sessionId >> 16, OwnPortal);
         if ((ushort)_sessionId == 0)
         {
-            _sessionId |= server.Sessions.NextHandle();
+            _sessionId |= Server.Sessions.NextHandle();
         }
-        else if (_target is null || server.Sessions.Find(_target, nexus) is not { } old || old.SessionId != _sessionId)
+        else if (_target is null || Server.Sessions.Find(_target, nexus) is not { } old || old.SessionId != _sessionId)
         {
             throw new LoginRefusedException(LoginStatus.NoSuchSession, "it names a session that has ended");
         }

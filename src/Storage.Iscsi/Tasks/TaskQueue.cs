@@ -159,7 +159,7 @@ internal sealed class TaskQueue
     private void Park(IscsiTask task, int bytes)
     {
         _parkedBytes += bytes - task.ParkedBytes;
-        _server.UnsolicitedBytes += bytes - task.ParkedBytes;
+        _server.AddUnsolicited(bytes - task.ParkedBytes);
         task.ParkedBytes = bytes;
     }
 }

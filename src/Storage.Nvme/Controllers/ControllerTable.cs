@@ -1,15 +1,23 @@
+using System.Runtime.CompilerServices;
+using Storage.Gateway;
+
 namespace Storage.Nvme;
 
 /// <summary>
 /// The controllers of this gateway, by subsystem. A host refuses a second path whose controller id it already has for
 /// the subsystem, so each portal gives out ids from a range of its own.
 /// </summary>
-internal sealed class ControllerTable
+/// <param name="first">The table of the first loop; null on that loop. All controllers of a subsystem are on one loop.
+/// </param>
+internal sealed class ControllerTable(ControllerTable? first)
 {
     private const int HighestId = 0xFFEF;
 
     private readonly Dictionary<string, List<SubsystemController>> _subsystems = [];
-    private int _nextIndex; // goes round, so that a late I/O queue does not find a newer controller under its id
+    private readonly TenantCounts _tenants = first?._tenants ?? new();
+
+    // Ids go round on all loops together, so that a late I/O queue does not find a newer controller under its id.
+    private readonly StrongBox<uint> _drawn = first?._drawn ?? new();
     private int _discoveryId;
 
     public int Count => _subsystems.Values.Sum(controllers => controllers.Count);
@@ -35,8 +43,8 @@ internal sealed class ControllerTable
         ushort id;
         do
         {
-            id = (ushort)(((portal - 1) * NvmeLimits.ControllersPerPortal) + _nextIndex + 1);
-            _nextIndex = (_nextIndex + 1) % NvmeLimits.ControllersPerPortal;
+            uint index = (Interlocked.Increment(ref _drawn.Value) - 1) % NvmeLimits.ControllersPerPortal;
+            id = (ushort)(((portal - 1) * NvmeLimits.ControllersPerPortal) + index + 1);
         } while (Find(subsystem, id) is not null);
 
         SubsystemController added = create(id);
@@ -50,8 +58,9 @@ internal sealed class ControllerTable
 
     /// <summary>Judges a controller whose host has authenticated. An open controller is never displaced, so the limits
     /// leave room for others.</summary>
-    /// <returns>Why it may not open its volume; null if it may.</returns>
-    public string? WhyTooMany(SubsystemController controller)
+    /// <returns>Why it may not open its volume; null if it may, and then it is counted and has to open it.
+    /// </returns>
+    public string? CountOrRefuse(SubsystemController controller)
     {
         (string subsystem, string host) = (controller.Target.Name, controller.Host.Name);
         if (
@@ -64,9 +73,7 @@ internal sealed class ControllerTable
 
         // A tenant can add any number of targets and hosts. Their queues get half of the connections.
         int share = Math.Max(1, controller.Server.Options.MaxConnections / 2 / (1 + NvmeLimits.IoQueues));
-        return
-            controller.Host.AddedBy is { } tenant
-            && _subsystems.Values.Sum(all => all.Count(other => other.IsOpen && other.Host.AddedBy == tenant)) >= share
+        return controller.Host.AddedBy is { } tenant && !_tenants.TryAdd(tenant, share)
             ? $"the hosts that {tenant} has added have {share} controllers at this gateway"
             : null;
     }
@@ -75,6 +82,11 @@ internal sealed class ControllerTable
     {
         List<SubsystemController> controllers = _subsystems[controller.Target.Name];
         controllers.Remove(controller);
+        if (controller is { IsOpen: true, Host.AddedBy: { } tenant })
+        {
+            _tenants.Remove(tenant);
+        }
+
         if (controllers.Count == 0)
         {
             _subsystems.Remove(controller.Target.Name);

@@ -116,6 +116,19 @@ internal sealed class QueueAdmission(NvmeConnection connection)
         try
         {
             Answer answer = await work;
+            if (answer.Elsewhere is { } goOn)
+            {
+                ConnectionMove.Start(connection, Server.Loop, connection.Home!, failure =>
+                    _ = AnswerAsync(
+                        request,
+                        failure is null
+                            ? goOn()
+                            : Task.FromResult(new Answer(NvmeStatus.ControllerBusy, failure.Message))
+                    )
+                );
+                return;
+            }
+
             request.Complete(answer.Status, answer.Result);
             if (answer.Problem is not null)
             {
@@ -191,6 +204,13 @@ internal sealed class QueueAdmission(NvmeConnection connection)
             return new(NvmeStatus.ConnectInvalidHost, problem);
         }
 
+        return connection.ClaimHome(target)
+            ? new(NvmeStatus.Success) { Elsewhere = () => ConnectToControllerAsync(connect, target, host) }
+            : await ConnectToControllerAsync(connect, target, host);
+    }
+
+    private async Task<Answer> ConnectToControllerAsync(ConnectRequest connect, Target target, TargetHost host)
+    {
         if (FindController(connect, target, host) is { } refusal)
         {
             return refusal;
@@ -279,7 +299,7 @@ internal sealed class QueueAdmission(NvmeConnection connection)
 
             Io = controller.Io;
         }
-        else if (Server.Controllers.WhyTooMany(controller) is { } problem)
+        else if (Server.Controllers.CountOrRefuse(controller) is { } problem)
         {
             return new(NvmeStatus.ControllerBusy, problem);
         }
@@ -316,5 +336,9 @@ internal sealed class QueueAdmission(NvmeConnection connection)
     /// <param name="Status">What the host is told.</param>
     /// <param name="Problem">Why the connection ends after the answer, for the log; null if it goes on.</param>
     /// <param name="Result">The result that goes with the status.</param>
-    private sealed record Answer(NvmeStatus Status, string? Problem = null, ulong Result = 0);
+    private sealed record Answer(NvmeStatus Status, string? Problem = null, ulong Result = 0)
+    {
+        /// <summary>If set, this is no answer yet: the connection moves to its home, and this goes on there.</summary>
+        public Func<Task<Answer>>? Elsewhere { get; init; }
+    }
 }

@@ -69,6 +69,9 @@ internal sealed class CommandQueue
     /// <summary>The queue has joined a controller. Its commands have been too small to borrow memory so far.</summary>
     public void ChargeTo(TargetSession session) => _memory.ChargeTo(session.Info);
 
+    /// <inheritdoc cref="ConnectionMemory.MoveTo"/>
+    public void MoveTo(RequestMemory memory) => _memory.MoveTo(memory);
+
     /// <summary>Takes a command whose header has arrived, and gives it a buffer for the data in its capsule.</summary>
     /// <returns>Null if there is no room. The stream is then paused until there is.</returns>
     public NvmeRequest? TryBegin(in NvmeCommand command, int capsuleBytes)

@@ -11,7 +11,7 @@ namespace Storage.Nvme;
 /// <see cref="PduReader"/>, commands from there to the <see cref="CommandQueue"/>, and from there through the
 /// <see cref="QueueAdmission"/> to a controller.
 /// </summary>
-internal sealed class NvmeConnection : IStreamHandler, IServedConnection
+internal sealed partial class NvmeConnection : IStreamHandler, IServedConnection
 {
     private static readonly TimeSpan s_lastWords = TimeSpan.FromSeconds(2);
 
@@ -31,7 +31,7 @@ internal sealed class NvmeConnection : IStreamHandler, IServedConnection
         _stalls = new StallWatch(server.Options.StallTimeout);
     }
 
-    public NvmeServer Server { get; }
+    public NvmeServer Server { get; private set; }
 
     public PduWriter Writer { get; }
 
@@ -45,7 +45,7 @@ internal sealed class NvmeConnection : IStreamHandler, IServedConnection
     public EndPoint? Remote { get; private set; }
 
     /// <summary>When the host came, by the loop's clock.</summary>
-    public TimeSpan AcceptedAt { get; }
+    public TimeSpan AcceptedAt { get; private set; }
 
     /// <summary>Nothing more is read, started or answered.</summary>
     public bool IsEnding { get; private set; }
@@ -59,7 +59,7 @@ internal sealed class NvmeConnection : IStreamHandler, IServedConnection
         if (stream is StreamSocket)
         {
             Remote = stream.RemoteEndPoint;
-            CloseAfter(Server.Options.ConnectTimeout, "the host took too long to connect and authenticate");
+            LimitConnecting(TimeSpan.Zero);
         }
     }
 
@@ -115,6 +115,7 @@ internal sealed class NvmeConnection : IStreamHandler, IServedConnection
         _deadline?.Cancel();
         Queue.OnClosed();
         Server.Remove(this);
+        Home?.Dispose();
         if ((_problem ?? (stream as TlsStream)?.Failure) is { } problem)
         {
             Server.Report(Remote, problem);
@@ -208,6 +209,12 @@ internal sealed class NvmeConnection : IStreamHandler, IServedConnection
             Admission.OnEnding();
         }
     }
+
+    private void LimitConnecting(TimeSpan spent) =>
+        CloseAfter(
+            spent < Server.Options.ConnectTimeout ? Server.Options.ConnectTimeout - spent : TimeSpan.Zero,
+            "the host took too long to connect and authenticate"
+        );
 
     private void CloseAfter(TimeSpan delay, string? problem)
     {

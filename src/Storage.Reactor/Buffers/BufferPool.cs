@@ -25,6 +25,11 @@ public sealed class BufferPool
     [ThreadStatic]
     private static PageBuffer?[]? t_last;
 
+    [ThreadStatic]
+    private static ThreadBuffers? t_own;
+
+    private readonly ConcurrentQueue<ThreadBuffers> _threads = new();
+
     /// <summary>Creates a pool.</summary>
     /// <param name="idleBudget">Bytes kept for reuse, at most.</param>
     /// <param name="trace">Remembers where each buffer was rented, to name leaks in tests.</param>
@@ -42,7 +47,17 @@ public sealed class BufferPool
     public static BufferPool Shared { get; } = new();
 
     /// <summary>Buffers rented and not yet given back.</summary>
-    public long Outstanding => Interlocked.Read(ref _outstanding);
+    public long Outstanding => Interlocked.Read(ref _outstanding) + _threads.Sum(thread => thread.Outstanding);
+
+    /// <summary>Lets the calling thread keep up to 12 MiB of small idle buffers of <see cref="Shared"/> for itself.
+    /// This is for the few loops of a process that work side by side for as long as it lives.</summary>
+    public static void KeepForThisThread()
+    {
+        if (t_own is null)
+        {
+            Shared._threads.Enqueue(t_own = new ThreadBuffers());
+        }
+    }
 
     /// <summary>Where the buffers that are out were rented; empty unless the pool traces.</summary>
     public IEnumerable<string> OutstandingTraces => _traces?.Values.Select(trace => trace.ToString()) ?? [];
@@ -54,20 +69,21 @@ public sealed class BufferPool
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan((uint)size, (uint)LargestBuffer);
         int index = Math.Max(0, BitOperations.Log2((uint)Math.Max(1, size - 1)) + 1 - 12);
-        PageBuffer? buffer = null;
-        if (ReferenceEquals(this, Shared) && t_last is { } last && last[index] is { } kept)
+        ThreadBuffers? own = ReferenceEquals(this, Shared) ? t_own : null;
+        PageBuffer? buffer = own?.Take(index);
+        if (buffer is null && ReferenceEquals(this, Shared) && t_last is { } last && last[index] is { } kept)
         {
             last[index] = null;
             buffer = kept;
         }
-        else if ((buffer = _free[index].Pop()) is not null)
+        else if (buffer is null && (buffer = _free[index].Pop()) is not null)
         {
             Interlocked.Add(ref _idleBytes, -buffer.Capacity);
         }
 
         buffer ??= Create(index);
         buffer.BeginUse();
-        Interlocked.Increment(ref _outstanding);
+        Count(own, 1);
         // Without line numbers, and not as text yet: both cost more than all else that most tests do.
         _traces?.TryAdd(buffer, new StackTrace(fNeedFileInfo: false));
         return buffer;
@@ -80,6 +96,14 @@ public sealed class BufferPool
     /// quiet times: the next ones are made anew.</summary>
     public void Trim()
     {
+        for (int index = 0; ReferenceEquals(this, Shared) && index < ThreadBuffers.Classes; index++)
+        {
+            while (t_own?.Take(index) is { } idle)
+            {
+                Keep(idle, index);
+            }
+        }
+
         if (ReferenceEquals(this, Shared) && t_last is { } last)
         {
             for (int i = 0; i < Classes; i++)
@@ -124,9 +148,15 @@ public sealed class BufferPool
 
     internal void Return(PageBuffer buffer)
     {
-        Interlocked.Decrement(ref _outstanding);
+        ThreadBuffers? own = ReferenceEquals(this, Shared) ? t_own : null;
+        Count(own, -1);
         _traces?.TryRemove(buffer, out _);
         int index = BitOperations.Log2((uint)buffer.Capacity) - 12;
+        if (own?.TryKeep(buffer, index) == true)
+        {
+            return;
+        }
+
         if (ReferenceEquals(this, Shared))
         {
             PageBuffer?[] last = t_last ??= new PageBuffer?[Classes];
@@ -138,6 +168,18 @@ public sealed class BufferPool
         }
 
         Keep(buffer, index);
+    }
+
+    private void Count(ThreadBuffers? own, int change)
+    {
+        if (own is null)
+        {
+            Interlocked.Add(ref _outstanding, change);
+        }
+        else
+        {
+            own.Outstanding += change;
+        }
     }
 
     private void Keep(PageBuffer buffer, int index)

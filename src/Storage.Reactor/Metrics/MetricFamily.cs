@@ -28,6 +28,21 @@ public sealed class MetricFamily(string name, string type, string help)
         return this;
     }
 
+    internal void AddUp()
+    {
+        var sums = _series
+            .GroupBy(series => string.Join('\n', series.Labels))
+            .Select(same =>
+                same.Aggregate(
+                    (sum, next) =>
+                        (sum.Value + next.Value, sum.Buckets?.Zip(next.Buckets!, (a, b) => a + b).ToArray(), sum.Labels)
+                )
+            )
+            .ToList();
+        _series.Clear();
+        _series.AddRange(sums);
+    }
+
     internal void Write(TextWriter text)
     {
         text.Write($"# HELP {name} {help}\n# TYPE {name} {type}\n");

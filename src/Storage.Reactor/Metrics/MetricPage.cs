@@ -20,6 +20,16 @@ public sealed class MetricPage
     /// <summary>Finds or begins a family of durations, in seconds.</summary>
     public MetricFamily Histogram(string name, string help) => Family(name, "histogram", help);
 
+    /// <summary>Replaces series of the same name and labels by their sum, after several loops have added theirs.
+    /// </summary>
+    public void AddUp()
+    {
+        foreach (MetricFamily family in _families.Values)
+        {
+            family.AddUp();
+        }
+    }
+
     /// <summary>All of it, in Prometheus's text format.</summary>
     public override string ToString()
     {

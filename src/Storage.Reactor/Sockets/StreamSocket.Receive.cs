@@ -54,6 +54,12 @@ public sealed unsafe partial class StreamSocket
 
     private void OnReceiveCompleted(int result, uint flags)
     {
+        if (_state == State.Moving)
+        {
+            OnReceivedWhileMoving(result);
+            return;
+        }
+
         if (_state == State.GivingAway)
         {
             // What came before it was cancelled goes with the connection.

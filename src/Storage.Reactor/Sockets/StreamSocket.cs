@@ -13,12 +13,12 @@ namespace Storage.Reactor.Sockets;
 /// </summary>
 public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
 {
-    private readonly ReactorLoop _loop;
     private readonly StreamOptions _options;
     private readonly Operation _receive;
     private readonly Operation _send;
     private readonly Operation _connect;
     private readonly Operation _hangUp;
+    private ReactorLoop _loop;
     private IStreamHandler _handler;
     private NativeState* _native;
     private ILoopTimer? _connectTimer;
@@ -47,6 +47,7 @@ public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
         Connecting,
         Open,
         GivingAway,
+        Moving,
         Closing,
         Closed,
     }
@@ -221,6 +222,7 @@ public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
             return;
         }
 
+        Invariant.Holds(_state != State.Moving);
         _state = State.Closing;
         _error = error;
         _connectTimer?.Cancel();

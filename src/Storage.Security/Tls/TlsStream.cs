@@ -12,11 +12,11 @@ namespace Storage.Security.Tls;
 public sealed partial class TlsStream : IByteStream, IStreamHandler
 #pragma warning restore CA1001
 {
-    private readonly TlsLayer _layer;
     private readonly IStreamHandler _handler;
     private readonly RecordCarrier _carrier = new();
     private readonly TlsSession _session;
     private readonly bool _dials;
+    private TlsLayer _layer;
     private SignedRecords? _signed;
     private IRecords? _records; // from the end of the handshake on
     private ILoopTimer? _deadline;

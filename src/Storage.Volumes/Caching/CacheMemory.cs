@@ -1,24 +1,32 @@
 namespace Storage.Volumes;
 
-/// <summary>The memory that the caches of all volumes of a gateway share. Who gets none does without. Loop
-/// only.</summary>
+/// <summary>The memory that the caches of all volumes of a gateway share. Who gets none does without. For any
+/// loop.</summary>
 /// <param name="budget">Bytes.</param>
 internal sealed class CacheMemory(long budget = CacheMemory.OfGateway)
 {
     /// <summary>Bytes that a gateway has for it.</summary>
     public const long OfGateway = 256 << 20;
 
+    private long _used;
+
     /// <summary>Bytes that are taken.</summary>
-    public long Used { get; private set; }
+    public long Used => Volatile.Read(ref _used);
 
     /// <summary>Takes bytes, if there are so many.</summary>
     public bool TryTake(long bytes)
     {
-        bool fits = Used + bytes <= budget;
-        Used += fits ? bytes : 0;
-        return fits;
+        for (long used = Used; used + bytes <= budget; used = Used)
+        {
+            if (Interlocked.CompareExchange(ref _used, used + bytes, used) == used)
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     /// <summary>Gives bytes back.</summary>
-    public void Give(long bytes) => Used -= bytes;
+    public void Give(long bytes) => Interlocked.Add(ref _used, -bytes);
 }

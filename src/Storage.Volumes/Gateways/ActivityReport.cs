@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Storage.Client;
 using Storage.Messaging;
 
@@ -5,7 +6,13 @@ namespace Storage.Volumes;
 
 /// <summary>Tells the cluster once a second what a gateway's clients do with the volumes of one pool, for
 /// <c>volume top</c>. Costs nothing while they do nothing. Lives on the client's loop.</summary>
-internal sealed class ActivityReport(IObjectClient client, TimeProvider time, long pool, string gateway)
+internal sealed class ActivityReport(
+    IObjectClient client,
+    TimeProvider time,
+    long pool,
+    string gateway,
+    ConcurrentDictionary<long, Task> clearings
+)
 {
     private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(900); // with every other sign of life
 
@@ -80,7 +87,7 @@ internal sealed class ActivityReport(IObjectClient client, TimeProvider time, lo
             if (!_isCleared)
             {
                 _isCleared = true;
-                await ForgetEarlierLivesAsync();
+                await ClearOnceAsync();
             }
 
             using OperationResult result = await client.ExecuteAsync(pool, VolumeActivity.ObjectName, operation);
@@ -91,7 +98,22 @@ internal sealed class ActivityReport(IObjectClient client, TimeProvider time, lo
         }
     }
 
-    private async ValueTask ForgetEarlierLivesAsync()
+    // The loop that reports first clears for all. The others wait, or it would take their reports for old ones.
+    private async ValueTask ClearOnceAsync()
+    {
+        var own = new TaskCompletionSource();
+        Task clearing = clearings.GetOrAdd(pool, own.Task);
+        try
+        {
+            await (clearing == own.Task ? ForgetEarlierLivesAsync() : clearing);
+        }
+        finally
+        {
+            own.SetResult();
+        }
+    }
+
+    private async Task ForgetEarlierLivesAsync()
     {
         var operation = new ObjectOperation();
         foreach (VolumeActivity left in await VolumeActivity.ListAsync(client, pool, default))

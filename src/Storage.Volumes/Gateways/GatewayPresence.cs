@@ -25,16 +25,18 @@ internal sealed class GatewayPresence(
     private ulong _renewals;
     private int _users;
     private Task _work = Task.CompletedTask;
+    private Task _beaten = Task.CompletedTask;
     private CancellationTokenSource? _pause;
 
     /// <summary>Told of what somebody asks, with the volume's id.</summary>
-    public Action<GatewayRequest, string>? Asked { get; init; }
+    public required Func<GatewayRequest, string, Task> Asked { get; init; }
 
     /// <summary>Told of what is worth a line in the log.</summary>
     public Action<string>? Warning { get; init; }
 
-    /// <summary>Called with each sign of life.</summary>
-    public Action? Beaten { get; init; }
+    /// <summary>Called with each sign of life. The next one waits for the task, so a gateway falls silent when any of
+    /// its loops hangs.</summary>
+    public required Func<Task> Beaten { get; init; }
 
     /// <summary>One more volume is open: shows the gateway's sign of life as long as there is one.</summary>
     /// <returns>When the first sign of life can be seen.</returns>
@@ -89,9 +91,10 @@ internal sealed class GatewayPresence(
     {
         try
         {
+            await _beaten;
             byte[] asked = await BeatAsync();
             _begun.TrySetResult();
-            Beaten?.Invoke();
+            _beaten = Beaten();
             if (!asked.AsSpan().SequenceEqual(GatewayRequests.None))
             {
                 await TakeUpAsync(asked);
@@ -154,7 +157,7 @@ internal sealed class GatewayPresence(
     {
         // Who asked waits until the request is gone: by then it has been carried out. If one was added meanwhile, the
         // next sign of life brings them all again.
-        GatewayRequests.Decode(gateway, asked).ForEach(item => Asked?.Invoke(item.Request, item.Volume));
+        await Task.WhenAll(GatewayRequests.Decode(gateway, asked).ConvertAll(item => Asked(item.Request, item.Volume)));
         await GatewayRequests.TryReplaceAsync(client, pool, gateway, asked, GatewayRequests.None, default);
     }
 

@@ -1,5 +1,7 @@
+using System.Collections.Concurrent;
 using Storage.Block;
 using Storage.Client;
+using Storage.Reactor;
 
 namespace Storage.Volumes;
 
@@ -19,6 +21,11 @@ public sealed class VolumeGateway
     private readonly IObjectClient _client;
     private readonly TimeProvider _time;
     private readonly string _address;
+    private readonly List<GatewayBranch> _branches = []; // on the first loop: the others that have opened a volume
+    private GatewayBranch? _branch; // on a further loop: its tie to the first
+
+    // By pool: the removal of what earlier lives have reported. All loops share it, so none removes another's report.
+    private ConcurrentDictionary<long, Task> _clearings = [];
 
     internal VolumeGateway(
         VolumeStore store,
@@ -67,7 +74,10 @@ public sealed class VolumeGateway
     public TimeProvider Time => _time;
 
     /// <summary>What the caches of its volumes share.</summary>
-    internal CacheMemory CacheMemory { get; } = new();
+    internal CacheMemory CacheMemory { get; private init; } = new();
+
+    /// <summary>The number of its loop; 0 for the first.</summary>
+    internal int LoopNumber { get; private init; }
 
     /// <summary>What the locks of its exported volumes share.</summary>
     internal PollBudget Polls { get; }
@@ -77,6 +87,24 @@ public sealed class VolumeGateway
     /// <summary>The volumes that it serves.</summary>
     public VolumeStore Store => _store;
 
+    /// <summary>Makes the same gateway for a further loop, on which this is called. The caller sees to it that a volume
+    /// is open on one loop only: each loop takes a lock with the gateway's name for that of an earlier life.</summary>
+    /// <param name="store">The volumes, with that loop's client.</param>
+    /// <param name="number">The loop's number, from 1.</param>
+    /// <param name="calls">Reaches that loop.</param>
+    /// <param name="firstCalls">Reaches the loop of this instance.</param>
+    public VolumeGateway CreateBranch(VolumeStore store, int number, LoopCalls calls, LoopCalls firstCalls)
+    {
+        var branch = new GatewayBranch(this, firstCalls, calls);
+        return branch.Gateway = new VolumeGateway(store, store.Client, store.Time, Instance, Name, _address)
+        {
+            _branch = branch,
+            _clearings = _clearings,
+            CacheMemory = CacheMemory,
+            LoopNumber = number,
+        };
+    }
+
     /// <summary>Enters a volume that was opened, or a snapshot, before anybody is served with it.</summary>
     /// <param name="volume">The volume; knows its newest header afterwards.</param>
     /// <param name="client">Whom it is opened for.</param>
@@ -85,13 +113,19 @@ public sealed class VolumeGateway
     /// <exception cref="VolumeException">The volume is gone, or a command is changing it as a whole.</exception>
     public async ValueTask<VolumeRegistration> EnterAsync(Volume volume, VolumeClient client, VolumeLoad? load = null)
     {
-        GatewayPresence presence = PresenceIn(volume.Info.PoolId);
+        long pool = volume.Info.PoolId;
+        if (!_keepers.ContainsKey(pool))
+        {
+            _keepers.Add(pool, new GuaranteeKeeper(this, pool));
+            _reports.Add(pool, new ActivityReport(_client, _time, pool, Name, _clearings));
+        }
+
         var registration = new VolumeRegistration(this, volume, _store.NewNumber())
         {
             Load = load ?? new VolumeLoad(_time),
         };
         registration.AddClient(client);
-        Task begun = presence.BeginAsync();
+        Task begun = _branch?.BeginAsync(pool) ?? PresenceIn(pool).BeginAsync();
         try
         {
             await begun;
@@ -104,7 +138,7 @@ public sealed class VolumeGateway
                 await registration.UnlistAsync();
             }
 
-            presence.End();
+            End(pool);
             throw;
         }
 
@@ -150,7 +184,7 @@ public sealed class VolumeGateway
     {
         if (_registrations.Remove(registration))
         {
-            PresenceIn(pool).End();
+            End(pool);
             _reports[pool].Forget(registration.Session);
         }
     }
@@ -164,29 +198,64 @@ public sealed class VolumeGateway
     /// <summary>Raises <see cref="Warning"/>.</summary>
     public void Warn(string text) => Warning?.Invoke(text);
 
+    /// <summary>Shows the sign of life for a volume that a further loop opens.</summary>
+    internal Task BeginFor(GatewayBranch branch, long pool)
+    {
+        if (!_branches.Contains(branch))
+        {
+            _branches.Add(branch);
+        }
+
+        return PresenceIn(pool).BeginAsync();
+    }
+
+    /// <summary>A volume needs the sign of life no more.</summary>
+    internal void End(long pool)
+    {
+        if (_branch is null)
+        {
+            PresenceIn(pool).End();
+        }
+        else
+        {
+            _ = _branch.EndAsync(pool); // fails only if the first loop has ended, and the sign of life with it
+        }
+    }
+
+    /// <summary>The gateway has shown a sign of life.</summary>
+    /// <returns>When all its loops have heard of it.</returns>
+    internal Task OnBeatenAsync(long pool)
+    {
+        VolumeRegistration[] open = [.. _registrations.Where(entry => entry.Volume.Info.PoolId == pool)];
+        Array.ForEach(open, entry => entry.OnBeaten());
+        _reports.GetValueOrDefault(pool)?.Update(open);
+        return Task.WhenAll(_branches.ConvertAll(branch => branch.OnBeatenAsync(pool)));
+    }
+
+    /// <summary>The gateway is asked for something.</summary>
+    /// <returns>When all its loops have taken the request up.</returns>
+    internal Task OnAskedAsync(GatewayRequest request, string volume)
+    {
+        OnAsked(request, volume);
+        return Enum.IsDefined(request)
+            ? Task.WhenAll(_branches.ConvertAll(branch => branch.OnAskedAsync(request, volume)))
+            : Task.CompletedTask;
+    }
+
     private GatewayPresence PresenceIn(long pool)
     {
         if (!_presences.TryGetValue(pool, out GatewayPresence? presence))
         {
             presence = new GatewayPresence(_client, _time, _store.LockTimes, pool, Name, Instance, _address)
             {
-                Asked = OnAsked,
+                Asked = OnAskedAsync,
                 Warning = Warn,
-                Beaten = () => OnBeaten(pool),
+                Beaten = () => OnBeatenAsync(pool),
             };
             _presences.Add(pool, presence);
-            _keepers.Add(pool, new GuaranteeKeeper(this, pool));
-            _reports.Add(pool, new ActivityReport(_client, _time, pool, Name));
         }
 
         return presence;
-    }
-
-    private void OnBeaten(long pool)
-    {
-        VolumeRegistration[] open = [.. _registrations.Where(entry => entry.Volume.Info.PoolId == pool)];
-        Array.ForEach(open, entry => entry.OnBeaten());
-        _reports[pool].Update(open);
     }
 
     private void OnAsked(GatewayRequest request, string volume)

@@ -19,6 +19,9 @@ internal sealed class SurplusBoard(VolumeGateway gateway, long pool)
     private Dictionary<string, (ulong Number, long Changed, double Rate)> _others = [];
     private ulong _number = gateway.Instance;
 
+    // The loops of one gateway tell each other in the same way as gateways do.
+    private string Key => gateway.LoopNumber == 0 ? gateway.Name : $"{gateway.Name}, loop {gateway.LoopNumber}";
+
     /// <summary>Whether this gateway has an entry.</summary>
     public bool HasOwn { get; private set; }
 
@@ -40,7 +43,7 @@ internal sealed class SurplusBoard(VolumeGateway gateway, long pool)
             HasOwn = double.IsFinite(own);
             ObjectOperation tell = new ObjectOperation().Add(
                 HasOwn ? OperationCode.SetOmap : OperationCode.RemoveOmap,
-                key: Encoding.UTF8.GetBytes(gateway.Name),
+                key: Encoding.UTF8.GetBytes(Key),
                 value: HasOwn ? Encode(own) : []
             );
             using OperationResult result = await gateway.Client.ExecuteAsync(
@@ -53,7 +56,7 @@ internal sealed class SurplusBoard(VolumeGateway gateway, long pool)
         }
 
         _others = (await gateway.Client.ReadOmapAsync(pool, ObjectName, "read what other gateways ask for", default))
-            .Where(entry => entry.Key != gateway.Name)
+            .Where(entry => entry.Key != Key)
             .ToDictionary(entry => entry.Key, entry => Decode(entry.Key, entry.Value), StringComparer.Ordinal);
     }
 

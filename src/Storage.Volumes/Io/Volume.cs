@@ -122,6 +122,11 @@ public sealed partial class Volume : IVolume
     [Experimental(NoPromise.Id)]
     public Action? HeaderRead { get; set; }
 
+    /// <summary>Names another client for a read of a data object, or null for the volume's own. Such a read never
+    /// overtakes an earlier write to its range, but a later write may overtake it.</summary>
+    [Experimental(NoPromise.Id)]
+    public Func<IObjectClient?>? ReadClient { get; set; }
+
     /// <summary>A snapshot of several volumes is being taken: nothing is written until it is.</summary>
     internal bool IsGathering { get; private set; }
 
@@ -619,7 +624,9 @@ public sealed partial class Volume : IVolume
 
         part.Prepare(
             request,
-            _client,
+            request.Kind == RequestKind.Read && ReadClient?.Invoke() is { } other && !MayBeWritten(part)
+                ? other
+                : _client,
             Info.PoolId,
             cached.Name!,
             new OperationContext(null, Info.Snapshot?.Id, evenIfFull, request.IsWrite ? Owner : 0)
@@ -642,6 +649,27 @@ public sealed partial class Volume : IVolume
             _flushes.Dequeue();
             flush.CompleteFlush();
         }
+    }
+
+    // Only the volume's own client keeps a read behind a write that is under way. A cache may have acknowledged that
+    // write already. Among many writes the search would cost more than another client saves.
+    private bool MayBeWritten(ObjectPart part)
+    {
+        const int MostSearched = 64;
+        if (_writes.Count > MostSearched)
+        {
+            return true;
+        }
+
+        for (VolumeRequest? write = _writes.First; write is not null; write = write.Next)
+        {
+            if (write.Offset < part.Offset + part.Length && part.Offset < write.End)
+            {
+                return true;
+            }
+        }
+
+        return false;
     }
 
     private static PageBuffer MakeZeroes()

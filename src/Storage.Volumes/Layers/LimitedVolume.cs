@@ -282,7 +282,7 @@ public sealed class LimitedVolume(IVolume below, TimeProvider time, VolumeLoad l
         if (group is not null && IsHoldingBack != _isInLine)
         {
             _isInLine = !_isInLine;
-            group.Waiting += _isInLine ? 1 : -1;
+            group.NoteWaiting(_isInLine);
         }
     }
 

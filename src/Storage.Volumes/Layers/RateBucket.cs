@@ -15,6 +15,7 @@ public sealed class RateBucket
     private double _level;
     private double _burstLevel;
     private TimeSpan _at;
+    private Lock? _lock; // only where several loops use it
 
     /// <summary>Creates a bucket that allows a burst at once.</summary>
     /// <param name="limit">The rates; set.</param>
@@ -45,6 +46,23 @@ public sealed class RateBucket
     /// <returns>The time to wait.</returns>
     internal TimeSpan WaitAt(TimeSpan now)
     {
+        if (_lock is null)
+        {
+            return Drain(now);
+        }
+
+        lock (_lock)
+        {
+            return Drain(now > _at ? now : _at); // another loop may have read the clock later
+        }
+    }
+
+    /// <summary>Lets several loops use it. Each of them may let one request go at the same moment, which later
+    /// requests pay for.</summary>
+    internal void Share() => _lock ??= new Lock();
+
+    private TimeSpan Drain(TimeSpan now)
+    {
         double passed = (now - _at).TotalSeconds;
         _at = now;
         _level = Math.Max(0, _level - (_rate * passed));
@@ -62,7 +80,9 @@ public sealed class RateBucket
     /// <param name="cost">What it counts for.</param>
     internal void Take(double cost)
     {
+        _lock?.Enter();
         _level += cost;
         _burstLevel += cost;
+        _lock?.Exit();
     }
 }
