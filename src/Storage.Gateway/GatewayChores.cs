@@ -43,8 +43,9 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
         }
         catch (TimeoutException)
         {
+            int open = core.Loop?.All.Volumes ?? core.OpenVolumes;
             core.Options.Warn(
-                $"writes to {core.Loop?.All.Volumes ?? core.OpenVolumes} volumes did not end within {patience.TotalSeconds} s; the next start "
+                $"writes to {open} volumes did not end within {patience.TotalSeconds} s; the next start "
                     + "takes over their locks"
             );
         }

@@ -7,9 +7,9 @@ using Storage.Reactor.Sockets;
 namespace Storage.Iscsi;
 
 /// <summary>
-/// Serves targets over iSCSI (RFC 7143) at ErrorRecoveryLevel 0, with one connection for each session. It listens on one
-/// loop. A host that breaks the protocol loses its connection and nothing else. If the gateway has several loops,
-/// a connection moves to that of its volume at the end of the login, and another instance serves it there.
+/// Serves targets over iSCSI (RFC 7143) at ErrorRecoveryLevel 0, with one connection for each session. It listens on
+/// one loop. A host that breaks the protocol loses its connection and nothing else. If the gateway has several loops, a
+/// connection moves to that of its volume at the end of the login, and another instance serves it there.
 /// </summary>
 public sealed class IscsiServer : IDisposable
 {

@@ -43,8 +43,8 @@ public sealed record NbdOptions
 
 /// <summary>
 /// Serves volumes over NBD: fixed newstyle handshake with GO, INFO and LIST, structured replies,
-/// <c>base:allocation</c>. It listens on one loop. If the gateway has several, a connection moves to the loop of its volume, where
-/// another instance serves it. A client that breaks the protocol loses its connection and nothing else.
+/// <c>base:allocation</c>. It listens on one loop. If the gateway has several, a connection moves to the loop of its
+/// volume, where another instance serves it. A client that breaks the protocol loses its connection and nothing else.
 /// </summary>
 public sealed class NbdServer : IDisposable
 {

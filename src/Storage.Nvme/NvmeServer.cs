@@ -7,8 +7,8 @@ using Storage.Reactor.Sockets;
 namespace Storage.Nvme;
 
 /// <summary>
-/// Serves targets over NVMe/TCP, and the discovery subsystem at every address it listens at. It listens on the gateway's
-/// loop. A host that breaks the protocol loses its own connections and nothing else. If the gateway has
+/// Serves targets over NVMe/TCP, and the discovery subsystem at every address it listens at. It listens on the
+/// gateway's loop. A host that breaks the protocol loses its own connections and nothing else. If the gateway has
 /// several loops, a queue moves to that of its volume with its Connect, and another instance serves it there.
 /// </summary>
 public sealed class NvmeServer : IDisposable
