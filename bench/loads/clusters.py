@@ -17,7 +17,7 @@ WARM_UP = 4  # seconds
 class Cluster:
     """A local cluster, ours to stop if we started it."""
 
-    def __init__(self, args, data=None, osds=3, root=ROOT, network=None, gateways=1):
+    def __init__(self, args, data=None, osds=3, root=ROOT, network=None, gateways=1, options=()):
         """With a network, one of NETWORKS, daemons talk over TCP as between machines."""
         self.scripts = os.path.join(root, "cluster")
         self.binary = os.path.join(self.scripts, "storage")
@@ -32,13 +32,12 @@ class Cluster:
                 self.data,
                 "--port-base",
                 str(args.port_base),
-                "--osds",
-                str(osds),
                 "--osd-size",
                 args.osd_size,
             ]
             words += ["--single-process"] if args.single_process else []
             words += ["--gateways", str(gateways)] if gateways > 1 else []
+            words += ["--osds", str(osds), *options] if osds else options
             subprocess.run([os.path.join(self.scripts, "build")], check=True)
             start = time.time()
             try:
