@@ -29,6 +29,7 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
     private readonly ConcurrentQueue<Work> _posted = new();
     private readonly LoopSynchronizationContext _context;
     private readonly WakeUp _wakeUp;
+    private readonly SpinGovernor? _spinGovernor;
     private IdleLatency? _idleLatency;
     private Queue<Work> _local = new();
     private Queue<Work> _running = new();
@@ -62,6 +63,11 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
         _idleLatency = _options.IdleLatency is { } limit ? new IdleLatency(limit, _options.IdleLatencyDevice) : null;
         _ring = MakeRing();
         AcceptsMany = _ring.SupportsMany;
+        (int processors, Func<int?> countRunning) = _options.Machine;
+        _spinGovernor =
+            _options.AlwaysSpins || processors < SpinGovernor.LeastProcessors
+                ? null
+                : new SpinGovernor(_options.Spin, processors, countRunning);
         _wakeUp = new WakeUp(this);
         _context = new LoopSynchronizationContext(this);
         TimeProvider = new Clock(this);
@@ -361,14 +367,29 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
         }
 
         timeout = KeepCoresAwake(timeout);
-        if (_options.Spin > TimeSpan.Zero && _ring.CanSpin)
+        if (_spinGovernor is null)
+        {
+            Wait(timeout, _options.AlwaysSpins);
+            return;
+        }
+
+        TimeSpan began = ReadClock();
+        Wait(timeout, _spinGovernor.Spins);
+        TimeSpan ended = ReadClock();
+        _spinGovernor.OnWaited(ended - began, ended);
+    }
+
+    private void Wait(TimeSpan? timeout, bool spins)
+    {
+        if (spins && _options.Spin > TimeSpan.Zero && _ring.CanSpin)
         {
             Enter(wait: false, null);
             TimeSpan began = ReadClock();
-            bool hasWork = SpinFor(timeout);
+            bool hasWork = SpinFor(ref timeout);
             Statistics.Spun += ReadClock() - began;
             if (hasWork)
             {
+                Statistics.Spins++;
                 return;
             }
         }
@@ -414,9 +435,12 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
         }
     }
 
-    private bool SpinFor(TimeSpan? timeout)
+    // False if nothing has come; the timeout is then what is left of it.
+    private bool SpinFor(ref TimeSpan? timeout)
     {
-        TimeSpan until = ReadClock() + (timeout < _options.Spin ? timeout.Value : _options.Spin);
+        TimeSpan length = timeout < _options.Spin ? timeout.Value : _options.Spin;
+        TimeSpan until = ReadClock() + length;
+        timeout -= length;
         do
         {
             if (HasWork)
@@ -430,7 +454,7 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
                 return true;
             }
 
-            Thread.SpinWait(20);
+            Thread.SpinWait(4);
         } while (ReadClock() < until);
 
         return false;

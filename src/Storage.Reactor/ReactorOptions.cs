@@ -42,10 +42,18 @@ public sealed record ReactorOptions
 
     /// <summary>
     /// How long an idle loop watches its rings before it sleeps; on io_uring only. Default: what the environment
-    /// variable <c>STORAGE_LOOP_SPIN_US</c> says, in microseconds, else zero: it pays only where loops do not compete
-    /// for cores.
+    /// variable <c>STORAGE_LOOP_SPIN_US</c> says, in microseconds, else 100 µs.
     /// </summary>
-    public TimeSpan Spin { get; init; } = s_spin ?? TimeSpan.Zero;
+    public TimeSpan Spin { get; init; } = s_spin ?? TimeSpan.FromMicroseconds(100);
+
+    /// <summary>Whether the loop spins before each sleep, and not only while it is busy and the machine has cores to
+    /// spare. Default: whether <c>STORAGE_LOOP_SPIN_US</c> is set.</summary>
+    public bool AlwaysSpins { get; init; } = s_spin is not null;
+
+    /// <summary>The processors that the process may use, and how to count the threads that want one; for
+    /// tests.</summary>
+    internal (int Processors, Func<int?> CountRunning) Machine { get; init; } =
+        (Environment.ProcessorCount, RunQueue.CountRunning);
 
     /// <summary>While the loop is woken often (500 times a second and more), how long a core of this machine may take
     /// to come out of its sleep; null: as long as it likes. Default: what the environment variable
@@ -89,7 +97,11 @@ public sealed record ReactorOptions
     /// <summary>The settings of a loop that may have a core to itself: it spins, unless the environment says otherwise
     /// or there is no second core.</summary>
     public static ReactorOptions OfLoneLoop() =>
-        new() { Spin = s_spin ?? (Environment.ProcessorCount > 1 ? TimeSpan.FromMicroseconds(60) : TimeSpan.Zero) };
+        new()
+        {
+            Spin = s_spin ?? (Environment.ProcessorCount > 1 ? TimeSpan.FromMicroseconds(60) : TimeSpan.Zero),
+            AlwaysSpins = true,
+        };
 
     /// <summary>Reads a setting.</summary>
     /// <param name="text">A number of microseconds, or nothing for null.</param>

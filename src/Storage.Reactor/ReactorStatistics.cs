@@ -12,6 +12,9 @@ public sealed class ReactorStatistics
     /// <summary>Of those, calls that were ready to sleep.</summary>
     public long Sleeps { get; internal set; }
 
+    /// <summary>Times that work came while the loop spun, so that it did not have to sleep.</summary>
+    public long Spins { get; internal set; }
+
     /// <summary>Times another thread had to wake the loop.</summary>
     public long WakeUps { get; internal set; }
 

@@ -118,6 +118,7 @@ public sealed class IdleLatencyTests : IDisposable
             new ReactorOptions
             {
                 Spin = TimeSpan.FromMilliseconds(2),
+                AlwaysSpins = true,
                 IdleLatency = TimeSpan.FromMicroseconds(3),
                 IdleLatencyDevice = _device,
             }

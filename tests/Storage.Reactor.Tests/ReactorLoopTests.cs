@@ -165,7 +165,7 @@ public abstract class ReactorLoopTests(LoopEngine engine, bool isOld = false)
     [Fact]
     public void SpinningLoopStillSleepsAndWakes()
     {
-        using var fixture = new LoopFixture(_options with { Spin = TimeSpan.FromMicroseconds(50) });
+        using var fixture = new LoopFixture(_options with { Spin = TimeSpan.FromMicroseconds(50), AlwaysSpins = true });
         for (int i = 0; i < 20; i++)
         {
             long before = fixture.Loop.Statistics.Sleeps;
