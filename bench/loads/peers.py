@@ -122,7 +122,8 @@ class Vitastor(Peer):
             )
         states = (*etcdctl, "get", "--prefix", "/vitastor/pg/state/")
         self.wait_for("active pool", lambda: self.run(*states).count('["active"]') == self.PGS)
-        self.run(f"{self.prefix}/bin/vitastor-cli", "--config_path", settings, "create", "-s", f"{VOLUME_GIB}G", "bench")
+        client = (f"{self.prefix}/bin/vitastor-cli", "--config_path", settings)
+        self.run(*client, "create", "-s", f"{VOLUME_GIB}G", "bench")
         self.volume = [f"--ioengine={self.engines[0]}", "--thread", "--direct=1", f"--conf={settings}", "--image=bench"]
 
 

@@ -29,8 +29,8 @@ public sealed record ClientOptions
     /// <summary>Longest pause before dialling again. A map in which the daemon restarted ends the pause.</summary>
     public TimeSpan LongestRetry { get; init; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>The name of the client's site, or of a host or rack there. In a stretched cluster its reads then come
-    /// from that site.</summary>
+    /// <summary>The name of the client's host in the CRUSH map, or of its rack or site. Its reads then come from a copy
+    /// there, and in a stretched cluster from its site.</summary>
     public string? Location { get; init; }
 
     /// <summary>Bytes of data, to write or to be read, that may be under way; operations beyond wait their turn. One

@@ -1,7 +1,7 @@
 namespace Storage.Client;
 
-/// <summary>How long a client waits for a shard before it asks the primary. The time follows what reads usually take:
-/// with a fixed time, busy hard disks would have every read done twice.</summary>
+/// <summary>How long a client waits for a direct read before it asks the primary. The time follows what reads usually
+/// take: with a fixed time, busy hard disks would have every read done twice.</summary>
 internal sealed class DirectReadTimeout
 {
     private const int TimesUsual = 8;

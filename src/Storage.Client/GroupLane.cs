@@ -8,7 +8,13 @@ namespace Storage.Client;
 /// </summary>
 internal sealed class GroupLane
 {
+    // A copy that has refused a read has no share of the lease yet, or others write to the PG.
+    private static readonly TimeSpan s_afterRefusal = TimeSpan.FromMilliseconds(100);
+
     private PgMapping? _mapping;
+    private OsdId _nearCopy;
+    private TimeSpan _nearCopyFrom;
+    private PgVersion _committed;
     private int _size;
     private int _minSize;
     private ulong _primaryInstance;
@@ -31,6 +37,10 @@ internal sealed class GroupLane
     /// <summary>Who holds the PG's shards; null in a pool of copies.</summary>
     public ShardHint? Shards { get; private set; }
 
+    /// <summary>The newest write to the PG that was acknowledged to this client. Members hear only later that a write
+    /// is committed, so a direct read tells them.</summary>
+    public PgVersion Committed => Shards?.Committed ?? _committed;
+
     /// <summary>Operations in the lane.</summary>
     public int Operations { get; set; }
 
@@ -52,11 +62,28 @@ internal sealed class GroupLane
         _mapping = null;
         Session = null;
         Shards = null;
+        (_nearCopy, _nearCopyFrom, _committed) = (OsdId.None, TimeSpan.Zero, PgVersion.Zero);
         Operations = 0;
         Unsent = 0;
         WaitFor = Epoch.None;
         Held = false;
         Fate = LaneFate.Same;
+    }
+
+    /// <summary>The member of a PG of copies that is nearer than the primary, or <see cref="OsdId.None"/>.</summary>
+    public OsdId NearCopy(TimeSpan now) => now >= _nearCopyFrom ? _nearCopy : OsdId.None;
+
+    /// <summary>A member has sent a direct read back.</summary>
+    public void OnRefused(TimeSpan now, bool isStretched)
+    {
+        Shards?.OnRefused(now);
+        _nearCopyFrom = isStretched ? now : now + s_afterRefusal; // the other site is too far away for a pause
+    }
+
+    public void OnAcknowledged(PgVersion write)
+    {
+        Shards?.OnAcknowledged(write);
+        _committed = write > _committed ? write : _committed;
     }
 
     /// <summary>New maps come. Each of them has to be followed: one in which the primary was another one made it drop
@@ -66,7 +93,7 @@ internal sealed class GroupLane
 
     /// <summary>Looks the PG up in the next map, and adds to <see cref="Fate"/> what that means for operations that
     /// were sent by the map before.</summary>
-    public void Follow(ClusterMap map, ShardHints hints)
+    public void Follow(ClusterMap map, ShardHints hints, NearOsds near)
     {
         if (map.FindPool(Group.Pool) is not { PgCount: > 0 } pool)
         {
@@ -102,6 +129,8 @@ internal sealed class GroupLane
         PgCount = pool.PgCount;
         Primary = mapping.Primary;
         Shards = pool.Layout is { } layout ? hints.For(Group, layout, mapping.Acting) : null;
+        _nearCopy = Shards is null ? near.ChooseCopy(map, mapping.Acting) : OsdId.None;
+        _committed = same ? _committed : PgVersion.Zero;
         Fate = same ? Fate : LaneFate.NewInterval;
     }
 }

@@ -5,8 +5,8 @@ using Storage.Reactor;
 namespace Storage.Client;
 
 // A direct read is first offered to a member that is not the primary: in an erasure-coded pool to the shard that holds
-// the bytes, in a stretched cluster to the copy at the client's own site. Whatever goes wrong, it then goes to the
-// primary. It keeps its place among the client's writes to the same object.
+// the bytes, else to the copy on the client's own host, or at its site in a stretched cluster. Whatever goes wrong, it
+// then goes to the primary. It keeps its place among the client's writes to the same object.
 public sealed partial class ObjectClient
 {
     private const int Slots = 1024;
@@ -14,10 +14,11 @@ public sealed partial class ObjectClient
     // By the end of the object's hash: writes under way, and reads that have not gone to their primary.
     private readonly (int Writes, int DirectReads)[] _underWay = new (int, int)[Slots];
     private readonly ShardHints _hints = new();
-    private readonly DirectReadTimeout _shardTimeout = new();
+    private readonly NearOsds _near;
+    private readonly DirectReadTimeout _directTimeout = new();
 
-    // One timer serves all reads at shards.
-    private ILoopTimer? _shardTimer;
+    // One timer serves all direct reads.
+    private ILoopTimer? _directTimer;
 
     internal void OnShardHolders(OsdSession session, ShardHolders holders)
     {
@@ -47,9 +48,10 @@ public sealed partial class ObjectClient
         {
             slot.DirectReads++;
             operation.IsCounted = true;
-            if (operation.Lane!.Shards is not null && _shardTimer is null)
+            operation.SentDirectlyAt = Loop.Now;
+            if (_directTimer is null && HasTimeLimit(operation))
             {
-                ArmShardTimer(_shardTimeout.Value);
+                ArmDirectTimer(_directTimeout.Value);
             }
 
             return member;
@@ -58,59 +60,54 @@ public sealed partial class ObjectClient
         return primary;
     }
 
-    private OsdSession? FindMember(PendingOperation read) =>
-        read.Operation!.ReadLength == 0
-        || !read.IsRouted
-        || read.Context.ReadSnapshot is not (null or ObjectId.NoSnapshot)
-            ? null
-        : read.Lane!.Shards is { } hint ? FindShard(read, hint)
-        : FindCopyAtOwnSite(read);
-
-    private OsdSession? FindShard(PendingOperation read, ShardHint hint)
+    private OsdSession? FindMember(PendingOperation read)
     {
         if (
-            !SingleShardReads.TryFindShard(hint.Layout, read.Operation!.EncodedSteps, out int shard)
-            || SessionFor(hint.HolderOf(shard)) is not { } holder
+            read.Operation!.ReadLength == 0
+            || !read.IsRouted
+            || read.Context.ReadSnapshot is not (null or ObjectId.NoSnapshot)
         )
         {
             return null;
         }
 
-        read.SentToShardAt = Loop.Now;
-        return holder.Backoff.Allows(read.SentToShardAt) ? holder : null;
+        OsdId member =
+            read.Lane!.Shards is not { } hint ? read.Lane.NearCopy(Loop.Now)
+            : SingleShardReads.TryFindShard(hint.Layout, read.Operation.EncodedSteps, out int shard)
+                ? hint.HolderOf(shard)
+            : OsdId.None;
+        return SessionFor(member) is { } session && session.Backoff.Allows(Loop.Now) ? session : null;
     }
 
-    private OsdSession? FindCopyAtOwnSite(PendingOperation read) =>
-        _map!.Stretch is { } stretch && _options.Location is { } here && stretch.SiteOf(here) is { } site
-            ? SessionFor(stretch.FirstAt(site, _map.Locate(read.Lane!.Group).Acting))
-            : null;
+    // The other site may be further away than any limit.
+    private bool HasTimeLimit(PendingOperation read) => read.Lane!.Shards is not null || _map!.Stretch is null;
 
-    private static OperationFlags DirectFlagsOf(PendingOperation operation) =>
+    private OperationFlags DirectFlagsOf(PendingOperation operation) =>
         (operation.IsDirect, operation.Lane!.Shards) switch
         {
-            (true, null) => OperationFlags.Direct,
+            (true, null) when _map!.Level < FormatLevel.LocalReads => OperationFlags.Direct,
             (true, _) => OperationFlags.Direct | OperationFlags.Committed,
             (false, { IsWanted: true }) when operation.Operation!.ReadLength > 0 => OperationFlags.WantsShardHolders,
             _ => OperationFlags.None,
         };
 
-    private void LearnFromAnswer(PendingOperation operation, ShardHint hint, in OperationReply reply)
+    private void LearnFromAnswer(PendingOperation operation, in OperationReply reply)
     {
         if (operation.IsDirect)
         {
-            _shardTimeout.Add(Loop.Now - operation.SentToShardAt);
+            _directTimeout.Add(Loop.Now - operation.SentDirectlyAt);
             operation.SentOn!.Backoff.OnAnsweredInTime();
         }
         else if (operation.Operation!.IsWrite && reply.Result == ResultCode.Ok && reply.MapEpoch <= _map!.Epoch)
         {
             // By a newer map the PG may have been split, and the version would then be one of another PG's log.
-            hint.OnAcknowledged(reply.Version);
+            operation.Lane!.OnAcknowledged(reply.Version);
         }
     }
 
     private void OnDirectReadRefused(PendingOperation read)
     {
-        read.Lane!.Shards?.OnRefused(Loop.Now);
+        read.Lane!.OnRefused(Loop.Now, _map!.Stretch is not null);
         MarkUnsent(read);
         SendPlaced(read);
     }
@@ -128,24 +125,24 @@ public sealed partial class ObjectClient
         }
     }
 
-    private void ArmShardTimer(TimeSpan delay) =>
-        _shardTimer = Loop.Schedule(delay, static client => ((ObjectClient)client!).RecallLateReads(), this);
+    private void ArmDirectTimer(TimeSpan delay) =>
+        _directTimer = Loop.Schedule(delay, static client => ((ObjectClient)client!).RecallLateReads(), this);
 
-    // The primary can decode around a shard that is slow or silent.
+    // The primary has a copy, or can decode around a shard that is slow or silent.
     private void RecallLateReads()
     {
-        _shardTimer = null;
-        (TimeSpan now, TimeSpan timeout) = (Loop.Now, _shardTimeout.Value);
+        _directTimer = null;
+        (TimeSpan now, TimeSpan timeout) = (Loop.Now, _directTimeout.Value);
         TimeSpan? next = null;
         bool anyLate = false;
         for (PendingOperation? read = _issued.First; read is { Admitted: true }; read = read.Next)
         {
-            if (read is not { IsDirect: true, SentOn: { } holder, Lane.Shards: not null })
+            if (read is not { IsDirect: true, SentOn: { } holder } || !HasTimeLimit(read))
             {
                 continue;
             }
 
-            TimeSpan left = read.SentToShardAt + timeout - now;
+            TimeSpan left = read.SentDirectlyAt + timeout - now;
             if (left > TimeSpan.Zero)
             {
                 next = next < left ? next : left;
@@ -159,12 +156,12 @@ public sealed partial class ObjectClient
 
         if (next is { } delay)
         {
-            ArmShardTimer(delay);
+            ArmDirectTimer(delay);
         }
 
         if (anyLate)
         {
-            _shardTimeout.Add(timeout); // or it could never grow where all reads take longer
+            _directTimeout.Add(timeout); // or it could never grow where all reads take longer
             ArmWatchdog();
             SendWaiting();
         }

@@ -89,7 +89,7 @@ public sealed partial class ObjectClient
                 lane.BeginUpdate(skips);
             }
 
-            lane.Follow(map, _hints);
+            lane.Follow(map, _hints, _near);
         }
     }
 

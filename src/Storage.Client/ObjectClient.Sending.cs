@@ -97,11 +97,7 @@ public sealed partial class ObjectClient
             reply.Steps,
             data
         );
-        if (operation.Lane.Shards is { } hint)
-        {
-            LearnFromAnswer(operation, hint, in reply);
-        }
-
+        LearnFromAnswer(operation, in reply);
         Remove(operation);
         if (reply.Result == ResultCode.Blocklisted && operation.Context.LockOwner == 0)
         {
@@ -266,7 +262,7 @@ public sealed partial class ObjectClient
         {
             lane = _freeLanes.TryPop(out GroupLane? pooled) ? pooled : new GroupLane();
             lane.Reset(group);
-            lane.Follow(_map, _hints);
+            lane.Follow(_map, _hints, _near);
             lane.Session = SessionFor(lane.Primary);
             _lanes.Add(group, lane);
         }
@@ -403,7 +399,7 @@ public sealed partial class ObjectClient
             SnapshotBarrier = context.Snapshots?.Barrier ?? 0,
             Snapshots = context.Snapshots is null ? default : context.Snapshots.Packed,
             LockOwner = context.LockOwner,
-            Committed = operation.Lane.Shards?.Committed ?? PgVersion.Zero,
+            Committed = operation.Lane.Committed,
             Generation = (context.MoverPlace ?? operation.Place)?.Generation ?? 0,
             Name = operation.NameBuffer.AsSpan(0, operation.NameLength),
             StepCount = steps.Count,

@@ -68,6 +68,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         Loop = loop;
         Transport = transport;
         _options = options;
+        _near = new NearOsds(options.Location);
         _random = random;
         _monitor = new MonitorLink(this, options, random);
         _monitor.Dial();
@@ -250,7 +251,7 @@ public sealed partial class ObjectClient : IObjectClient, IDisposable
         _disposed = true;
         _monitor.Close();
         _watchdog?.Cancel();
-        _shardTimer?.Cancel();
+        _directTimer?.Cancel();
         foreach (OsdSession session in _sessions.Values)
         {
             session.Retire();

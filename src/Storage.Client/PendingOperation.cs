@@ -23,8 +23,8 @@ internal sealed class PendingOperation(ObjectClient client)
 
     public bool IsDirect => IsCounted && !Operation!.IsWrite;
 
-    /// <summary>For a direct read in an erasure-coded pool; by the loop's clock.</summary>
-    public TimeSpan SentToShardAt { get; set; }
+    /// <summary>For a direct read; by the loop's clock.</summary>
+    public TimeSpan SentDirectlyAt { get; set; }
 
     public long Pool { get; set; }
 

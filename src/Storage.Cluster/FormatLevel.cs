@@ -78,6 +78,9 @@ public static class FormatLevel
     /// <summary>Volumes may have reservations, which older commands would drop when they move a volume.</summary>
     public const byte Reservations = Gateways;
 
+    /// <summary>Any copy may answer reads; an older primary would not wait for its share of the lease to end.</summary>
+    public const byte LocalReads = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

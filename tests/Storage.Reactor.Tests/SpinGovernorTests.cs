@@ -92,8 +92,7 @@ public sealed class SpinGovernorTests
     public void The_run_queue_is_read_from_the_load(string text, int? count) =>
         Assert.Equal(count, RunQueue.Parse(Encoding.ASCII.GetBytes(text)));
 
-    private SpinGovernor NewGovernor() =>
-        new(TimeSpan.FromMicroseconds(100), 16, () =>
+    private SpinGovernor NewGovernor() => new(TimeSpan.FromMicroseconds(100), 16, () =>
         {
             _looks++;
             return _running;

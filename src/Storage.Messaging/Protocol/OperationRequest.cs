@@ -258,8 +258,7 @@ public enum OperationFlags : ushort
     /// <summary>The primary of an erasure-coded PG is to send <see cref="ShardHolders"/> before the answer.</summary>
     WantsShardHolders = 64,
 
-    /// <summary>A direct read in an erasure-coded pool that names a write which the client knows to be
-    /// committed.</summary>
+    /// <summary>A direct read that names a write which the client knows to be committed.</summary>
     Committed = 128,
 
     /// <summary>It leaves no heat and fills no cache.</summary>

@@ -14,6 +14,7 @@ public static class KnownSettings
     /// <summary>All settings by their names, those of the map first.</summary>
     public static IReadOnlyList<Setting> All { get; } =
     [
+        Setting.Choice(Cluster.LocalReads.Setting, "gateways read from the copy on their own host", "on", "on", "off"),
         Setting.Choice(
             "mon_balancer",
             "the monitors even out PGs over OSDs; new clusters set it on",

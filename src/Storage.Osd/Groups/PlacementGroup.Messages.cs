@@ -73,7 +73,7 @@ internal sealed partial class PlacementGroup
                 _replication.HandleReply(from, ref reader);
                 break;
             case OsdMessageType.Lease:
-                _lease.HandleRequest(from, ref reader);
+                _lease.HandleRequest(from, ref reader, _directReads.WantsShare);
                 break;
             case OsdMessageType.LeaseReply:
                 _lease.HandleReply(from, ref reader);
@@ -311,6 +311,7 @@ internal sealed partial class PlacementGroup
     /// <summary>Answers a read although this copy is not the primary, if that is safe.</summary>
     public bool TryReadDirectly(ClientOperation operation)
     {
+        _directReads.OnOffered();
         if (!_directReads.MayAnswer(operation))
         {
             return false;

@@ -34,12 +34,7 @@ internal sealed class BucketNode(SimulatedCluster cluster, int number, BucketMod
 
     protected override void Boot(NodeLoop loop, NodeTransport transport, ulong instance, ILogger logger)
     {
-        var client = new ObjectClient(
-            loop,
-            transport,
-            new ClientOptions { MonitorAddresses = Cluster.MonitorAddresses, ClientId = instance },
-            Cluster.NextRandom()
-        );
+        var client = new ObjectClient(loop, transport, ClientOptionsFor(instance), Cluster.NextRandom());
         Cluster.ObjectClients[this] = client;
         var gateway = new S3Gateway(client, Options, loop.TimeProvider, logger);
         Workload = new BucketWorkload(

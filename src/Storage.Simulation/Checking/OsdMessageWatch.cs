@@ -201,7 +201,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
         if (
             group.Acting[0] != node.Id
             && !arrival.IsWrite
-            && (node.Map!.Stretch is not null || cluster.Groups.LayoutOf(id.Pool) is not null)
+            && (node.Map!.Stretch is not null || node.Map.Level >= FormatLevel.LocalReads)
         )
         {
             CheckNearRead(group, version);

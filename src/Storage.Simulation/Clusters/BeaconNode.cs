@@ -29,7 +29,7 @@ internal sealed class BeaconNode(SimulatedCluster cluster, int number)
 
     protected override void Boot(NodeLoop loop, NodeTransport transport, ulong instance, ILogger logger)
     {
-        var options = new ClientOptions { MonitorAddresses = Cluster.MonitorAddresses, ClientId = instance };
+        var options = ClientOptionsFor(instance);
         var client = new ObjectClient(loop, transport, options, Cluster.NextRandom());
         if (Level >= FormatLevel.Gateways)
         {

@@ -127,12 +127,7 @@ internal sealed class ClientNode : SimulatedNode
         Client = new ObjectClient(
             loop,
             transport,
-            new ClientOptions
-            {
-                MonitorAddresses = Cluster.MonitorAddresses,
-                ClientId = instance,
-                Location = SiteLayout.SiteOf(_number),
-            },
+            ClientOptionsFor(instance, SiteLayout.SiteOf(_number)),
             Cluster.NextRandom()
         );
         Cluster.ObjectClients[this] = Client;

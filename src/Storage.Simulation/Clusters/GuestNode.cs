@@ -24,12 +24,7 @@ internal sealed class GuestNode(SimulatedCluster cluster, int number, Action<Exc
 
     protected override void Boot(NodeLoop loop, NodeTransport transport, ulong instance, ILogger logger)
     {
-        var client = new ObjectClient(
-            loop,
-            transport,
-            new ClientOptions { MonitorAddresses = Cluster.MonitorAddresses, ClientId = instance },
-            Cluster.NextRandom()
-        );
+        var client = new ObjectClient(loop, transport, ClientOptionsFor(instance), Cluster.NextRandom());
         Cluster.ObjectClients[this] = client;
         Workload = new GuestWorkload(Cluster, Name, loop, client, Cluster.NextRandom());
         Workload.Start(failed);

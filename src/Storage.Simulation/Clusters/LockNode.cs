@@ -28,12 +28,7 @@ internal sealed class LockNode(SimulatedCluster cluster, int number, History his
         var client = new ObjectClient(
             loop,
             transport,
-            new ClientOptions
-            {
-                MonitorAddresses = Cluster.MonitorAddresses,
-                ClientId = instance,
-                Location = SiteLayout.SiteOf(number),
-            },
+            ClientOptionsFor(instance, SiteLayout.SiteOf(number)),
             Cluster.NextRandom()
         );
         Cluster.ObjectClients[this] = client;

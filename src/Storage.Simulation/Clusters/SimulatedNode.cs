@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Messaging.Memory;
@@ -128,6 +129,21 @@ internal abstract class SimulatedNode
             Loop!.Resume();
         }
     }
+
+    /// <summary>The settings of a client. Unless the cluster is stretched, it takes the host of one of the OSDs for its
+    /// own, and so reads from that OSD's copies.</summary>
+    /// <param name="instance">Its id, which is random.</param>
+    /// <param name="site">Its site in a stretched cluster; null if it does not know that.</param>
+    protected ClientOptions ClientOptionsFor(ulong instance, string? site = null) =>
+        new()
+        {
+            MonitorAddresses = Cluster.MonitorAddresses,
+            ClientId = instance,
+            Location =
+                Cluster.Scenario.Sites == 2 || Cluster.Osds.Length == 0
+                    ? site
+                    : Cluster.Osds[(instance >> 1) % (ulong)Cluster.Osds.Length].Host,
+        };
 
     /// <summary>Gives the present life a network under an identity; it ends with that life.</summary>
     protected NodeTransport CreateTransport(EntityKind kind, ulong id, IMessageWatch? watch)

@@ -28,12 +28,7 @@ internal sealed class SnapshotNode(SimulatedCluster cluster, History history, Ac
 
     protected override void Boot(NodeLoop loop, NodeTransport transport, ulong instance, ILogger logger)
     {
-        var client = new ObjectClient(
-            loop,
-            transport,
-            new ClientOptions { MonitorAddresses = Cluster.MonitorAddresses, ClientId = instance },
-            Cluster.NextRandom()
-        );
+        var client = new ObjectClient(loop, transport, ClientOptionsFor(instance), Cluster.NextRandom());
         Cluster.ObjectClients[this] = client;
         _objects = new SnapshotWorkload(Cluster, loop, client, history, Cluster.NextRandom());
         _objects.Start(failed);

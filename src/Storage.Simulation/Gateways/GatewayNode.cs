@@ -63,7 +63,7 @@ internal sealed class GatewayNode(SimulatedCluster cluster, int number, DiskMode
         Cluster.ObjectClients[this] = new ObjectClient(
             loop,
             transport,
-            new ClientOptions { MonitorAddresses = Cluster.MonitorAddresses, ClientId = instance },
+            ClientOptionsFor(instance),
             Cluster.NextRandom()
         );
         GatewayCore core = NewCore(this, model);

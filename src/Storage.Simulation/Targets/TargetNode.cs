@@ -100,7 +100,7 @@ internal sealed class TargetNode(
         Cluster.ObjectClients[this] = new ObjectClient(
             loop,
             transport,
-            new ClientOptions { MonitorAddresses = Cluster.MonitorAddresses, ClientId = instance },
+            ClientOptionsFor(instance),
             Cluster.NextRandom()
         );
         _core = NewCore(this, (address, volume, _) => CallAsync(loop, address, volume));

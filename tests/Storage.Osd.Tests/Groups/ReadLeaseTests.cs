@@ -82,6 +82,6 @@ public sealed class ReadLeaseTests
         var body = new WireWriter();
         body.WriteInt64(0);
         var reader = new WireReader(body.WrittenSpan);
-        lease.HandleRequest(from, ref reader);
+        lease.HandleRequest(from, ref reader, wantsShare: false);
     }
 }

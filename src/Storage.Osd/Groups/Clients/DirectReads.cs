@@ -6,23 +6,39 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>
-/// Says whether a member that is not the primary may answer a read: for clients at its site, or from the shard that it
-/// holds. It may while it has a share of the lease, for objects whose writes here are known to be on all members. Also
-/// a write to other bytes of the object counts, because the answer shows the object's version.
+/// Says whether a member that is not the primary may answer a read: for clients on its host or at its site, or from the
+/// shard that it holds. It may while it has a share of the lease, for objects whose writes here are known to be on all
+/// members. Also a write to other bytes of the object counts, because the answer shows the object's version.
 /// </summary>
 internal sealed class DirectReads(IGroupEnvironment host, GroupState state)
 {
+    // Shares cost messages, so a copy asks for them only while clients read from it.
+    private static readonly TimeSpan s_wantedFor = TimeSpan.FromMinutes(5);
+
     private readonly Queue<(uint Hash, PgVersion Version)> _unsure = new();
     private readonly Dictionary<uint, PgVersion> _lastUnsure = [];
     private Epoch _interval;
     private Epoch _primarysMap;
     private TimeSpan _until;
     private PgVersion _committed;
+    private TimeSpan _wantedUntil = GroupState.Never;
 
     // Writes up to this one were not noted.
     private PgVersion _notedAfter;
 
     public bool HasShare => _interval == state.Interval && state.IsReplicaActive && host.Now < _until;
+
+    /// <summary>Whether this member tells the primary its clock, without which it gets no share.</summary>
+    public bool WantsShare => state.Map.Stretch is not null || state.Layout is not null || host.Now < _wantedUntil;
+
+    /// <summary>A client has offered a read.</summary>
+    public void OnOffered()
+    {
+        if (state.Map.Level >= FormatLevel.LocalReads)
+        {
+            _wantedUntil = host.Now + s_wantedFor;
+        }
+    }
 
     /// <summary>Takes the primary's <see cref="OsdMessageType.LeaseShare"/>.</summary>
     public void HandleShare(OsdId from, ref WireReader reader)
@@ -53,7 +69,7 @@ internal sealed class DirectReads(IGroupEnvironment host, GroupState state)
 
     public void OnWrite(ObjectId id, PgVersion version)
     {
-        _interval = state.Map.Stretch is null && state.Layout is null ? Epoch.None : _interval;
+        _interval = _interval == state.Interval && WantsShare ? _interval : Epoch.None;
         if (_interval == state.Interval)
         {
             _unsure.Enqueue((id.Hash, _lastUnsure[id.Hash] = version));

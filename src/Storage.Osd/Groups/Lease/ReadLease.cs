@@ -41,9 +41,6 @@ internal sealed class ReadLease(
     /// <summary>Whether this primary may answer clients now.</summary>
     public bool IsHeld => state.Acting.Length == 1 || host.Now < Until;
 
-    // Whether members that are not the primary answer reads.
-    private bool IsShared => state.Map.Stretch is not null || state.Layout is not null;
-
     // Whether all members have answered the latest request.
     private bool HaveAllAgreed => Until >= _sentAt + SafeLength(host.Options);
 
@@ -112,7 +109,7 @@ internal sealed class ReadLease(
         {
             Renew();
         }
-        else if (state.Layout is not null && _sharedBy < state.Map.Epoch)
+        else if (_sharedBy < state.Map.Epoch && (state.Layout is not null || _sharedBy >= state.Interval))
         {
             Share();
         }
@@ -154,7 +151,7 @@ internal sealed class ReadLease(
     public void Keep(TimeSpan promisedUntil) =>
         PromisedUntil = promisedUntil > PromisedUntil ? promisedUntil : PromisedUntil;
 
-    public void HandleRequest(OsdId from, ref WireReader reader)
+    public void HandleRequest(OsdId from, ref WireReader reader, bool wantsShare)
     {
         long sent = reader.ReadInt64();
         if (from == state.Primary && state.IsReplicaActive)
@@ -162,7 +159,7 @@ internal sealed class ReadLease(
             Promise();
             WireWriter body = state.Begin();
             body.WriteInt64(sent);
-            if (IsShared)
+            if (wantsShare)
             {
                 body.WriteInt64(host.Now.Ticks);
             }
@@ -203,7 +200,7 @@ internal sealed class ReadLease(
 
     // Intervals in which a member that we cannot ask may still read.
     private PastInterval[] FindSharedLeases() =>
-        state.Layout is null && !state.Map.Configuration.ContainsKey(Stretch.StateKey)
+        state.Map.Level < FormatLevel.LocalReads && !state.Map.Configuration.ContainsKey(Stretch.StateKey)
             ? []
             :
             [
@@ -219,24 +216,23 @@ internal sealed class ReadLease(
     // All members have promised after we had a member's time, so it may read for a lease's length from that time on.
     private void Share()
     {
-        if (!IsShared || !state.CanServe || !HaveAllAgreed)
+        if (!state.CanServe || !HaveAllAgreed)
         {
             return;
         }
 
-        if (state.Layout is { } layout)
-        {
-            foreach (OsdId osd in state.Acting.AsSpan(1))
-            {
-                if (state.Peers[osd].Info.Shard < layout.DataShards)
-                {
-                    ShareWith(osd);
-                }
-            }
-        }
-        else if (state.Map.Stretch is { } stretch)
+        if (state.Layout is null && state.Map.Stretch is { } stretch)
         {
             ShareWith(stretch.FirstAt(stretch.OtherThan(stretch.SiteOf(state.Self) ?? ""), state.Acting));
+            return;
+        }
+
+        foreach (OsdId osd in state.Acting.AsSpan(1))
+        {
+            if (state.Layout is not { } layout || state.Peers[osd].Info.Shard < layout.DataShards)
+            {
+                ShareWith(osd);
+            }
         }
     }
 

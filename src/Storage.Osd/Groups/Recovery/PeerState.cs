@@ -55,7 +55,7 @@ internal sealed class PeerState(OsdId osd, Epoch upFrom)
     public PgVersion Durable;
 
     /// <summary>Its own clock in its last answer about the lease; and what that was when the lease was last asked
-    /// for.</summary>
+    /// for. Null if it wants no share of the lease.</summary>
     public (long? Last, long? BeforeRenewal) Clock;
 
     /// <summary>It is an up member that is being filled.</summary>

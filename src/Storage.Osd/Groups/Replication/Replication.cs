@@ -361,7 +361,7 @@ internal sealed class Replication : IEntryWriter
             }
         }
 
-        if (_state.Map.Stretch is not null || _memberSteps is not null)
+        if (_state.Map.Stretch is not null || _memberSteps is not null || peer.Clock.Last is not null)
         {
             body.WriteVersion(CommittedTo); // for DirectReads and UndoLog
         }
