@@ -68,7 +68,9 @@ Console.WriteLine(
             ["iops"] = all.Length / took,
             ["mb_s"] = (load is "put" or "fill" ? (double)all.Length * body.Length : answered) / took / 1e6,
             ["mean_ms"] = all.Average(),
+            ["median_ms"] = all[all.Length / 2],
             ["p99_ms"] = all[(int)(all.Length * 0.99)],
+            ["slowest_ms"] = all[^1],
             ["client_cpu_s"] = Process.GetCurrentProcess().TotalProcessorTime.TotalSeconds,
         }
     )
