@@ -141,6 +141,32 @@ public sealed class SpaceMapTests : IDisposable
         Assert.Equal(Map.Units, Map.Allocated);
     }
 
+    [Theory]
+    [InlineData(256)]
+    [InlineData(100)]
+    public void OverwritesOfASmallVolumeStayAtTheBeginningOfTheDisk(uint writeUnits)
+    {
+        const int LiveUnits = 4 * SpacePage.Units;
+        Open(100 * SpacePage.Units);
+        var live = new Queue<UnitRun>();
+        long highest = 0;
+        int runs = 0;
+        for (long written = 0; written < 20 * LiveUnits; runs++)
+        {
+            uint length = Map.Allocate(writeUnits, out long start);
+            live.Enqueue(new UnitRun(start, length));
+            (written, highest) = (written + length, Math.Max(highest, start + length));
+            while (Map.Allocated > LiveUnits)
+            {
+                UnitRun old = live.Dequeue();
+                Map.Free(old.Start, old.Count);
+            }
+        }
+
+        Assert.InRange(highest, LiveUnits, LiveUnits + (3 * SpacePage.Units));
+        Assert.InRange(runs, 1, (20 * LiveUnits / (int)writeUnits) + 80); // a write is cut at most once in each page
+    }
+
     [Fact]
     public void HalfATebibyteThatSnapshotsShareStaysWithinTheCacheAndKeepsItsCounts()
     {

@@ -60,6 +60,32 @@ public sealed class WriteBackPaceTests
         target.VerifyAndClose();
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AwaitedCheckpointLeavesTheDiskToLargeWrites(bool besideLargeWrite)
+    {
+        using var kit = new StoreKit(s_options) { AccessTime = TimeSpan.FromMicroseconds(100) };
+        var target = new ScatteredObject(kit, kit.Open(record: true), Blocks);
+        target.WriteEvery(64); // measures the disk
+        for (int block = 0; block < 900; block += 2)
+        {
+            target.Write(block);
+        }
+
+        kit.Loop.RunFor(TimeSpan.FromMilliseconds(100));
+        kit.Device!.Log.Clear();
+        if (besideLargeWrite)
+        {
+            target.Write(960, 64);
+        }
+
+        target.Checkpoint();
+        int writes = kit.Device.Log.Count(write => write.Image == kit.Image && write.Data is not null);
+        Assert.InRange(writes, besideLargeWrite ? 1 : 450, besideLargeWrite ? 220 : 450);
+        target.VerifyAndClose();
+    }
+
     [Fact]
     public void AwaitedCheckpointDoesNotSeekForEveryBlockOfAHardDisk()
     {

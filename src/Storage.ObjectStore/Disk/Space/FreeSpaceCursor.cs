@@ -7,6 +7,11 @@ namespace Storage.ObjectStore.Disk;
 /// that the disk has. While any stretch of 64 units is free as a whole, it passes over smaller holes: whoever fills
 /// every hole gets holes only. The cost of a search does not depend on how full or how old the disk is. Loop only.
 /// </summary>
+/// <remarks>
+/// Of the empty pages it takes the lowest, so that space which was freed is used again before space that was never
+/// used. Otherwise overwrites of a small volume would wander over the whole disk. A thin device would then have to
+/// allocate all of it, and a cache below the device would fill with dead data.
+/// </remarks>
 /// <param name="summary">Grades the pages.</param>
 /// <param name="pages">Has them.</param>
 /// <param name="fetcher">Reads those that come next.</param>
@@ -15,6 +20,7 @@ internal sealed class FreeSpaceCursor(SpaceSummary summary, SpacePages pages, Sp
 {
     private const int PagesAhead = 32; // on an old, full disk they have room for 8 writes of 4 MiB
     private const int StretchUnits = SpacePage.StretchUnits;
+    private readonly int _firstPage = SpacePage.PageOf(first);
     private long _next = first;
     private int _page = SpacePage.PageOf(first);
     private int _pagesUntilFetch;
@@ -34,7 +40,7 @@ internal sealed class FreeSpaceCursor(SpaceSummary summary, SpacePages pages, Sp
 
         while ((start = FindInPage(stretchesOnly: best <= SpaceSummary.LastWithStretches)) < 0)
         {
-            _page = summary.Find(best, _page + 1);
+            _page = summary.Find(best, best == SpaceSummary.Empty ? _firstPage : _page + 1);
             _next = (long)_page * SpacePage.Units;
             FetchAhead(best);
         }
@@ -70,14 +76,21 @@ internal sealed class FreeSpaceCursor(SpaceSummary summary, SpacePages pages, Sp
         return pageStart + (stretch * StretchUnits) + BitOperations.TrailingZeroCount(free);
     }
 
-    // A run goes on into the next page if that is at hand.
+    private bool HasEmptyPageBelow(int page) =>
+        summary.Find(SpaceSummary.Empty, _firstPage) is int lowest && lowest >= _firstPage && lowest < page;
+
+    // A run goes on into the next page if that is at hand, and no lower one is empty.
     private uint MeasureRun(long start, uint wanted)
     {
         long end = start;
         while (end - start < wanted)
         {
             int index = SpacePage.PageOf(end);
-            if (index == summary.Pages.Length || !pages.IsAtHand(index))
+            if (
+                index == summary.Pages.Length
+                || !pages.IsAtHand(index)
+                || (end > start && end % SpacePage.Units == 0 && HasEmptyPageBelow(_page))
+            )
             {
                 break;
             }

@@ -95,7 +95,17 @@ internal sealed class WriteBack
         (_reads, _inFlight, _unpacker, _health) = (reads, inFlight, unpacker, health);
         (_install, _overlays, _ended) = (install, overlays, ended);
         (_speed, _scattered) = (speed, scattered);
-        _pace = new WriteBackPace(loop, journal, memory, health, speed, super.JournalId is not null, place, Continue);
+        _pace = new WriteBackPace(
+            loop,
+            journal,
+            memory,
+            health,
+            speed,
+            inFlight,
+            super.JournalId is not null,
+            place,
+            Continue
+        );
     }
 
     /// <summary>True if the last write-back wrote anything.</summary>

@@ -14,6 +14,7 @@ namespace Storage.ObjectStore.Disk;
 /// <param name="memory">Tells how much may come in until the next checkpoint.</param>
 /// <param name="health">Ends the looks once the store is closed.</param>
 /// <param name="speed">What the disk can do.</param>
+/// <param name="largeWrites">Those that are under way.</param>
 /// <param name="hasSeparateJournal">Commits of small writes do not use this disk.</param>
 /// <param name="place">Where blocks go.</param>
 /// <param name="more">Called when more may be written than before.</param>
@@ -23,6 +24,7 @@ internal sealed class WriteBackPace(
     MemoryBudget memory,
     StoreHealth health,
     DiskSpeed speed,
+    UnitsInFlight largeWrites,
     bool hasSeparateJournal,
     WriteBackPlace place,
     Action more
@@ -36,6 +38,10 @@ internal sealed class WriteBackPace(
     private const double ShareBesideJournal = 1.0 / 8;
     private const double ShareWithoutJournal = 1.0 / 3;
     private const double LongestAwaitedSeconds = 1; // of blocks that return while somebody waits
+
+    // The same beside large writes. These ask for a checkpoint several times a second, to get back the space that they
+    // have freed, and would share the disk with scattered writes all the time.
+    private const double LongestSecondsBesideLargeWrites = 0.02;
     private const int ProbeSteps = 2; // in each write-back
     private const double PacedShare = 0.7; // of the next checkpoint's journal, within which all blocks are on their way
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(2);
@@ -46,6 +52,7 @@ internal sealed class WriteBackPace(
     private int _idleLooks; // one after the other
     private long _journaledAtLook;
     private int _probesLeft;
+    private bool _isBesideLargeWrites; // some were under way when somebody began to wait
     private long _clientOperations; // when the last scattered writes ended
     private TimeSpan _scatteredUntil;
     private TimeSpan _restUntil;
@@ -61,7 +68,7 @@ internal sealed class WriteBackPace(
             WriteBackPlace.InPlace => true,
             WriteBackPlace.NewSpace => false,
             _ => !speed.IsMeasured
-                || (IsLoadLight && (IsPaced || _total - _started <= speed.WritesPerSecond * LongestAwaitedSeconds)),
+                || (IsLoadLight && (IsPaced || _total - _started <= speed.WritesPerSecond * SecondsToReturn)),
         };
 
     /// <summary>True if the disk could write each block that changes back to its place, and have time left.</summary>
@@ -75,6 +82,8 @@ internal sealed class WriteBackPace(
 
     /// <summary>True if no more than <see cref="ReturnedAtOnce"/> blocks should return in one step.</summary>
     public bool TakesSmallSteps => IsPaced || (place == WriteBackPlace.Adaptive && !speed.IsMeasured);
+
+    private double SecondsToReturn => _isBesideLargeWrites ? LongestSecondsBesideLargeWrites : LongestAwaitedSeconds;
 
     /// <summary>Blocks that should be on their way by now; a whole write more than there are in the end, so that the
     /// last one starts.</summary>
@@ -94,6 +103,7 @@ internal sealed class WriteBackPace(
     public void Begin(bool paced, long blocks)
     {
         IsPaced = paced;
+        _isBesideLargeWrites = !paced && largeWrites.Any;
         _total = blocks;
         _probesLeft = ProbeSteps;
         _started = _idleBlocks = _journaledAtLook = _idleLooks = 0;
@@ -146,6 +156,7 @@ internal sealed class WriteBackPace(
     public bool Hurry()
     {
         bool wasPaced = IsPaced;
+        _isBesideLargeWrites |= largeWrites.Any;
         IsPaced = false;
         return wasPaced;
     }
