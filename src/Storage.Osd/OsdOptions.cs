@@ -151,6 +151,10 @@ public sealed record OsdOptions
     /// <summary>The largest object.</summary>
     public long LargestObjectBytes { get; init; } = 1L << 30;
 
+    /// <summary>Bytes of data from which a client's write is a large one, 1 or more. While small writes come in, large
+    /// ones take turns: at least 16 times these bytes are under way. Smaller values are for the simulator.</summary>
+    public int LargeWriteBytes { get; init; } = 64 << 10;
+
     /// <summary>Operations of one connection under way before its socket is no longer read.</summary>
     public int OperationsPerConnection { get; init; } = 1024;
 

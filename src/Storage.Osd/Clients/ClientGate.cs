@@ -21,6 +21,7 @@ internal sealed partial class ClientGate(
 ) : IClientAnswers
 {
     private List<ClientOperation> _held = [];
+    private LargeWriteQueue? _largeWrites;
     private int _clients;
     private bool _isRerouting;
 
@@ -29,6 +30,8 @@ internal sealed partial class ClientGate(
 
     /// <summary>Bytes of operations that each client may have under way.</summary>
     public long ShareOfBytes => state.Options.ClientBytes / Math.Max(1, _clients);
+
+    private LargeWriteQueue LargeWrites => _largeWrites ??= new LargeWriteQueue(state, Route);
 
     /// <summary>A client has connected.</summary>
     public IConnectionHandler Open(IConnection connection)
@@ -53,6 +56,7 @@ internal sealed partial class ClientGate(
             List<ClientOperation> gone = _held.FindAll(operation => operation.Connection == connection);
             _held.RemoveAll(operation => operation.Connection == connection);
             gone.ForEach(End);
+            LargeWrites.Withdraw(connection).ForEach(End);
         }
     }
 
@@ -78,7 +82,10 @@ internal sealed partial class ClientGate(
             work.AccountClient(message.Data.Length); // a move has had its turn where it began
         }
 
-        Route(operation);
+        if (LargeWrites.TryPass(operation))
+        {
+            Route(operation);
+        }
     }
 
     /// <summary>Hands out what waited for a map.</summary>
@@ -104,7 +111,7 @@ internal sealed partial class ClientGate(
         }
     }
 
-    /// <summary>Ends what waits for a map, unanswered: the daemon ends.</summary>
+    /// <summary>Ends what waits for a map or for its turn, unanswered: the daemon ends.</summary>
     public void DropHeld()
     {
         foreach (ClientOperation operation in _held)
@@ -113,6 +120,7 @@ internal sealed partial class ClientGate(
         }
 
         _held.Clear();
+        LargeWrites.Withdraw(null).ForEach(End);
     }
 
     public void Complete(
@@ -177,6 +185,10 @@ internal sealed partial class ClientGate(
             TimeSpan took = state.Now - operation.Arrived;
             latencies.Add(took);
             state.Counters.Count(operation, bytes, took);
+            if (result == ResultCode.Ok && version != PgVersion.Zero)
+            {
+                LargeWrites.OnServed(operation, took);
+            }
         }
 
         if (!operation.IsMover)
@@ -303,6 +315,7 @@ internal sealed partial class ClientGate(
 
     private void End(ClientOperation operation)
     {
+        LargeWrites.OnEnded(operation);
         operation.Session.OnEnd(operation.HeldBytes);
         operations.End(operation);
     }

@@ -62,7 +62,7 @@ internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
     {
         double seconds = (state.Now - operation.Arrived).TotalSeconds;
         PgId? id = GroupOf(operation);
-        string where = ReportOf(id)?.DescribeWait(operation) ?? WaitsForMap;
+        string where = DescribeWait(operation, id);
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{(operation.IsWrite ? "write" : "read")} of {operation.Object.Name} by client.{operation.Id.Client:x} "
@@ -94,7 +94,9 @@ internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
     private JsonObject ToJson(ClientOperation operation)
     {
         PgId? id = GroupOf(operation);
-        (string stage, OsdId[] disks) = ReportOf(id)?.StageOf(operation) ?? ("map", []);
+        (string stage, OsdId[] disks) = operation.WaitsForWindow
+            ? ("queued", [])
+            : ReportOf(id)?.StageOf(operation) ?? ("map", []);
         return new JsonObject
         {
             ["osd"] = state.Id.Value,
@@ -107,9 +109,14 @@ internal sealed class OperationsUnderWay(OsdState state, HostedGroups groups)
                 : operation.Connection.Peer.ToString(),
             ["stage"] = stage,
             ["waits_for"] = new JsonArray([.. disks.Select(osd => (JsonNode)osd.Value)]),
-            ["why"] = ReportOf(id)?.DescribeWait(operation) ?? WaitsForMap,
+            ["why"] = DescribeWait(operation, id),
         };
     }
+
+    private string DescribeWait(ClientOperation operation, PgId? id) =>
+        operation.WaitsForWindow
+            ? "waits for earlier large writes"
+            : ReportOf(id)?.DescribeWait(operation) ?? WaitsForMap;
 
     private PgId? GroupOf(ClientOperation operation) =>
         state.Map?.FindPool(operation.Pool) is { PgCount: > 0 } pool

@@ -40,6 +40,8 @@ internal static class OsdMetricList
         page.Counter("storage_osd_direct_reads_total", "Reads that clients sent here and not to the primary")
             .Add(counted.DirectReads, ("result", "served"))
             .Add(counted.RefusedDirectReads, ("result", "refused"));
+        page.Counter("storage_osd_delayed_large_writes_total", "Large writes that waited for the sake of small ones")
+            .Add(counted.DelayedLargeWrites);
         page.Counter("storage_osd_shard_reads_total", "Reads of shards that it asked for").Add(counted.ShardReads);
         page.Counter("storage_osd_slow_shard_reads_total", "Reads of shards whose answer was late")
             .Add(counted.SlowShardReads);

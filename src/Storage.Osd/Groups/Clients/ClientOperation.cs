@@ -93,6 +93,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
     /// <summary>How long it has waited until it was carried out.</summary>
     public TimeSpan Queued { get; set; }
 
+    /// <summary>It is in the <see cref="LargeWriteQueue"/>, and its PG does not know it yet.</summary>
+    public bool WaitsForWindow { get; set; }
+
     /// <summary>How often it has waited for what it needs to be fetched.</summary>
     public int FetchRounds { get; set; }
 

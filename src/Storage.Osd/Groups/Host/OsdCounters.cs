@@ -18,6 +18,9 @@ internal sealed class OsdCounters
 
     /// <summary>Direct reads that this OSD has sent back, so that the client asks the primary.</summary>
     public long RefusedDirectReads;
+
+    /// <summary>Large writes that have waited for their turn, so that small ones need not wait for them.</summary>
+    public long DelayedLargeWrites;
     public long RecoveryBytes;
     public long RecoveryObjects;
     public long ReadErrors;
@@ -42,6 +45,7 @@ internal sealed class OsdCounters
         All.Add("direct_reads", () => DirectReads);
         All.Add("refused_direct_reads", () => RefusedDirectReads);
         All.Add("writes", () => Writes);
+        All.Add("delayed_large_writes", () => DelayedLargeWrites);
         All.Add("recovery_bytes", () => RecoveryBytes);
         All.Add("read_errors", () => ReadErrors);
         All.Add("repaired_errors", () => RepairedErrors);
