@@ -1,1 +1,6 @@
-return await Storage.Cli.Commands.StorageCommand.RunAsync(args).ConfigureAwait(false);
+using Storage.Cli.Commands;
+
+using StartupProfile? profile = StartupProfile.Start(args);
+
+// An async Main would be one more state machine to compile, before the profile can help.
+return StorageCommand.RunAsync(args, profile).GetAwaiter().GetResult();

@@ -16,6 +16,7 @@ public sealed partial class UserFileTests
         "src/Storage.ObjectStore/",
         "src/Storage.Backup/SessionList.cs",
         "src/Storage.Services/Backups/Images/ScratchFile.cs",
+        "src/Storage.Cli/Commands/ProfileCache.cs",
         "src/Storage.Csi/Node/Host/",
         "src/Storage.Daemons/Monitors/ClusterObserver.cs",
         "src/Storage.Hosting/NextProgram.cs",

@@ -63,7 +63,7 @@ internal static class StorageCommand
         ("fault", FaultCommands.Build),
     ];
 
-    public static async Task<int> RunAsync(string[] arguments)
+    public static async Task<int> RunAsync(string[] arguments, StartupProfile? profile)
     {
         // crushtool's options belong to crushtool's parser, and offline work needs no cluster.
         if (CrushOffline.Matches(arguments))
@@ -89,7 +89,18 @@ internal static class StorageCommand
             configuration.ProcessTerminationTimeout = null; // else it would be cut off 2 s after a signal
         }
 
-        return await parsed.InvokeAsync(configuration).ConfigureAwait(false);
+        int result = await parsed.InvokeAsync(configuration).ConfigureAwait(false);
+
+        // A failure or a help text has taken another path than the next command will.
+        if (
+            result == 0
+            && parsed is { Action: AsynchronousCommandLineAction, CommandResult.Command: Verb { IsDaemon: false } }
+        )
+        {
+            profile?.Keep();
+        }
+
+        return result;
     }
 
     /// <summary>Parses a command line. It builds only the commands that the line names, since building all takes as
