@@ -104,6 +104,7 @@ class Vitastor(Peer):
         pool |= {"failure_domain": "osd", "immediate_commit": "all"}
         etcdctl = ("etcdctl", "--endpoints", etcd)
         self.run(*etcdctl, "put", "/vitastor/config/pools", json.dumps({"1": pool}))
+        self.run(*etcdctl, "put", "/vitastor/config/global", json.dumps({"immediate_commit": "all"}))
         settings = f"{self.folder}/vitastor.conf"
         with open(settings, "w") as file:
             common = {"etcd_address": [etcd], "osd_network": "127.0.0.0/8", "use_rdma": False}
@@ -118,7 +119,7 @@ class Vitastor(Peer):
             self.spawn(
                 *(f"{self.prefix}/bin/vitastor-osd", "--config_path", settings, "--osd_num", number),
                 *("--bind_address", "127.0.0.1", "--bind_port", self.port + 10 + number, *checksums, *places.split()),
-                *("--data_io", "directsync", "--disable_data_fsync", "true"),
+                *("--data_io", "directsync", "--disable_data_fsync", "true", "--immediate_commit", "all"),
             )
         states = (*etcdctl, "get", "--prefix", "/vitastor/pg/state/")
         self.wait_for("active pool", lambda: self.run(*states).count('["active"]') == self.PGS)

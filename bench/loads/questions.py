@@ -106,7 +106,7 @@ def large_objects(system: System, _: int) -> Figures:
     time.sleep(WRITE_BACK)
     return {
         "S3 PUT of 64 MiB, MB/s": result["mb_s"],
-        "the slowest of 16 over their median": result["p99_ms"] / result["median_ms"],
+        "the slowest of 16 over their median": result["slowest_ms"] / result["median_ms"],
     }
 
 
