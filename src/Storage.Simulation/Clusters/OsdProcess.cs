@@ -51,6 +51,7 @@ internal sealed class OsdProcess
             MostBackgroundBytes = scenario.BackgroundBytes,
             BackfillBatchObjects = scenario.BackfillBatchObjects,
             LeaseLength = scenario.LeaseLength,
+            LargeWriteBytes = 64, // simulated writes are short, and some of them shall wait for their turn
             HeartbeatGrace = scenario.HeartbeatGrace,
             HeartbeatInterval = scenario.HeartbeatGrace / 4,
             ClientTransport = node.CreateMoverTransport,
