@@ -64,7 +64,7 @@ public sealed class LocalReadTests
         Assert.False(read.IsCompleted, "the copy that was cut off has answered");
 
         _cluster.Network.HealAll();
-        Assert.Equal([2], _cluster.Loop.Run(() => read, s_patience));
+        Assert.Equal([2], _cluster.Loop.Run(() => read, s_patience)!);
     }
 
     [Fact]
@@ -125,7 +125,7 @@ public sealed class LocalReadTests
     private void Write(ObjectClient client, byte value) =>
         Assert.Equal(ResultCode.Ok, _cluster.Loop.Run(() => OsdCluster.WriteAsync(client, Name, [value]), s_patience));
 
-    private byte[]? Read() => _cluster.Loop.Run(() => OsdCluster.ReadAsync(_near, Name), s_patience);
+    private byte[] Read() => _cluster.Loop.Run(() => OsdCluster.ReadAsync(_near, Name), s_patience)!;
 
     private TimeSpan TimeOfRead()
     {
