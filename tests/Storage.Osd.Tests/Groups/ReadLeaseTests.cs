@@ -8,7 +8,7 @@ namespace Storage.Osd.Tests.Groups;
 
 public sealed class ReadLeaseTests
 {
-    private readonly ClusterMap _map = new OsdCluster(3).Monitor.Map;
+    private ClusterMap _map = new OsdCluster(3).Monitor.Map;
     private readonly PgId _id = new(OsdCluster.Pool, 0);
     private int _renewed;
 
@@ -62,8 +62,13 @@ public sealed class ReadLeaseTests
     [Fact]
     public void AnOlderPrimarysLeaseIsWaitedForUnlessItIsDead()
     {
+        var cluster = new OsdCluster(4);
+        var gone = new OsdId(3);
+        cluster.WaitClean();
+        cluster.Crash(gone.Value);
+        cluster.RunUntil(() => !cluster.Monitor.Map.IsUp(gone), "the OSD is down");
+        _map = cluster.Monitor.Map;
         (RecordingHost host, GroupState state, ReadLease lease) = Make(Acting[0]);
-        var gone = new OsdId(9);
         state.History.Past.Add(new PastInterval(new Epoch(1), new Epoch(2), [gone, Acting[0]], new Epoch(1)));
         Assert.Equal(lease.PromisedUntil, lease.EndOfOlderLeases());
         host.KnownDead.Add(gone);
