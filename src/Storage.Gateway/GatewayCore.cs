@@ -222,7 +222,7 @@ public sealed class GatewayCore : IVolumeProvider
         {
             _table.PollLock(volume);
         }
-        else if (Loop.All.Others.Prepend(Loop.All.First).FirstOrDefault(loop => loop.Number == home) is { } other)
+        else if (Loop.All.Running.FirstOrDefault(loop => loop.Number == home) is { } other)
         {
             other.Send(() => other.Core._table.PollLock(volume));
         }

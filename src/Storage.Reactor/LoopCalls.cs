@@ -36,6 +36,17 @@ public sealed class LoopCalls(IEventLoop loop)
         return new ValueTask<T>(call.Task);
     }
 
+    /// <summary>As <see cref="InvokeAsync"/>, for a function without a result.</summary>
+    /// <param name="function">Called on the loop, where it also continues.</param>
+    /// <returns>When it is done.</returns>
+    public Task RunAsync(Func<Task> function) =>
+        InvokeAsync<bool>(async () =>
+            {
+                await function();
+                return true;
+            })
+            .AsTask();
+
     /// <summary>Ends all calls, those to come included. To be called on the loop's thread, or after that thread has
     /// ended.</summary>
     /// <param name="reason">What callers are told.</param>

@@ -61,12 +61,7 @@ public sealed class LoopThread : IDisposable
     /// <summary>Runs a function on the loop.</summary>
     /// <param name="function">Called on the loop.</param>
     /// <returns>When it is done.</returns>
-    public Task InvokeAsync(Func<Task> function) =>
-        InvokeAsync(async () =>
-        {
-            await function();
-            return true;
-        });
+    public Task InvokeAsync(Func<Task> function) => Calls.RunAsync(function);
 
     /// <summary>Runs an action on the loop.</summary>
     /// <param name="action">Called on the loop.</param>

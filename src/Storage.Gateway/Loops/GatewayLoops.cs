@@ -63,13 +63,16 @@ public sealed class GatewayLoops
     /// <summary>The share of a core, 0 to 1, from which a loop lets others fetch a part of its reads.</summary>
     public double BusyShare { get; init; } = LoopLoad.BusyShare;
 
+    /// <summary>The first loop, and the others that have started.</summary>
+    internal IEnumerable<GatewayLoop> Running => Others.Prepend(First);
+
     /// <summary>Adds the figures of all cores to a page of metrics, which is to be added up afterwards. Called on the
     /// first loop.</summary>
     public async Task WriteMetricsAsync(MetricPage page)
     {
         First.Core.WriteMetrics(page);
         page.Gauge("storage_gateway_loops", "Loops that it may use").Add(Count);
-        foreach (GatewayLoop loop in Others.Prepend(First))
+        foreach (GatewayLoop loop in Running)
         {
             await loop.Thread.InvokeAsync(() => loop.WriteMetrics(page));
         }

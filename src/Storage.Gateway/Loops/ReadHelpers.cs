@@ -96,7 +96,7 @@ internal sealed class ReadHelpers(GatewayLoop own)
     private void MeasureNeighbours()
     {
         _neighbours.ForEach(neighbour => neighbour.Share = neighbour.Load.Measure());
-        foreach (GatewayLoop loop in own.All.Others.Prepend(own.All.First))
+        foreach (GatewayLoop loop in own.All.Running)
         {
             if (loop != own && !_neighbours.Exists(known => known.Loop == loop))
             {

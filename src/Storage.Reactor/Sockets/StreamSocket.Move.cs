@@ -43,10 +43,7 @@ public sealed partial class StreamSocket : IMovableStream
     {
         if (result > 0)
         {
-            BytesReceived += result;
-            int direct = _receivesPayload ? Math.Min(result, _payload.Length - _payloadFilled) : 0;
-            _payloadFilled += direct;
-            _end += result - direct;
+            CountReceived(result);
         }
 
         Leave();

@@ -86,17 +86,22 @@ public sealed unsafe partial class StreamSocket
             return;
         }
 
-        BytesReceived += result;
         _pollFirst = _loop.SupportsPollFirst && (flags & MoreToRead) == 0;
+        CountReceived(result);
+        Deliver();
+    }
+
+    private void CountReceived(int bytes)
+    {
+        BytesReceived += bytes;
         if (_payload.Buffer is not null && _receivesPayload)
         {
-            int direct = Math.Min(result, _payload.Length - _payloadFilled);
+            int direct = Math.Min(bytes, _payload.Length - _payloadFilled);
             _payloadFilled += direct;
-            result -= direct;
+            bytes -= direct;
         }
 
-        _end += result;
-        Deliver();
+        _end += bytes;
     }
 
     private void Deliver()

@@ -17,14 +17,16 @@ internal sealed class GatewayBranch(VolumeGateway trunk, LoopCalls trunkCalls, L
     public VolumeGateway Gateway { get; set; } = null!;
 
     /// <summary>As <see cref="GatewayPresence.BeginAsync"/>; called on the branch's loop.</summary>
-    public Task BeginAsync(long pool) => RunAsync(trunkCalls, () =>
+    public Task BeginAsync(long pool) =>
+        trunkCalls.RunAsync(() =>
         {
             _volumes[pool] = _volumes.GetValueOrDefault(pool) + 1;
             return trunk.BeginFor(this, pool);
         });
 
     /// <summary>As <see cref="GatewayPresence.End"/>; called on the branch's loop.</summary>
-    public Task EndAsync(long pool) => RunAsync(trunkCalls, () =>
+    public Task EndAsync(long pool) =>
+        trunkCalls.RunAsync(() =>
         {
             _volumes[pool]--;
             trunk.End(pool);
@@ -33,16 +35,9 @@ internal sealed class GatewayBranch(VolumeGateway trunk, LoopCalls trunkCalls, L
 
     /// <summary>Passes a sign of life on, if the branch has volumes in the pool; called on the first loop.</summary>
     public Task OnBeatenAsync(long pool) =>
-        _volumes.GetValueOrDefault(pool) == 0 ? Task.CompletedTask : RunAsync(calls, () => Gateway.OnBeatenAsync(pool));
+        _volumes.GetValueOrDefault(pool) == 0 ? Task.CompletedTask : calls.RunAsync(() => Gateway.OnBeatenAsync(pool));
 
     /// <summary>Passes a request on; called on the first loop.</summary>
     public Task OnAskedAsync(GatewayRequest request, string volume) =>
-        RunAsync(calls, () => Gateway.OnAskedAsync(request, volume));
-
-    private static async Task RunAsync(LoopCalls loop, Func<Task> work) =>
-        await loop.InvokeAsync(async () =>
-        {
-            await work();
-            return true;
-        });
+        calls.RunAsync(() => Gateway.OnAskedAsync(request, volume));
 }
