@@ -3,6 +3,7 @@ using System.Globalization;
 using Grpc.Core;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Hosting.Configuration;
 using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
 
@@ -114,11 +115,17 @@ internal static class StatusCommands
                         {
                             console.WriteLine("    " + line);
                         }
+
+                        console.WriteLine($"    manual: {EntryOf(check)}");
                     }
                 });
             }
         );
     }
+
+    /// <summary>Where the manual explains a check.</summary>
+    internal static string EntryOf(HealthCheck check) =>
+        $"{OperatorCommands.Manual}/health.md#{check.Code.ToLowerInvariant()}";
 
     /// <summary>A check's lines for people. The PGs of OSDs that are down would bury the cause.</summary>
     internal static IEnumerable<string> DetailOf(HealthCheck check, HealthReply all)

@@ -186,7 +186,8 @@ internal static class UsageErrors
             : "of another form";
     }
 
-    private static string Word(Argument argument)
+    /// <summary>How a line of usage writes an argument.</summary>
+    public static string Word(Argument argument)
     {
         string name = argument.Name + (argument.Arity.MaximumNumberOfValues > 1 ? "..." : "");
         return argument.Arity.MinimumNumberOfValues > 0 && !argument.HasDefaultValue ? name : $"[{name}]";

@@ -10,6 +10,9 @@ public static class OperatorCommands
     /// <summary>Before any verb.</summary>
     public static string Storage => s_isScript ? "cluster/storage" : "storage";
 
+    /// <summary>The folder with the manual's pages.</summary>
+    public static string Manual => s_isScript ? "docs" : "/usr/share/doc/storage/docs";
+
     /// <summary>Starts the cluster on this machine.</summary>
     public static string Up => s_isScript ? "cluster/up" : "storage cluster up";
 
