@@ -81,6 +81,9 @@ public static class FormatLevel
     /// <summary>Any copy may answer reads; an older primary would not wait for its share of the lease to end.</summary>
     public const byte LocalReads = Gateways;
 
+    /// <summary>The authority may be replaced; older daemons would trust only one.</summary>
+    public const byte Authorities = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

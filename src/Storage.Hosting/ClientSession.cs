@@ -217,7 +217,7 @@ public sealed class ClientSession : IAsyncDisposable
                 Name = name,
                 Identity = Principal,
                 Keys = keys,
-                RootCertificate = () => Identity?.Current?.Trust.Root ?? [],
+                RootCertificate = () => Identity?.Current?.Trust.Roots ?? [],
             }
         );
 

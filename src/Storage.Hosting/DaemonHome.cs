@@ -2,7 +2,6 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
-using Storage.Rpc.Admin;
 using Storage.Security;
 
 namespace Storage.Hosting;
@@ -88,19 +87,15 @@ public sealed class DaemonHome
             return;
         }
 
-        if (!Identity.HoldsAuthority)
+        if (
+            own.Own.Ends - DateTimeOffset.UtcNow < own.Own.Lifetime / 4
+            && Identity.FindAuthority(own.Issuer) is { } issuer
+        )
         {
-            using AdminClient admin = keeper.Connect();
-            AuthorityGetReply reply = await admin.AuthorityGetAsync(
-                new AuthorityGetRequest(),
-                cancellationToken: cancellation
-            );
-            Identity.Keep(Authority.FromPem(reply.Pem));
+            Identity.Renew(issuer.Extend(own), own.Trust);
         }
-        else if (own.Own.Ends - DateTimeOffset.UtcNow < own.Own.Lifetime / 4)
-        {
-            Identity.Renew(Identity.ReadAuthority()!.Extend(own));
-        }
+
+        await AuthoritySteps.FetchKeysAsync(Identity, keeper.Connect, cancellation);
     }
 
     /// <summary>The NBD gateway's chore, whose map is never an old one from a disk: commands and the next start find

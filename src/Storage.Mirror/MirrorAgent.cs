@@ -46,6 +46,18 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
     /// <summary>Whether the records were read, and each peer has answered or has failed to.</summary>
     public bool HasAskedAllPeers => _hasRecords && _peers.Values.All(peer => _heard.ContainsKey(peer.Site.Fsid));
 
+    /// <summary>Each peer, with the <see cref="SiteState.KnownStep"/> of its last answer, or 0. Null until the records
+    /// were read.</summary>
+    public IReadOnlyList<(string Name, uint Step)>? PeerSteps =>
+        _hasRecords
+            ?
+            [
+                .. _peers.Values.Select(peer =>
+                    (peer.Site.Name, _heard.GetValueOrDefault(peer.Site.Fsid)?.KnownStep ?? 0)
+                ),
+            ]
+            : null;
+
     private TimeSpan Now => site.Time.GetElapsedTime(_began);
 
     /// <summary>Ends with the cancellation.</summary>
@@ -170,24 +182,10 @@ public sealed class MirrorAgent(MirrorSite site, Func<Exception, string> describ
             _heard[peer.Site.Fsid] = state;
         }
 
-        // Only with TLS, which proves who is at the new address.
-        if (
-            !peer.Site.AreFixed
-            && peer.Site.Root.Length > 0
-            && SiteContact.AreAddresses(state.Addresses)
-            && !state.Addresses.SequenceEqual(peer.Site.Addresses)
-        )
+        if (peer.Site.Follow(state) is var contact && contact != peer.Site)
         {
             string key = peer.Site.Fsid.ToString();
-            await site.Peers.PutAsync(
-                key,
-                peer with
-                {
-                    Site = peer.Site with { Addresses = state.Addresses },
-                },
-                cancellation,
-                site.Peers.If(key, peer)
-            );
+            await site.Peers.PutAsync(key, peer with { Site = contact }, cancellation, site.Peers.If(key, peer));
         }
 
         MirrorRecord[] offered = [.. state.Mirrors.Where(one => peer.Receives && one.Role == MirrorRole.Primary)];

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Net.Http.Headers;
+using System.Security.Cryptography;
 using System.Text;
 using Storage.Mirror;
 using Storage.Security;
@@ -46,7 +47,17 @@ public sealed class PeerLink(SiteContact site, string secret) : IPeerLink, IDisp
             ? new byte[length]
             : throw new MalformedDataException($"peer {site.Name} answers with more than {LongestState >> 20} MiB");
         await ReadAsync(await answer.Content.ReadAsStreamAsync(cancellation), state, cancellation);
-        return MirrorJson.Decode<SiteState>(state);
+        SiteState told = MirrorJson.Decode<SiteState>(state);
+        try
+        {
+            _ = told.Roots is { } roots ? new Trust(roots) : null; // stored, they would break every later link
+        }
+        catch (CryptographicException e)
+        {
+            throw new MalformedDataException($"peer {site.Name} tells of an authority that cannot be read", e);
+        }
+
+        return told;
     }
 
     /// <summary>Uses a token: tells its maker who we are.</summary>

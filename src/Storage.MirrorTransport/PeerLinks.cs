@@ -36,7 +36,9 @@ public sealed class PeerLinks : IDisposable
     /// <summary>Returns the connection to a peer, and opens it at first use.</summary>
     public IPeerLink To(MirrorPeer peer)
     {
-        string key = $"{peer.Secret} {peer.Site.Name} {peer.Site.Root.Length} {string.Join(' ', peer.Site.Addresses)}";
-        return _links[key] = _links.GetValueOrDefault(key) ?? new PeerLink(peer.Site, peer.Secret);
+        SiteContact site = peer.Site;
+        string key =
+            $"{peer.Secret} {site.Name} {Convert.ToBase64String(site.Root)} {string.Join(' ', site.Addresses)}";
+        return _links[key] = _links.GetValueOrDefault(key) ?? new PeerLink(site, peer.Secret);
     }
 }

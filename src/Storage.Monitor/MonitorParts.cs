@@ -46,6 +46,7 @@ internal sealed class MonitorParts
         new AdminQueries(context.State, leader, Status.View, () => context.Loop.Now).AddTo(verbs);
         new AdminChanges(leader, () => context.Loop.Now, Status.View, random).AddTo(verbs);
         new IdentityVerbs(leader).AddTo(verbs);
+        new AuthorityVerbs(leader, () => Status.Mirrors).AddTo(verbs);
         new JoinVerbs(leader).AddTo(verbs);
         new GatewayAdminVerbs(leader).AddTo(verbs);
         new DiskVerbs(leader).AddTo(verbs);

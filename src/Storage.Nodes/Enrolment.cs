@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Google.Protobuf;
 using Grpc.Core;
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
@@ -21,26 +22,29 @@ public static class Enrolment
 
     /// <summary>Has a new key certified, and makes it the folder's.</summary>
     /// <param name="identity">The folder.</param>
-    /// <param name="root">The authority's certificate.</param>
+    /// <param name="root">The authority's certificate, for a cluster that has never replaced it.</param>
     /// <param name="ask">Asks the monitors to certify a public key.</param>
+    /// <param name="keepsKey">A key that the folder has already is certified again.</param>
     internal static async Task<CertificateReply> CertifyAsync(
         IdentityFolder identity,
         byte[] root,
-        Func<ByteString, AsyncUnaryCall<CertificateReply>> ask
+        Func<ByteString, AsyncUnaryCall<CertificateReply>> ask,
+        bool keepsKey = false
     )
     {
-        using ECDsa key = identity.NextKey();
+        using ECDsa key = (keepsKey ? identity.Current?.OpenKey() : null) ?? identity.NextKey();
         CertificateReply reply = await ask(ByteString.CopyFrom(key.ExportSubjectPublicKeyInfo()));
         identity.Install(
             key,
             reply.Certificate.ToByteArray(),
-            root,
+            AuthoritySteps.TrustOf(reply) ?? new Trust(root),
             NetworkModes.Find(reply.NetworkMode) == NetworkMode.Mixed
         );
         return reply;
     }
 
-    /// <summary>Gives a machine a node's identity for a token.</summary>
+    /// <summary>Gives a machine a node's identity for a token. A node that has missed a replacement of the authority
+    /// gets a new certificate for the key that it has.</summary>
     internal static async Task JoinAsync(
         IdentityFolder identity,
         JoinToken token,
@@ -58,8 +62,11 @@ public static class Enrolment
         request.TimeUnixMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         try
         {
-            await CertifyAsync(identity, token.Root, key =>
-                admin.NodeJoinAsync(new NodeJoinRequest(request) { PublicKey = key }, cancellationToken: cancellation)
+            await CertifyAsync(
+                identity,
+                token.Root,
+                key => admin.NodeJoinAsync(new(request) { PublicKey = key }, cancellationToken: cancellation),
+                keepsKey: true
             );
         }
         catch (RpcException e) when (e.StatusCode is StatusCode.Unavailable or StatusCode.DeadlineExceeded)
@@ -103,9 +110,9 @@ public static class Enrolment
         return new JoinToken(secret, root, [.. status.Monitors.Select(monitor => monitor.AdminAddress)]);
     }
 
-    /// <summary>The certificate of a cluster's authority.</summary>
+    /// <summary>The certificates of the authorities that a cluster's folder trusts.</summary>
     internal static byte[] RootOf(ClusterFile cluster) =>
-        new IdentityFolder(cluster.Folder).Current?.Trust.Root
+        new IdentityFolder(cluster.Folder).Current?.Trust.Roots
         ?? throw new OperatorException(
             $"{cluster.Folder} holds no identity; 'storage cluster secure' gives a cluster its first."
         );
@@ -118,7 +125,7 @@ public static class Enrolment
         string? recoveryFile
     )
     {
-        Authority authority = identity.ReadAuthority() ?? Authority.Create(fsid);
+        Authority authority = identity.ReadAuthorities().LastOrDefault() ?? Authority.Create(fsid);
         string path = Path.GetFullPath(
             recoveryFile ?? $"storage-recovery-{Authority.ClusterOf(authority.Certificate).ToString()[..8]}.pem"
         );
@@ -141,7 +148,8 @@ public static class Enrolment
         Authority authority,
         string name,
         IReadOnlyList<string> addresses,
-        Epoch since
+        Epoch since,
+        Trust? trust = null
     )
     {
         using ECDsa key = identity.Current?.OpenKey() ?? identity.NextKey();
@@ -151,7 +159,8 @@ public static class Enrolment
             Addresses = addresses,
         };
         entity = entity with { Expires = (DateTimeOffset.UtcNow + entity.Lifetime).ToUnixTimeMilliseconds() };
-        identity.Install(key, authority.Issue(entity, publicKey, since), authority.Certificate, isMixed: false);
+        trust ??= new Trust(authority.Certificate);
+        identity.Install(key, authority.Issue(entity, publicKey, since), trust, isMixed: false);
         return entity;
     }
 }

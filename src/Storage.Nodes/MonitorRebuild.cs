@@ -20,13 +20,13 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
     private readonly NodeDaemons _daemons = new(request.Folder, report);
     private readonly Dictionary<NodeAddress, Epoch?> _asked = [];
 
-    /// <param name="authority">Null to take the machine's own, if the cluster has one.</param>
+    /// <param name="authorities">Those of recovery files or of an export, beside those that the machine holds.</param>
     /// <param name="exported">A map from before; may be null.</param>
     /// <param name="osds">Addresses of OSDs, beside those of that map and of this machine.</param>
     /// <param name="cancellation">Gives up.</param>
     /// <returns>The new map.</returns>
     public async Task<ClusterMap> RunAsync(
-        Authority? authority,
+        Authority[] authorities,
         ClusterMap? exported,
         IEnumerable<NodeAddress> osds,
         CancellationToken cancellation
@@ -34,7 +34,8 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
     {
         var identity = new IdentityFolder(request.Folder);
         ClusterFile? known = ClusterFile.TryRead(request.Folder);
-        authority ??= identity.ReadAuthority();
+        authorities = [.. authorities.UnionBy(identity.ReadAuthorities(), one => one.Fingerprint)];
+        Authority? authority = authorities.FirstOrDefault();
         Guid fsid = ClusterOf(authority, exported, known);
         NodeFile? node =
             known is null || NodeFile.TryRead(request.Folder) is not null
@@ -47,14 +48,17 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
             ?.Daemons.Where(daemon => daemon.Role == "osd")
             .Select(daemon => AddressRules.Parse(daemon.Address))
             ?? [];
-        using var maps = new OsdMapExchange(fsid, authority is null ? null : BorrowIdentity(authority));
+        using var maps = new OsdMapExchange(
+            fsid,
+            authority is null ? [null] : [.. authorities.Select(one => BorrowIdentity(one, authorities))]
+        );
         ClusterMap map = await FindNewestAsync(maps, exported, [.. osds, .. own]);
         await RefuseLivingMonitorsAsync(map, cancellation);
         MonitorInfo monitor = node?.Monitor ?? FindOwnMonitor(map);
 
         ClusterSecurity security = authority is null
             ? map.Security
-            : Certify(identity, authority, map, node?.Addresses ?? [monitor.Address.Host], monitor.Name);
+            : Certify(identity, authorities, map, node?.Addresses ?? [monitor.Address.Host], monitor.Name);
         var founding = Founding.After(map, monitor, security, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
         await ReplaceMonitorsAsync(
             known
@@ -99,13 +103,15 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
     }
 
     // Newer than every map, so that no OSD looks for it in its own. It is in memory only.
-    private static IdentityFolder BorrowIdentity(Authority authority)
+    private static IdentityFolder BorrowIdentity(Authority authority, Authority[] all)
     {
         DirectoryInfo folder = Directory.CreateTempSubdirectory("storage-");
         try
         {
             var identity = new IdentityFolder(folder.FullName);
-            Enrolment.CertifyAlone(identity, authority, Entity.NodePrefix + "rebuild", [], new Epoch(uint.MaxValue));
+            var trust = new Trust([.. all.SelectMany(one => one.Certificate)]);
+            var never = new Epoch(uint.MaxValue);
+            Enrolment.CertifyAlone(identity, authority, Entity.NodePrefix + "rebuild", [], never, trust);
             return identity;
         }
         finally
@@ -116,17 +122,25 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
 
     private static ClusterSecurity Certify(
         IdentityFolder identity,
-        Authority authority,
+        Authority[] authorities,
         ClusterMap map,
         IReadOnlyList<string> addresses,
         string host
     )
     {
-        identity.Keep(authority);
+        Authority issuer = authorities.FirstOrDefault(one => one.Fingerprint == map.Security.Authority)
+            ?? throw new OperatorException(
+                "another authority signs for this cluster by now. Give the recovery file that 'storage authority "
+                    + "begin' wrote, or an export that was made after it."
+            );
+        AuthorityReplacement now = map.Security.Replacement;
         string name = identity.Current?.Own.Principal is { Role: > EntityRole.Client } own
             ? own.Name
             : Entity.NodePrefix + host;
-        return map.Security.With(Enrolment.CertifyAlone(identity, authority, name, addresses, map.Epoch.Next));
+        Trust? trust = now.Step > 0 ? new Trust(now.Roots, now.Step) : null;
+        Entity entity = Enrolment.CertifyAlone(identity, issuer, name, addresses, map.Epoch.Next, trust);
+        identity.Keep(authorities);
+        return map.Security.With(entity);
     }
 
     // Two quorums would write two histories.
@@ -175,7 +189,7 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
         {
             throw new OperatorException(
                 "no OSD answers. Start them all (storage daemon start osd.N); on a machine without one, name "
-                    + "one with --osd HOST:PORT."
+                    + "one with --osd HOST:PORT. If the authority was replaced, give its newest recovery file too."
             );
         }
 

@@ -95,7 +95,7 @@ public sealed class NodeJoin(NodeRequest request, Action<string> report)
     {
         ClusterFile? known = ClusterFile.TryRead(request.Folder);
         Credentials? own = new IdentityFolder(request.Folder).Current;
-        Guid? fsid = own is null ? known?.Fsid : Authority.ClusterOf(own.Trust.Root);
+        Guid? fsid = own is null ? known?.Fsid : Authority.ClusterOf(own.Trust.Roots);
         bool isNode = NodeFile.TryRead(request.Folder) is not null;
         string? wrong =
             token is null
@@ -122,7 +122,7 @@ public sealed class NodeJoin(NodeRequest request, Action<string> report)
     private async Task EnrolAsync(NodeFile node, JoinToken? token, bool withoutMonitor, CancellationToken cancellation)
     {
         var identity = new IdentityFolder(request.Folder);
-        if (identity.Current is null)
+        if (identity.Current is not { } own || (token is not null && HasMissedReplacement(own, token)))
         {
             await Enrolment.JoinAsync(
                 identity,
@@ -159,6 +159,11 @@ public sealed class NodeJoin(NodeRequest request, Action<string> report)
 
         node.Write(request.Folder);
     }
+
+    // The token knows an authority that the node does not, or does not know the one that has signed for the node.
+    private static bool HasMissedReplacement(Credentials own, JoinToken token) =>
+        new Trust(token.Root) is var told
+        && (told.Fingerprints.Except(own.Trust.Fingerprints).Any() || !told.HasIssuerOf(own.Own));
 
     // The quorum may need this node's own monitor, which has moved.
     private async Task FindQuorumAsync(NodeFile node, CancellationToken cancellation)

@@ -16,26 +16,44 @@ internal sealed class OsdMapExchange : IDisposable
     private readonly LoopThread _thread = new("rebuild", failure =>
         Environment.FailFast("the event loop ended", failure)
     );
-    private readonly TcpTransport _transport;
+    private readonly TcpTransport[] _transports;
 
-    // Nobody has renewed the OSDs' certificates since the monitors went.
-    public OsdMapExchange(Guid fsid, IdentityFolder? identity) =>
-        _transport = new TcpTransport(
-            _thread.Loop,
-            new PeerIdentity(EntityKind.Monitor, 0, ClientSession.RandomId()),
-            fsid,
-            new TcpTransportOptions { Identity = identity, Clock = null }
-        );
+    // Nobody has renewed the OSDs' certificates since the monitors went. There is an identity of each authority,
+    // because it is not known how far each OSD has followed a replacement.
+    public OsdMapExchange(Guid fsid, IdentityFolder?[] identities) =>
+        _transports = [
+            .. identities.Select(identity => new TcpTransport(
+                _thread.Loop,
+                new PeerIdentity(EntityKind.Monitor, 0, ClientSession.RandomId()),
+                fsid,
+                new TcpTransportOptions { Identity = identity, Clock = null }
+            )),
+        ];
 
     /// <summary>Asks an OSD for its newest map.</summary>
     /// <param name="osd">Where it listens.</param>
     /// <param name="first">What to give it before; null for nothing.</param>
     /// <returns>Null if it does not answer.</returns>
-    public Task<ClusterMap?> AskAsync(NodeAddress osd, MapUpdate? first = null) =>
+    public async Task<ClusterMap?> AskAsync(NodeAddress osd, MapUpdate? first = null)
+    {
+        foreach (TcpTransport transport in _transports)
+        {
+            if (await AskAsync(transport, osd, first) is { } map)
+            {
+                return map;
+            }
+        }
+
+        return null;
+    }
+
+    public void Dispose() => _thread.Dispose();
+
+    private Task<ClusterMap?> AskAsync(TcpTransport transport, NodeAddress osd, MapUpdate? first) =>
         _thread.InvokeAsync(() =>
         {
             var question = new Question();
-            IConnection connection = _transport.Connect(osd, question);
+            IConnection connection = transport.Connect(osd, question);
             var body = new WireWriter();
             if (first is not null)
             {
@@ -49,8 +67,6 @@ internal sealed class OsdMapExchange : IDisposable
             _thread.Loop.Schedule(s_patience, _ => connection.Close(), null);
             return question.Answer.Task;
         });
-
-    public void Dispose() => _thread.Dispose();
 
     private sealed class Question : IConnectionHandler
     {

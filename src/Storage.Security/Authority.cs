@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Globalization;
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -15,6 +16,7 @@ public sealed class Authority
     internal const string ServerUse = "1.3.6.1.5.5.7.3.1";
     internal const string ClientUse = "1.3.6.1.5.5.7.3.2";
     private const string NamePrefix = "Storage cluster ";
+    private const string NumberPrefix = "authority ";
 
     // RFC 5280's date for "never". An authority that ends would stop a cluster, and protects nothing by that.
     private static readonly DateTimeOffset s_never = new(9999, 12, 31, 23, 59, 59, TimeSpan.Zero);
@@ -26,20 +28,34 @@ public sealed class Authority
     /// <summary>Its certificate, DER.</summary>
     public byte[] Certificate => _certificate.RawData;
 
+    /// <summary>What the map calls it.</summary>
+    public string Fingerprint => Entity.FingerprintOf(_certificate.RawDataMemory.Span);
+
+    /// <summary>Which of its cluster's authorities it is; the first has the number 1.</summary>
+    public uint Number =>
+        PeerCertificate.UnitOf(_certificate) is { } unit
+        && unit.StartsWith(NumberPrefix, StringComparison.Ordinal)
+        && uint.TryParse(unit.AsSpan(NumberPrefix.Length), CultureInfo.InvariantCulture, out uint number)
+            ? number
+            : 1;
+
     /// <summary>Makes a new one.</summary>
     /// <param name="fsid">Its cluster.</param>
+    /// <param name="number">Its <see cref="Number"/>. It becomes part of the name, because TLS libraries find a
+    /// certificate's issuer by name.</param>
     /// <returns>The authority.</returns>
-    public static Authority Create(Guid fsid)
+    public static Authority Create(Guid fsid, uint number = 1)
     {
         using ECDsa key = NewKey();
-        var request = new CertificateRequest($"CN={NamePrefix}{fsid}", key, HashAlgorithmName.SHA256);
+        string name = $"CN={NamePrefix}{fsid}" + (number > 1 ? $", OU={NumberPrefix}{number}" : "");
+        var request = new CertificateRequest(name, key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority(0));
         request.CertificateExtensions.Add(new X509KeyUsageExtension(X509KeyUsageFlags.KeyCertSign, critical: true));
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
         return new Authority(request.CreateSelfSigned(DateTimeOffset.UtcNow.AddYears(-10), s_never));
     }
 
-    /// <summary>Reads what <see cref="ToPem"/> wrote.</summary>
+    /// <summary>Reads what <see cref="ToPem()"/> wrote.</summary>
     /// <param name="pem">The text.</param>
     /// <returns>The authority.</returns>
     /// <exception cref="CryptographicException">The text holds none.</exception>
@@ -50,17 +66,34 @@ public sealed class Authority
         return authority;
     }
 
+    /// <summary>Reads one or more authorities that stand one after the other.</summary>
+    /// <param name="pem">The text.</param>
+    /// <returns>At least one, in the text's order.</returns>
+    /// <exception cref="CryptographicException">The text holds none, or a certificate without its key.</exception>
+    public static Authority[] AllFromPem(string pem)
+    {
+        const string Beginning = "-----BEGIN CERTIFICATE-----";
+        string[] parts = pem.Split(Beginning);
+        return parts.Length > 2 ? [.. parts.Skip(1).Select(part => FromPem(Beginning + part))] : [FromPem(pem)];
+    }
+
+    /// <summary>Writes what <see cref="AllFromPem"/> reads.</summary>
+    /// <param name="authorities">Authorities, with their private keys.</param>
+    /// <returns>PEM.</returns>
+    public static string ToPem(IEnumerable<Authority> authorities) =>
+        string.Concat(authorities.Select(authority => authority.ToPem()));
+
     /// <summary>Makes a key of the kind that it certifies: ECDSA on P-256.</summary>
     /// <returns>The key.</returns>
     public static ECDsa NewKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
     /// <summary>Tells whose authority a certificate is.</summary>
-    /// <param name="certificate">DER.</param>
+    /// <param name="certificate">DER; of several certificates, the first counts.</param>
     /// <returns>The cluster's id.</returns>
     /// <exception cref="CryptographicException">It is no cluster's.</exception>
     public static Guid ClusterOf(ReadOnlySpan<byte> certificate)
     {
-        using X509Certificate2 read = X509CertificateLoader.LoadCertificate(certificate);
+        using X509Certificate2 read = X509CertificateLoader.LoadCertificate(Trust.Split(certificate)[0]);
         string name = read.GetNameInfo(X509NameType.SimpleName, forIssuer: false);
         return
             name.StartsWith(NamePrefix, StringComparison.Ordinal)

@@ -9,13 +9,14 @@ public sealed class Credentials
 {
     /// <summary>Reads them.</summary>
     /// <param name="pem">Certificate and private key.</param>
-    /// <param name="authority">The authority's certificate, DER.</param>
+    /// <param name="trust">The authorities.</param>
     /// <exception cref="CryptographicException">They do not parse, or do not belong together.</exception>
-    public Credentials(string pem, byte[] authority)
+    public Credentials(string pem, Trust trust)
     {
         Certificate = X509Certificate2.CreateFromPem(pem, pem);
         Own = PeerCertificate.Of(Certificate);
-        Trust = new Trust(authority);
+        Trust = trust;
+        Issuer = trust.FindIssuer(Own);
     }
 
     /// <summary>The certificate, with its private key.</summary>
@@ -24,8 +25,12 @@ public sealed class Credentials
     /// <summary>What it says.</summary>
     public PeerCertificate Own { get; }
 
-    /// <summary>The authority.</summary>
+    /// <summary>The authorities that it believes.</summary>
     public Trust Trust { get; }
+
+    /// <summary>The fingerprint of the authority that has signed the certificate; null if that one is not
+    /// believed any more.</summary>
+    public string? Issuer { get; }
 
     /// <summary>The certificate as .NET's servers take it.</summary>
     public SslStreamCertificateContext ForServers =>

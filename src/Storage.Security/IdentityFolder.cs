@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using Storage.Cluster;
 using Storage.Coding;
 using Storage.Reactor.Files;
 
@@ -12,7 +13,7 @@ namespace Storage.Security;
 /// </summary>
 public sealed class IdentityFolder
 {
-    /// <summary>The authority's certificate.</summary>
+    /// <summary>The certificates of the trusted authorities.</summary>
     public const string TrustName = "ca-cert.pem";
 
     /// <summary>Certificate and private key in one file, so that they are replaced together.</summary>
@@ -25,7 +26,7 @@ public sealed class IdentityFolder
     private readonly Lock _lock = new();
     private volatile Credentials? _current;
     private volatile bool _isMixed;
-    private string? _read;
+    private (string Identity, string Trust)? _read;
 
     /// <summary>Reads a folder, which may have no identity.</summary>
     /// <param name="path">The folder.</param>
@@ -61,12 +62,12 @@ public sealed class IdentityFolder
             }
 
             _isMixed = File.Exists(PathOf(PlainName));
-            string pem = Read(IdentityName, text => text);
-            if (pem != _read)
+            (string Identity, string Trust) texts = (Read(IdentityName, text => text), Read(TrustName, text => text));
+            if (texts != _read)
             {
-                byte[] root = Read(TrustName, text => X509Certificate2.CreateFromPem(text).RawData);
-                _current = Read(IdentityName, text => new Credentials(text, root));
-                _read = pem;
+                Trust trust = Read(TrustName, Trust.FromPem);
+                _current = Read(IdentityName, text => new Credentials(text, trust));
+                _read = texts;
             }
         }
     }
@@ -94,12 +95,12 @@ public sealed class IdentityFolder
     /// <summary>Makes <see cref="NextKey"/> the identity's key. Durable.</summary>
     /// <param name="key">The key.</param>
     /// <param name="certificate">Its certificate, DER.</param>
-    /// <param name="authority">The authority's certificate, DER.</param>
+    /// <param name="trust">The authorities that it believes from now on.</param>
     /// <param name="isMixed">Not all of the cluster has identities yet.</param>
-    public void Install(ECDsa key, byte[] certificate, byte[] authority, bool isMixed)
+    public void Install(ECDsa key, byte[] certificate, Trust trust, bool isMixed)
     {
         using IDisposable alone = WholeFile.Hold(Folder);
-        Write(TrustName, Credentials.ToPem(authority), ownerOnly: false);
+        WriteTrust(trust);
         if (isMixed)
         {
             Write(PlainName, "Goes by itself after 'storage cluster secure --finish'.\n", ownerOnly: false);
@@ -111,10 +112,27 @@ public sealed class IdentityFolder
 
     /// <summary>Takes a new certificate, unless the key was rotated meanwhile. Durable.</summary>
     /// <param name="certificate">DER.</param>
-    public void Renew(byte[] certificate)
+    /// <param name="trust">The authorities that the cluster trusted when it made the certificate; null if the first one
+    /// was never replaced.</param>
+    public void Renew(byte[] certificate, Trust? trust = null)
     {
         using IDisposable alone = WholeFile.Hold(Folder);
         Reload();
+
+        // Two processes share this folder. The first gets a certificate of the old authority, and is slow. The second
+        // gets one of the new authority, and confirms that. The first must not put the old one back.
+        if (trust?.Step < _current?.Trust.Step || (trust is null && _current?.Trust.Step > 0))
+        {
+            return;
+        }
+
+        if (trust is not null && trust.ToPem() != _current?.Trust.ToPem())
+        {
+            WriteTrust(trust); // first, so that a crash leaves no certificate without its authority
+            Reload();
+        }
+
+        KeepKeys([]);
         using X509Certificate2 next = X509CertificateLoader.LoadCertificate(certificate);
         if (_current is { } current && PeerCertificate.Of(next).Principal.Key == current.Own.Principal.Key)
         {
@@ -131,13 +149,52 @@ public sealed class IdentityFolder
         Reload();
     }
 
-    /// <summary>Reads the authority's key.</summary>
-    /// <returns>Null if it is not here.</returns>
-    public Authority? ReadAuthority() => HoldsAuthority ? Read(AuthorityName, Authority.FromPem) : null;
+    /// <summary>Reads the authorities' keys: one, or two during a replacement.</summary>
+    /// <returns>The oldest first; none if they are not here.</returns>
+    public Authority[] ReadAuthorities() => HoldsAuthority ? Read(AuthorityName, Authority.AllFromPem) : [];
 
-    /// <summary>Keeps the authority's key. Durable.</summary>
-    /// <param name="authority">The authority.</param>
-    public void Keep(Authority authority) => Write(AuthorityName, authority.ToPem());
+    /// <summary>Reads one authority's key.</summary>
+    /// <returns>Null if it is not here.</returns>
+    public Authority? FindAuthority(string? fingerprint) =>
+        ReadAuthorities().FirstOrDefault(authority => authority.Fingerprint == fingerprint);
+
+    /// <summary>Keeps authorities' keys beside those that are here, unless the cluster has dropped them.
+    /// Durable.</summary>
+    /// <param name="authorities">The authorities.</param>
+    public void Keep(params Authority[] authorities)
+    {
+        using IDisposable alone = WholeFile.Hold(Folder);
+        Reload();
+        KeepKeys(authorities);
+    }
+
+    private void KeepKeys(Authority[] more)
+    {
+        Authority[] held = ReadAuthorities();
+        Authority[] wanted = [.. held.UnionBy(more, one => one.Fingerprint).Where(IsNeeded).OrderBy(one => one.Number)];
+        if (wanted.SequenceEqual(held))
+        {
+            return;
+        }
+
+        if (wanted.Length > 0)
+        {
+            Write(AuthorityName, Authority.ToPem(wanted));
+        }
+        else
+        {
+            File.Delete(PathOf(AuthorityName));
+            WholeFile.SyncFolder(Folder);
+        }
+    }
+
+    // A new authority's key may arrive before this folder has heard of that authority.
+    private bool IsNeeded(Authority authority) =>
+        _current?.Trust is not { Step: > 0 } trust
+        || authority.Number > AuthorityReplacement.NewestNumberAt(trust.Step)
+        || trust.Fingerprints.Contains(authority.Fingerprint);
+
+    private void WriteTrust(Trust trust) => WholeFile.Publish(PathOf(TrustName), Encoding.UTF8.GetBytes(trust.ToPem()));
 
     private void WriteIdentity(byte[] certificate, ECDsa key)
     {

@@ -9,7 +9,7 @@ namespace Storage.Security;
 /// <summary>All that a machine needs to join, as one word. It holds the authority's certificate, so its secret is told
 /// to nobody but the cluster's monitors.</summary>
 /// <param name="Secret">What proves the right to join.</param>
-/// <param name="Root">The authority's certificate, DER.</param>
+/// <param name="Root">The certificates of the trusted authorities, as in <see cref="Trust.Roots"/>.</param>
 /// <param name="Monitors">HOST:PORT of monitors' admin APIs.</param>
 public sealed record JoinToken(byte[] Secret, byte[] Root, IReadOnlyList<string> Monitors)
 {

@@ -16,27 +16,29 @@ public sealed record PeerCertificate(Principal Principal, DateTimeOffset Begins,
     /// <summary>For how long it was made.</summary>
     public TimeSpan Lifetime => Ends - Begins - Authority.Backdating;
 
+    /// <summary>The name of the authority that has signed it. No two authorities of a cluster have the same.</summary>
+    public string Issuer { get; init; } = "";
+
     /// <summary>Reads a certificate.</summary>
     /// <param name="certificate">One whose signature was checked.</param>
     /// <returns>What it says.</returns>
     public static PeerCertificate Of(X509Certificate2 certificate)
     {
-        string? unit = certificate
-            .SubjectName.EnumerateRelativeDistinguishedNames()
-            .FirstOrDefault(part => !part.HasMultipleElements && part.GetSingleElementType().Value == UnitName)
-            ?.GetSingleElementValue();
         _ = BinaryPrimitives.TryReadUInt32BigEndian(certificate.SerialNumberBytes.Span[1..], out uint since);
         var principal = new Principal(
             certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: false),
             Entity.FingerprintOf(certificate.PublicKey.ExportSubjectPublicKeyInfo()),
-            Enum.TryParse(unit, out EntityRole role) ? role : EntityRole.Client,
+            Enum.TryParse(UnitOf(certificate), out EntityRole role) ? role : EntityRole.Client,
             new Epoch(since)
         );
         return new PeerCertificate(
             principal,
             certificate.NotBefore.ToUniversalTime(),
             certificate.NotAfter.ToUniversalTime()
-        );
+        )
+        {
+            Issuer = certificate.Issuer,
+        };
     }
 
     /// <summary>Checks its times.</summary>
@@ -48,4 +50,10 @@ public sealed record PeerCertificate(Principal Principal, DateTimeOffset Begins,
                 + "check the clocks, and run 'storage auth renew' where it is used"
         : now < Begins ? $"the certificate of {Principal.Name} begins at {Begins:u}, and it is {now:u}: set the clocks"
         : null;
+
+    internal static string? UnitOf(X509Certificate2 certificate) =>
+        certificate
+            .SubjectName.EnumerateRelativeDistinguishedNames()
+            .FirstOrDefault(part => !part.HasMultipleElements && part.GetSingleElementType().Value == UnitName)
+            ?.GetSingleElementValue();
 }

@@ -72,6 +72,20 @@ public sealed class ConnectionGuardTests : IDisposable
     }
 
     [Fact]
+    public void ADroppedAuthorityNoLongerSpeaksForWhomTheMapDoesNotKnow()
+    {
+        using var next = new TestAuthority();
+        byte[] both = [.. _cluster.Authority.Certificate, .. next.Authority.Certificate];
+        IdentityFolder monitor = next.Issue("node.a", "monitor", trusts: both);
+        Listen(monitor);
+        Publish(next.Security);
+        IdentityFolder forged = _cluster.Issue("x", "monitor", trusts: both, since: uint.MaxValue);
+        Dial(Transport(forged, EntityKind.Monitor), "message of x");
+        monitor.Renew(monitor.Current!.Certificate.RawData, new Trust(next.Authority.Certificate, step: 3));
+        Expect("closed");
+    }
+
+    [Fact]
     public void PlainTextEndsWhenTheClusterIsSecure()
     {
         Listen(_cluster.Issue("node.a", "monitor", isMixed: true));

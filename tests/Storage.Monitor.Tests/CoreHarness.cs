@@ -60,6 +60,8 @@ internal sealed class CoreHarness
 
     public bool IsRemovingMonitor { get; set; }
 
+    public MirrorHealth? Mirrors { get; set; }
+
     public int Proposals { get; private set; }
 
     public static Guid Uuid(int osd) => new(osd + 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11);
@@ -84,6 +86,7 @@ internal sealed class CoreHarness
             new Random(1)
         ).AddTo(_verbs);
         new IdentityVerbs(Leader).AddTo(_verbs);
+        new AuthorityVerbs(Leader, () => Mirrors).AddTo(_verbs);
         new JoinVerbs(Leader).AddTo(_verbs);
         new Gateways.GatewayAdminVerbs(Leader).AddTo(_verbs);
         new Disks.DiskVerbs(Leader).AddTo(_verbs);

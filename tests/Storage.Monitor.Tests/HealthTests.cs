@@ -24,6 +24,7 @@ public sealed class HealthTests
     public static TheoryData<string, string> Checks =>
         new()
         {
+            { "AUTHORITY_REPLACING", "x does not trust the new authority yet" },
             { "BUCKET_UNCOUNTED", "bucket stuck has waited for its count for at least 31 minutes" },
             { "CERTIFICATE_EXPIRING", "the certificate of node.a is valid until" },
             { "CERTIFICATE_EXPIRED", "the certificate of node.a is valid until" },
@@ -361,6 +362,10 @@ public sealed class HealthTests
                 {
                     UnixMilliseconds = _core.Unix + ((code == "CERTIFICATE_EXPIRING" ? 6 : 8) * 86_400_000L),
                 };
+                break;
+            case "AUTHORITY_REPLACING":
+                AuthorityStepTests.Secure(_core, "x");
+                _core.Admin("AuthorityBegin", AuthorityStepTests.Begin(2));
                 break;
             case "POOL_UNPROTECTED":
                 ProtectedPoolTests.SetApplication(_core, "p", "object");

@@ -15,6 +15,7 @@ internal sealed class LiveMonitor : IAsyncDisposable
     private static readonly Guid s_fsid = new(9, 9, 9, 1, 2, 3, 4, 5, 6, 7, 8);
     private readonly ReactorLoop _loop = new();
     private readonly Thread _thread;
+    private MemoryRaftStorage? _storage;
     private MonitorDaemon? _daemon;
     private MonitorAdminServer? _server;
 
@@ -22,8 +23,13 @@ internal sealed class LiveMonitor : IAsyncDisposable
 
     public string Address => new Uri(_server!.Urls.Single()).Authority;
 
+    public ClusterMap? Map => _daemon!.Map;
+
     /// <summary>Starts one of several monitors, whose others do not run.</summary>
-    public static async Task<LiveMonitor> StartAsync(int monitors = 1)
+    /// <param name="monitors">How many the cluster has.</param>
+    /// <param name="after">One that has ended, whose Raft log it goes on with.</param>
+    /// <param name="tls">Its identity; null for plain text.</param>
+    public static async Task<LiveMonitor> StartAsync(int monitors = 1, LiveMonitor? after = null, AdminTls? tls = null)
     {
         var live = new LiveMonitor();
         var options = new MonitorOptions
@@ -38,8 +44,12 @@ internal sealed class LiveMonitor : IAsyncDisposable
                     .Select(id => new MonitorInfo((ulong)id, $"m{id}", new NodeAddress($"mon{id}", 6789), default)),
             ],
         };
-        var storage = new MemoryRaftStorage();
-        MonitorStore.BootstrapRaft(storage, options);
+        MemoryRaftStorage storage = live._storage = after?._storage ?? new MemoryRaftStorage();
+        if (after is null)
+        {
+            MonitorStore.BootstrapRaft(storage, options);
+        }
+
         var started = new TaskCompletionSource<MonitorDaemon>(TaskCreationOptions.RunContinuationsAsynchronously);
         live._loop.Post(
             static start => ((Action)start!)(),
@@ -52,14 +62,15 @@ internal sealed class LiveMonitor : IAsyncDisposable
                     network.CreateTransport(options.Self.Address.Host, self, s_fsid),
                     storage,
                     options,
-                    new Random(1)
+                    new Random(1),
+                    tls is null ? null : TimeProvider.System
                 );
                 daemon.Start();
                 started.SetResult(daemon);
             }
         );
         live._daemon = await started.Task;
-        live._server = await MonitorAdminServer.StartAsync(live._daemon, new NodeAddress("localhost", 0));
+        live._server = await MonitorAdminServer.StartAsync(live._daemon, new NodeAddress("localhost", 0), tls: tls);
         return live;
     }
 

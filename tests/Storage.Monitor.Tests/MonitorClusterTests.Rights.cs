@@ -8,11 +8,11 @@ namespace Storage.Monitor.Tests;
 public sealed partial class MonitorClusterTests
 {
     private const string ForAll = "Ready NodeJoin";
-    private const string ForKnown = $"{ForAll} MonStatus AuthRenew";
+    private const string ForKnown = $"{ForAll} MonStatus AuthRenew AuthorityConfirm";
     private const string Looks =
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
-        + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat";
+        + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat AuthorityStatus";
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease";
@@ -25,7 +25,8 @@ public sealed partial class MonitorClusterTests
         + "PoolTierPause";
     private const string Trusts =
         "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
-        + "TokenCreate TokenRemove AuthPassword LogNote";
+        + "TokenCreate TokenRemove AuthPassword LogNote AuthorityBegin AuthoritySwitch AuthorityFinish "
+        + "AuthorityCancel";
 
     // A method that is added to admin.proto fails this until it stands in one of the lists.
     [Theory]
@@ -106,6 +107,7 @@ public sealed partial class MonitorClusterTests
         IMessage request = method switch
         {
             "AuthRenew" => new AuthKeyRequest { Name = who.Name, PublicKey = key },
+            "AuthorityConfirm" => new AuthorityConfirmRequest { Name = who.Name },
             "NodeProbe" => new NodeProbeRequest { Name = who.Name },
             "BlocklistAdd" => new BlocklistAddRequest { Kind = BlocklistKind.LockOwner },
             "PoolSnapshotCreate"

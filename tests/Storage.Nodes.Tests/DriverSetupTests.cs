@@ -141,6 +141,6 @@ public sealed class DriverSetupTests : IDisposable
             Expires = DateTimeOffset.UtcNow.AddDays(days).ToUnixTimeMilliseconds(),
         };
         string pem = Credentials.ToPem(_authority.Issue(entity, publicKey, Epoch.None), key);
-        return new DriverSecret(s_cluster, new Credentials(pem, _authority.Certificate));
+        return new DriverSecret(s_cluster, new Credentials(pem, new Trust(_authority.Certificate)));
     }
 }

@@ -57,6 +57,7 @@ internal static class StorageCommand
         ("node", NodeCommands.Node),
         ("token", TokenCommands.Build),
         ("auth", AuthCommands.Build),
+        ("authority", AuthorityCommands.Build),
         ("disk", DiskCommands.Build),
         ("upgrade", UpgradeCommands.Build),
         ("man-page", ManualPage.Build),

@@ -86,7 +86,7 @@ internal static class RecoveryCommands
                         file,
                         PassphraseOptions.Read(run.Get(s_key), "passphrase of the export").ToByteArray()
                     );
-                    return RebuildAsync(run, state.Authority, state.Map, cancellation);
+                    return RebuildAsync(run, state.Authorities, state.Map, cancellation);
                 }
             );
 
@@ -97,9 +97,11 @@ internal static class RecoveryCommands
             Description = "Take the map from the OSDs, which have to run.",
             Required = true,
         };
-        var recoveryFile = new Option<string?>("--recovery-file")
+        var recoveryFile = new Option<string[]>("--recovery-file")
         {
-            Description = "The authority's key, as 'cluster create' wrote it. A machine that ran a monitor needs none.",
+            Description =
+                "The authority's key, as 'cluster create' or 'authority begin' wrote it; during a replacement, give "
+                + "both files. A machine that ran a monitor needs none.",
             HelpName = "FILE",
         };
         return NodeOptions
@@ -119,8 +121,10 @@ internal static class RecoveryCommands
             .Does(
                 (run, cancellation) =>
                 {
-                    string? pem = run.Get(recoveryFile) is { } path ? UserText.Decode(ReadSmall(path)) : null;
-                    return RebuildAsync(run, pem is null ? null : Authority.FromPem(pem), null, cancellation);
+                    IEnumerable<Authority> given = (run.Get(recoveryFile) ?? []).SelectMany(path =>
+                        Authority.AllFromPem(UserText.Decode(ReadSmall(path)))
+                    );
+                    return RebuildAsync(run, [.. given], null, cancellation);
                 }
             );
     }
@@ -132,13 +136,13 @@ internal static class RecoveryCommands
 
     private static async Task RebuildAsync(
         Invocation run,
-        Authority? authority,
+        Authority[] authorities,
         ClusterMap? exported,
         CancellationToken cancellation
     )
     {
         ClusterMap map = await new MonitorRebuild(NodeOptions.Read(run), run.Get(s_sure), NodeOptions.Report).RunAsync(
-            authority,
+            authorities,
             exported,
             (run.Get(s_osds) ?? []).Select(AddressRules.Parse),
             cancellation

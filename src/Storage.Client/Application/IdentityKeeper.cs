@@ -9,7 +9,8 @@ using Storage.Security;
 namespace Storage.Client;
 
 /// <summary>Keeps a process's identity valid: takes over what others have written to its folder, and renews the
-/// certificate at half life. Several processes may keep one folder.</summary>
+/// certificate at half life and at each step of the authority's replacement. Several processes may keep one
+/// folder.</summary>
 /// <param name="identity">The folder.</param>
 /// <param name="monitors">Gives HOST:PORT of monitors' admin APIs as files name them.</param>
 /// <param name="warning">Told why a renewal failed.</param>
@@ -25,6 +26,7 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
     private Task _running = Task.CompletedTask;
     private string? _failure;
     private long _restsUntil;
+    private uint _followedStep;
 
     /// <summary>Gives the newest map that the process has, or null; on any thread.</summary>
     public Func<ClusterMap?> Map { get; set; } = static () => null;
@@ -70,11 +72,13 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
             .AuthRenewAsync(request, cancellationToken: cancellation)
             .ConfigureAwait(false);
         _restsUntil = Environment.TickCount64 + (Math.Min(reply.Identity.LifetimeSeconds / 10, 60) * 1000);
-        identity.Renew(reply.Certificate.ToByteArray());
+        identity.Renew(reply.Certificate.ToByteArray(), AuthoritySteps.TrustOf(reply));
         if (identity.AllowsPlain && NetworkModes.Find(reply.NetworkMode) > NetworkMode.Mixed)
         {
             identity.RefusePlain(); // who only calls the admin API never has a map to say so
         }
+
+        await AuthoritySteps.ConfirmAsync(identity, reply, Connect, cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Makes a client for all monitors that are known, under TLS.</summary>
@@ -120,10 +124,22 @@ public sealed class IdentityKeeper(IdentityFolder identity, Func<IEnumerable<str
             identity.RefusePlain();
         }
 
-        // It rests so that a clock that is far ahead, or a disk that is full, does not make an epoch every second.
-        if (identity.Current is { } own && IsDue(own.Own) && Environment.TickCount64 >= _restsUntil)
+        if (identity.Current is not { } own)
+        {
+            return;
+        }
+
+        // It rests so that a clock that is far ahead, or a disk that is full, does not make an epoch every second. A
+        // step that it has not followed yet ends the rest.
+        ClusterSecurity security = Map()?.Security ?? ClusterSecurity.None;
+        bool isBehind = AuthoritySteps.IsBehind(own, security);
+        if (
+            (isBehind && security.Replacement.Step > _followedStep)
+            || ((isBehind || IsDue(own.Own)) && Environment.TickCount64 >= _restsUntil)
+        )
         {
             await RenewAsync([], cancellation).ConfigureAwait(false);
+            _followedStep = security.Replacement.Step;
         }
     }
 

@@ -47,8 +47,11 @@ public sealed record ClusterSecurity
     /// <summary>How connections are protected.</summary>
     public NetworkMode Mode { get; init; }
 
-    /// <summary>Fingerprint of the authority's certificate; empty if there is none.</summary>
+    /// <summary>Fingerprint of the certificate of the authority that signs; empty if there is none.</summary>
     public string Authority { get; init; } = "";
+
+    /// <summary>Which authorities are trusted, once the first one has been replaced or is being replaced.</summary>
+    public AuthorityReplacement Replacement { get; init; } = AuthorityReplacement.Never;
 
     /// <summary>Nodes and clients by name.</summary>
     public ImmutableSortedDictionary<string, Entity> Entities { get; init; } =
@@ -107,6 +110,11 @@ public sealed record ClusterSecurity
         writer.WriteString(Authority);
         WriteChanges(writer, before.Entities, Entities, entity => entity.Encode(writer));
         WriteChanges(writer, before.Tokens, Tokens, token => token.Encode(writer));
+        if (Replacement.Step != before.Replacement.Step)
+        {
+            Replacement.Encode(writer); // clients of release 1.3 stop reading before it
+        }
+
         return writer.ToArray();
     }
 
@@ -127,6 +135,7 @@ public sealed record ClusterSecurity
             Authority = reader.ReadString(),
             Entities = ReadChanges(ref reader, Entities, Entity.Decode),
             Tokens = ReadChanges(ref reader, Tokens, (string _, ref WireReader from) => TokenInfo.Decode(ref from)),
+            Replacement = reader.Remaining > 0 ? AuthorityReplacement.Decode(ref reader) : Replacement,
         };
     }
 

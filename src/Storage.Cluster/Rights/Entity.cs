@@ -29,6 +29,10 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
     /// <summary>Of a node: its IP address, then other addresses and DNS names under which clients reach it.</summary>
     public IReadOnlyList<string> Addresses { get; init; } = [];
 
+    /// <summary>The newest <see cref="AuthorityReplacement.Step"/> that its holder has confirmed to have on its
+    /// disk.</summary>
+    public uint AuthorityStep { get; init; }
+
     /// <summary>Whether a text can name an entity.</summary>
     /// <param name="name">The text.</param>
     /// <returns>True if it can.</returns>
@@ -50,6 +54,11 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
         writer.WriteUInt32((uint)Lifetime.TotalSeconds);
         writer.WriteInt64(Expires);
         writer.WriteString(string.Join(' ', Addresses));
+        if (AuthorityStep > 0)
+        {
+            writer.WriteUInt32(AuthorityStep); // release 1.3 skips what follows the addresses
+        }
+
         GrowingRecord.End(writer, start);
     }
 
@@ -63,6 +72,7 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
                 Lifetime = TimeSpan.FromSeconds(record.ReadUInt32()),
                 Expires = record.ReadInt64(),
                 Addresses = Words(record.ReadString()),
+                AuthorityStep = record.Remaining > 0 ? record.ReadUInt32() : 0,
             };
         }
         catch (FormatException e)

@@ -165,6 +165,7 @@ internal sealed class MirrorService(ClusterObserver view, MonitorDaemon daemon) 
         )
         {
             IsUnchecked = _isUnchecked,
+            PeerSteps = agent.PeerSteps,
         };
     }
 

@@ -118,7 +118,7 @@ internal sealed class ConnectionGuard(TcpTransport transport, IdentityFolder? id
         _reviewed = (transport.Map(), identity?.Current);
         foreach ((TcpConnection connection, TimeSpan opened) in _open.ToArray())
         {
-            if (Judge(connection.Principal, connection.Peer.Kind) is { } why)
+            if (Judge(PrincipalOf(connection), connection.Peer.Kind) is { } why)
             {
                 connection.Reject(why);
             }
@@ -128,6 +128,16 @@ internal sealed class ConnectionGuard(TcpTransport transport, IdentityFolder? id
             }
         }
     }
+
+    // Whoever has stolen the key of an authority can make a certificate that claims to be newer than every map. Once
+    // that authority is dropped, only the map speaks for the connections that began under it.
+    private Principal PrincipalOf(TcpConnection connection) =>
+        connection.Certificate is { } shown && identity?.Current?.Trust.HasIssuerOf(shown) == false
+            ? shown.Principal with
+            {
+                Since = default,
+            }
+            : connection.Principal;
 
     private bool IsOutdated(TcpConnection connection, TimeSpan age) =>
         connection.OwnKey != Own?.Key

@@ -2,6 +2,7 @@ using System.Text;
 using Storage.Cluster;
 using Storage.Reactor;
 using Storage.Reactor.Sockets;
+using Storage.Security;
 using Storage.Security.Tls;
 
 namespace Storage.Messaging.Tcp;
@@ -17,6 +18,9 @@ internal sealed partial class TcpConnection
 
     /// <summary>The key that this process had when the connection began.</summary>
     public string? OwnKey { get; private set; }
+
+    /// <summary>What the peer has shown; null without TLS.</summary>
+    public PeerCertificate? Certificate => (_stream as TlsStream)?.Peer;
 
     public bool IsSigned => _stream is TlsStream { IsSigned: true };
 
@@ -42,7 +46,7 @@ internal sealed partial class TcpConnection
     }
 
     private string? JudgePeer(EntityKind kind) =>
-        (_transport.Options.Clock is { } clock ? (_stream as TlsStream)?.Peer?.JudgeTime(clock.GetUtcNow()) : null)
+        (_transport.Options.Clock is { } clock ? Certificate?.JudgeTime(clock.GetUtcNow()) : null)
         ?? Guard.Judge(Principal, kind);
 
     /// <summary>Goes on under TLS if that is what a caller begins with.</summary>

@@ -1,3 +1,4 @@
+using System.Text.Json.Serialization;
 using Storage.Cluster;
 
 namespace Storage.Mirror;
@@ -10,6 +11,36 @@ namespace Storage.Mirror;
 /// <param name="AreFixed">The operator has named them, so they do not follow its monitors.</param>
 public sealed record SiteContact(Guid Fsid, string Name, byte[] Root, string[] Addresses, bool AreFixed)
 {
+    /// <summary>The <see cref="AuthorityReplacement.Step"/> of that cluster at which <see cref="Root"/> was learnt.
+    /// </summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public uint AuthorityStep { get; init; }
+
+    /// <summary>The same contact, with the addresses and authorities that the cluster has told of since. Only under
+    /// TLS, which proves who has told it.</summary>
+    public SiteContact Follow(SiteState told)
+    {
+        if (Root.Length == 0)
+        {
+            return this;
+        }
+
+        SiteContact moved =
+            !AreFixed && AreAddresses(told.Addresses) && !told.Addresses.SequenceEqual(Addresses)
+                ? this with
+                {
+                    Addresses = told.Addresses,
+                }
+                : this;
+        return told.AuthorityStep > AuthorityStep && told.Roots is { Length: > 0 } roots
+            ? moved with
+            {
+                Root = roots,
+                AuthorityStep = told.AuthorityStep,
+            }
+            : moved;
+    }
+
     /// <summary>Whether these are 1 to 16 addresses of the form HOST:PORT.</summary>
     public static bool AreAddresses(string[] texts) =>
         texts.Length is > 0 and <= 16
@@ -34,6 +65,18 @@ public sealed record Invitation(bool Sends, bool Receives, DateTimeOffset Ends, 
 public sealed record SiteState(DateTimeOffset Now, MirrorRecord[] Mirrors, string[] Addresses)
 {
     private ILookup<(uint, string), MirrorRecord>? _byName;
+
+    /// <summary>The authorities that the site trusts, if its first one was ever replaced.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public byte[]? Roots { get; init; }
+
+    /// <summary>The <see cref="AuthorityReplacement.Step"/> of <see cref="Roots"/>.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public uint AuthorityStep { get; init; }
+
+    /// <summary>The <see cref="SiteContact.AuthorityStep"/> that the site has stored about the one who asks.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public uint KnownStep { get; init; }
 
     internal MirrorRecord? Find(MirrorRecord own) =>
         (_byName ??= Mirrors.ToLookup(one => (one.Id, one.Name)))[(own.Id, own.Name)].FirstOrDefault();

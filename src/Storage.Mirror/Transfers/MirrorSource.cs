@@ -1,4 +1,5 @@
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Volumes;
 
 namespace Storage.Mirror;
@@ -16,7 +17,13 @@ public sealed class MirrorSource(MirrorSite site, MirrorPeer peer)
             only.Length == 0 ? (await site.Mirrors.ListAsync(cancellation)).Values
             : await site.Mirrors.FindAsync(only, cancellation) is { } one ? [one]
             : [];
-        return new SiteState(site.Time.GetUtcNow(), [.. all.Where(mirror => mirror.Plan.Peer == peer.Site.Fsid)], []);
+        AuthorityReplacement authorities = site.Client.Map?.Security.Replacement ?? AuthorityReplacement.Never;
+        return new SiteState(site.Time.GetUtcNow(), [.. all.Where(mirror => mirror.Plan.Peer == peer.Site.Fsid)], [])
+        {
+            Roots = authorities.Step > 0 ? authorities.Roots : null,
+            AuthorityStep = authorities.Step,
+            KnownStep = peer.Site.AuthorityStep,
+        };
     }
 
     /// <summary>Sends the changes that the peer has asked for, frame by frame.</summary>

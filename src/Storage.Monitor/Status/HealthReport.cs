@@ -15,6 +15,7 @@ public static class HealthReport
     /// <summary>Codes of all checks that there are, in order.</summary>
     public static IReadOnlyList<string> Codes { get; } =
     [
+        "AUTHORITY_REPLACING",
         "BUCKET_UNCOUNTED",
         "CERTIFICATE_EXPIRED",
         "CERTIFICATE_EXPIRING",

@@ -18,6 +18,10 @@ public sealed record MirrorHealth(
     /// <summary>The monitor has just started, and has not compared its mirrors with the peers' yet.</summary>
     public bool IsUnchecked { get; init; }
 
+    /// <summary>For each peer, the step of the replacement of this cluster's authority that it says it has stored; 0
+    /// if it does not answer. Null as long as the peers are not known.</summary>
+    public IReadOnlyList<(string Name, uint Step)>? PeerSteps { get; init; }
+
     internal void Judge(List<HealthFinding> findings, ClusterMap map)
     {
         HealthReport.Add(

@@ -8,6 +8,7 @@ internal static class SecurityHealth
 {
     public static void Judge(List<HealthFinding> findings, ClusterMap map, QuorumView quorum)
     {
+        AuthorityProgress.Judge(findings, map, quorum.Mirrors);
         HealthReport.Add(
             findings,
             "NETWORK_INSECURE",

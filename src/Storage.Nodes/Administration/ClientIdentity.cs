@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using Grpc.Core;
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
@@ -47,12 +48,13 @@ public static class ClientIdentity
         }
 
         CertificateReply reply = await Enrolment.CertifyAsync(identity, root, ask);
-        await new ClusterFile
+        ClusterFile written = await new ClusterFile
         {
             Folder = identity.Folder,
             Fsid = cluster.Fsid,
             Monitors = [],
         }.FollowMonitorsAsync(admin, cancellation);
+        await AuthoritySteps.ConfirmAsync(identity, reply, () => written.ConnectAdmin(), cancellation);
         return reply.Identity;
     }
 }

@@ -14,8 +14,8 @@ namespace Storage.Nodes.Administration;
 /// authority under AES-256-GCM. Argon2id (3 passes, 64 MiB, 4 lanes) makes key and nonce of passphrase and salt.
 /// </summary>
 /// <param name="Map">With pools, CRUSH map, settings, identities and their rights.</param>
-/// <param name="Authority">Null of a cluster that has none.</param>
-public sealed record StateExport(ClusterMap Map, Authority? Authority)
+/// <param name="Authorities">None, one, or two while the authority is being replaced.</param>
+public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
 {
     /// <summary>The most bytes that a file with an export may have.</summary>
     public const int Longest = 64 << 20;
@@ -54,8 +54,8 @@ public sealed record StateExport(ClusterMap Map, Authority? Authority)
         return new StateExport(
             map,
             map.Security.Mode == NetworkMode.Plain
-                ? null
-                : Authority.FromPem(
+                ? []
+                : Authority.AllFromPem(
                     (await admin.AuthorityGetAsync(new AuthorityGetRequest(), cancellationToken: cancellation)).Pem
                 )
         );
@@ -87,7 +87,7 @@ public sealed record StateExport(ClusterMap Map, Authority? Authority)
         var reader = new WireReader(content);
         return new StateExport(
             ClusterMap.Decode(reader.ReadBytes()),
-            reader.ReadString() is { Length: > 0 } pem ? Authority.FromPem(pem) : null
+            reader.ReadString() is { Length: > 0 } pem ? Authority.AllFromPem(pem) : []
         );
     }
 
@@ -96,7 +96,7 @@ public sealed record StateExport(ClusterMap Map, Authority? Authority)
     {
         var content = new WireWriter();
         content.WriteBytes(Map.Encode());
-        content.WriteString(Authority?.ToPem() ?? "");
+        content.WriteString(Authority.ToPem(Authorities));
         byte[] file =
         [
             .. Magic,

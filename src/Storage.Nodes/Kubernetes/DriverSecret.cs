@@ -38,7 +38,7 @@ public sealed record DriverSecret(ClusterFile Cluster, Credentials? Identity)
         if (Identity is not null)
         {
             using ECDsa key = Identity.OpenKey();
-            yield return (IdentityFolder.TrustName, PemEncoding.WriteString("CERTIFICATE", Identity.Trust.Root) + "\n");
+            yield return (IdentityFolder.TrustName, Identity.Trust.ToPem());
             yield return (IdentityFolder.IdentityName, Credentials.ToPem(Identity.Certificate.RawData, key));
         }
     }
@@ -59,10 +59,10 @@ public sealed record DriverSecret(ClusterFile Cluster, Credentials? Identity)
 
         Directory.CreateDirectory(folder);
         var copy = new IdentityFolder(folder);
-        if (Identity is not null && !IsAsGood(copy.Current?.Own, Identity.Own))
+        if (Identity is not null && !IsAsGood(copy.Current, Identity))
         {
             using ECDsa key = Identity.OpenKey();
-            copy.Install(key, Identity.Certificate.RawData, Identity.Trust.Root, isMixed: false);
+            copy.Install(key, Identity.Certificate.RawData, Identity.Trust, isMixed: false);
         }
 
         new ClusterFile
@@ -73,6 +73,7 @@ public sealed record DriverSecret(ClusterFile Cluster, Credentials? Identity)
         }.Write();
     }
 
-    private static bool IsAsGood(PeerCertificate? copy, PeerCertificate original) =>
-        copy?.Principal.Key == original.Principal.Key && copy.Ends >= original.Ends;
+    private static bool IsAsGood(Credentials? copy, Credentials original) =>
+        copy?.Own.Principal.Key == original.Own.Principal.Key
+        && (copy.Trust.Step, copy.Own.Ends).CompareTo((original.Trust.Step, original.Own.Ends)) >= 0;
 }

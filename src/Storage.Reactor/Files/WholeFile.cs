@@ -7,6 +7,8 @@ namespace Storage.Reactor.Files;
 public static partial class WholeFile
 {
     private const int CloseOnExecute = 0x80000;
+    private const int OwnerOnly = 0b110_000_000;
+    private const int ForAll = 0b110_100_100;
 
     /// <summary>Replaces a file: after a crash the old or the new content is there, after the call the new one. What
     /// root writes belongs to the folder's owner, so that daemons can read it.</summary>
@@ -14,15 +16,29 @@ public static partial class WholeFile
     /// <param name="content">Its bytes.</param>
     /// <param name="ownerOnly">Nobody else may read it.</param>
     /// <exception cref="IOException">It cannot be written; the old content stays.</exception>
-    public static void Replace(string path, ReadOnlySpan<byte> content, bool ownerOnly = false)
+    public static void Replace(string path, ReadOnlySpan<byte> content, bool ownerOnly = false) =>
+        Replace(path, content, ownerOnly ? OwnerOnly : ForAll, despiteUmask: false);
+
+    /// <summary>Replaces a file as <see cref="Replace(string, ReadOnlySpan{byte}, bool)"/> does. Every user may read
+    /// the new file, whatever the umask of this process is.</summary>
+    /// <exception cref="IOException">It cannot be written; the old content stays.</exception>
+    public static void Publish(string path, ReadOnlySpan<byte> content) =>
+        Replace(path, content, ForAll, despiteUmask: true);
+
+    private static void Replace(string path, ReadOnlySpan<byte> content, int mode, bool despiteUmask)
     {
         const int WriteNew = 0x1 | 0x40 | 0x80; // O_WRONLY, O_CREAT, O_EXCL: follows no link
         string folder = Path.GetDirectoryName(Path.GetFullPath(path))!;
         string temporary = $"{path}.{Guid.NewGuid():N}.new";
         try
         {
-            using (SafeFileHandle file = Open(temporary, WriteNew, ownerOnly ? 0b110_000_000 : 0b110_100_100))
+            using (SafeFileHandle file = Open(temporary, WriteNew, mode))
             {
+                if (despiteUmask)
+                {
+                    Check(ChangeMode(file, mode), $"cannot let others read {path}");
+                }
+
                 if (Environment.IsPrivilegedProcess && FileStatus.Of(folder) is { User: > 0 } owner)
                 {
                     Check(ChangeOwner(file, owner.User, owner.Group), $"cannot give {path} to its folder's owner");
@@ -73,6 +89,9 @@ public static partial class WholeFile
 
     [LibraryImport("libc", EntryPoint = "fchown", SetLastError = true)]
     private static partial int ChangeOwner(SafeFileHandle file, uint user, uint group);
+
+    [LibraryImport("libc", EntryPoint = "fchmod", SetLastError = true)]
+    private static partial int ChangeMode(SafeFileHandle file, int mode);
 
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     private static partial int Sync(SafeFileHandle file);

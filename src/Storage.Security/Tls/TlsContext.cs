@@ -36,7 +36,11 @@ public sealed unsafe class TlsContext : IDisposable
         byte[] secret = key.ExportECPrivateKey();
         Must(SSL_CTX_use_PrivateKey_ASN1(EllipticKey, context, secret, secret.Length));
         CryptographicOperations.ZeroMemory(secret);
-        Believe(SSL_CTX_get_cert_store(context), credentials.Trust.Root);
+        foreach (byte[] root in credentials.Trust.Certificates)
+        {
+            Believe(SSL_CTX_get_cert_store(context), root);
+        }
+
         Must(SSL_CTX_set_num_tickets(context, sharedKeys is null ? 1u : 0u));
         SSL_CTX_set_alpn_select_cb(context, &TlsSession.SelectProtocol, 0);
         if (sharedKeys is not null)

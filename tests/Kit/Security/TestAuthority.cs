@@ -19,7 +19,8 @@ internal sealed class TestAuthority : IDisposable
         string allow,
         int daysLeft = 7,
         bool isMixed = false,
-        byte[]? trusts = null
+        byte[]? trusts = null,
+        uint since = 2
     )
     {
         var identity = new IdentityFolder(Path.Combine(_folder.FullName, name));
@@ -31,8 +32,8 @@ internal sealed class TestAuthority : IDisposable
         };
         identity.Install(
             key,
-            Authority.Issue(entity, publicKey, new Epoch(2)),
-            trusts ?? Authority.Certificate,
+            Authority.Issue(entity, publicKey, new Epoch(since)),
+            new Trust(trusts ?? Authority.Certificate),
             isMixed
         );
         Security = Security.With(entity);

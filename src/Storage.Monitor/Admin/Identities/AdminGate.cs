@@ -43,21 +43,21 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
         }
 
         Principal who = isTls ? peer?.Principal ?? Principal.Stranger : Principal.Anybody;
-        Authority? authority = request.Method
-            is "AuthCreate"
-                or "AuthRenew"
-                or "AuthRotate"
-                or "NodeJoin"
-                or "AuthorityGet"
-            ? FindAuthority()
-            : null;
-        AdminRequest owned = isTls || authority is not null ? OwnedBy(who, request) : request;
+        bool signs = request.Method is "AuthCreate" or "AuthRenew" or "AuthRotate" or "NodeJoin";
+        AdminRequest owned = isTls || signs ? OwnedBy(who, request) : request;
+        if (request.Method == "AuthorityBegin")
+        {
+            return await BeginReplacementAsync(owned, who, cancellation);
+        }
+
+        // Before the leader changes anything, so that the caller turns to a monitor that has the key.
+        Authority? authority = signs ? FindAuthority(daemon.Map?.Security.Authority) : null;
         ReadOnlyMemory<byte> reply = await daemon.HandleAdminAsync(owned, who, cancellation);
         return request.Method switch
         {
             "NodeProbe" => await PortProbe.AnswerAsync(request.Body, reply, cancellation),
+            "AuthorityGet" => GiveKeys(AuthorityGetRequest.Parser.ParseFrom(request.Body.Span)),
             _ when authority is null => reply,
-            "AuthorityGet" => new AuthorityGetReply { Pem = authority.ToPem() }.ToByteArray(),
             _ => Sign(authority, CertificateReply.Parser.ParseFrom(reply.Span)),
         };
     }
@@ -75,8 +75,14 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
                 ),
             };
 
-    private static byte[] Sign(Authority authority, CertificateReply reply)
+    private byte[] Sign(Authority authority, CertificateReply reply)
     {
+        // The leader's map may be newer than this monitor's.
+        if (reply.Authorities is { } trusted && trusted.Issuer != authority.Fingerprint)
+        {
+            authority = FindAuthority(trusted.Issuer);
+        }
+
         IdentityInfo info = reply.Identity;
         var entity = new Entity(info.Name, Capabilities.Parse(info.Allow), info.Keys)
         {
@@ -88,15 +94,70 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
         return reply.ToByteArray();
     }
 
-    private Authority FindAuthority() =>
-        identity?.ReadAuthority() is { } authority
-        && (
-            daemon.Map?.Security.Authority is not { Length: > 0 } known
-            || known == Entity.FingerprintOf(authority.Certificate)
-        )
-            ? authority
-            : throw new RefusedException(
-                RefusalReason.Unavailable,
-                $"mon.{daemon.Name} does not hold the authority's key"
+    // The key is kept only after the leader has checked the caller's rights and taken the step. If this monitor dies in
+    // between, no monitor has the key, so none confirms the step; the operator's repeated command brings the key again.
+    private async Task<ReadOnlyMemory<byte>> BeginReplacementAsync(
+        AdminRequest request,
+        Principal who,
+        CancellationToken cancellation
+    )
+    {
+        if (identity?.Current is not { } own)
+        {
+            throw new RefusedException(
+                RefusalReason.NotAllowedNow,
+                "this cluster has no authority: 'storage cluster secure' makes one"
             );
+        }
+
+        RequestCheck.RequireKnown(request.Method, request.Body);
+        Authority next = ReadNext(request.Body.Span, Authority.ClusterOf(own.Trust.Roots));
+        var withoutKey = new AuthorityBeginRequest
+        {
+            Certificate = ByteString.CopyFrom(next.Certificate),
+            Number = next.Number,
+            Known = { own.Trust.Certificates.Select(known => ByteString.CopyFrom(known)) },
+        };
+        ReadOnlyMemory<byte> reply = await daemon.HandleAdminAsync(
+            // Without its name, or a caller who repeats it with another key would get the first answer, unchecked.
+            request with
+            {
+                Body = withoutKey.ToByteArray(),
+                Id = Guid.Empty,
+            },
+            who,
+            cancellation
+        );
+        identity.Keep(next);
+        return reply;
+    }
+
+    private static Authority ReadNext(ReadOnlySpan<byte> request, Guid fsid)
+    {
+        try
+        {
+            Authority next = Authority.FromPem(AuthorityBeginRequest.Parser.ParseFrom(request).Pem);
+            return Authority.ClusterOf(next.Certificate) == fsid
+                ? next
+                : throw IdentityRequests.Invalid("this is the authority of another cluster");
+        }
+        catch (Exception e) when (e is CryptographicException or ArgumentException or InvalidProtocolBufferException)
+        {
+            throw IdentityRequests.Invalid($"this is no certificate and key of an authority: {e.Message}");
+        }
+    }
+
+    private byte[] GiveKeys(AuthorityGetRequest request)
+    {
+        _ = FindAuthority(request.Fingerprint.Length > 0 ? request.Fingerprint : daemon.Map?.Security.Authority);
+        return new AuthorityGetReply { Pem = Authority.ToPem(identity!.ReadAuthorities()) }.ToByteArray();
+    }
+
+    // Without a fingerprint, as while the cluster is being made secure, any key will do.
+    private Authority FindAuthority(string? fingerprint) =>
+        identity?.ReadAuthorities().FirstOrDefault(one => fingerprint is null or "" || one.Fingerprint == fingerprint)
+        ?? throw new RefusedException(
+            RefusalReason.Unavailable,
+            $"mon.{daemon.Name} does not hold the authority's key"
+        );
 }

@@ -45,12 +45,16 @@ internal static class AdminRights
                 && Entity.FingerprintOf(own.PublicKey.Span) == who.Key,
             "AuthRotate" => rights.IsAdmin || IsNewestOf(AuthKeyRequest.Parser.ParseFrom(request).Name),
             "AuthRetire" => rights.IsAdmin || IsNewestOf(AuthNameRequest.Parser.ParseFrom(request).Name),
-            "AuthorityGet" => rights.IsAdmin && who != Principal.Anybody,
+            "AuthorityConfirm" => IsNewestOf(AuthorityConfirmRequest.Parser.ParseFrom(request).Name),
+            "AuthorityGet" or "AuthorityBegin" => rights.IsAdmin && who != Principal.Anybody,
             "AuthCreate"
             or "AuthCaps"
             or "AuthPassword"
             or "LogNote"
             or "AuthRemove"
+            or "AuthoritySwitch"
+            or "AuthorityFinish"
+            or "AuthorityCancel"
             or "NetworkSet"
             or "TokenCreate"
             or "TokenRemove"
@@ -84,7 +88,8 @@ internal static class AdminRights
             : $"{who.Name} may not call {method}: it has '{rights}' (storage auth caps changes that)";
 
         // A key that is being replaced may have been stolen.
-        bool IsNewestOf(string name) => name == who.Name && map.Security.Entities[name].Keys[0] == who.Key;
+        bool IsNewestOf(string name) =>
+            name == who.Name && map.Security.Entities.GetValueOrDefault(name)?.Keys[0] == who.Key;
 
         bool Writes(long id) => operates || WritesData(id);
 

@@ -87,6 +87,15 @@ internal static class IdentityRequests
                 Identity = Describe(security.Entities[name]),
                 PublicKey = key,
                 NetworkMode = NetworkModes.NameOf(security.Mode),
+                Authorities =
+                    security.Replacement.Step == 0
+                        ? null
+                        : new TrustedAuthorities
+                        {
+                            Step = security.Replacement.Step,
+                            Roots = ByteString.CopyFrom(security.Replacement.Roots),
+                            Issuer = security.Authority,
+                        },
             };
 
     /// <summary>The state in which an entity has a certificate that begins now.</summary>
@@ -96,6 +105,12 @@ internal static class IdentityRequests
                 entity with
                 {
                     Expires = draft.UnixMilliseconds + (long)entity.Lifetime.TotalMilliseconds,
+                    // A new identity never knew an authority that was dropped. During a replacement it confirms.
+                    AuthorityStep =
+                        draft.Security.Replacement.Phase == AuthorityPhase.Settled
+                        && !draft.Security.Entities.ContainsKey(entity.Name)
+                            ? draft.Security.Replacement.Step
+                            : entity.AuthorityStep,
                 }
             )
             : throw new RefusedException(
@@ -116,6 +131,7 @@ internal static class IdentityRequests
             LifetimeSeconds = (uint)entity.Lifetime.TotalSeconds,
             ExpiresUnixMs = entity.Expires,
             Addresses = { entity.Addresses },
+            AuthorityStep = entity.AuthorityStep,
         };
 
     public static string CheckName(string name) =>
