@@ -93,7 +93,8 @@ public sealed partial class ManualCommandTests
                 .. command.Arguments.Where(argument => !argument.Hidden).Select(UsageErrors.Word),
                 .. from option in command.Options
                 where !option.Hidden
-                select option.Required ? option.Name : $"[{option.Name}]",
+                let written = option.ValueType == typeof(bool) ? option.Name : $"{option.Name}=…"
+                select option.Required ? written : $"[{written}]",
             ];
             page.Append("| `").Append(Cell(string.Join(' ', usage))).Append("` | ");
             page.Append(Cell(command.Description!)).Append(" |\n");

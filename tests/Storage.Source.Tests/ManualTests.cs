@@ -17,6 +17,18 @@ public sealed partial class ManualTests
         ]);
     }
 
+    [Fact]
+    public void TheIndexListsEveryPage()
+    {
+        string index = Repository.Read("docs/README.md");
+        Repository.ExpectNone(
+            from path in Directory.GetFiles(Path.Combine(Repository.Root, "docs"), "*.md")
+            let page = Path.GetFileName(path)
+            where page != "README.md" && !index.Contains($"]({page})", StringComparison.Ordinal)
+            select $"docs/README.md needs a row for {page}"
+        );
+    }
+
     private static string[] Names(Regex pattern, string file) =>
         [.. pattern.Matches(Repository.Read(file)).Select(match => match.Groups["name"].Value)];
 

@@ -44,7 +44,7 @@ public sealed partial class TextTests
     private static string Anchor(string heading) =>
         NoAnchor().Replace(heading.TrimStart('#').Trim().ToLowerInvariant(), "").Replace(' ', '-');
 
-    [GeneratedRegex(@"\]\((?!https?:)(?<file>[^)#\s]*)(#(?<heading>[^)\s]+))?\)")]
+    [GeneratedRegex(@"\]\((?!https?:)(?<file>[^)#\s]*)(#(?<heading>[^)\s]+))?\)|<img src=""(?<file>[^""]+)""")]
     private static partial Regex Link();
 
     [GeneratedRegex(@"^#+ .*$", RegexOptions.Multiline)]
