@@ -6,6 +6,7 @@ using Storage.Daemons.Gateways;
 using Storage.Daemons.Monitors;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
+using Storage.Hosting.Flight;
 using Storage.Monitor;
 
 namespace Storage.Daemons;
@@ -23,6 +24,7 @@ public sealed class ClusterProcess(
 ) : IDaemon
 {
     private readonly Stack<IDaemon> _daemons = new();
+    private readonly List<FlightRecorder> _recorders = [];
     private SharedLoop? _shared;
 
     /// <inheritdoc/>
@@ -50,12 +52,19 @@ public sealed class ClusterProcess(
         }
 
         _shared?.Dispose();
+        _recorders.ForEach(recorder => recorder.Close());
     }
 
     private IDaemon Create(DaemonEntry entry)
     {
         string folder = Path.Combine(cluster.Folder, entry.Name);
-        var own = new DaemonContext(entry.Name, context.Logging, context.Home) { IsPart = true };
+        var own = new DaemonContext(entry.Name, context.Logging, context.Home)
+        {
+            IsPart = true,
+            RecentLog = context.RecentLog,
+        };
+        own.Recorder.Start(folder, own.Warn);
+        _recorders.Add(own.Recorder);
         switch (entry.Role)
         {
             case "mon":

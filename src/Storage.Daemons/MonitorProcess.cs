@@ -5,6 +5,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Consensus;
+using Storage.Daemons.Flight;
 using Storage.Daemons.Monitors;
 using Storage.Daemons.Web;
 using Storage.Hosting;
@@ -79,6 +80,7 @@ public sealed class MonitorProcess(
                 };
                 transport.Map = () => daemon.Map;
                 daemon.Start();
+                new MonitorSampler(context.Recorder, _thread.Loop, daemon).Start();
                 return Task.FromResult(daemon);
             })
             .ConfigureAwait(false);
@@ -166,6 +168,11 @@ public sealed class MonitorProcess(
         {
             Metrics = metrics.WriteAsync,
             CephMetrics = metrics.WriteAsCephAsync,
+            FindTargets = async () =>
+            {
+                await _view.FindTargetsAsync(CancellationToken.None);
+                return _view.Targets.All;
+            },
             Rest = call =>
                 call.Request.Path == "/metrics/targets" ? metrics.ListTargetsAsync(call)
                 : call.Request.Path.StartsWithSegments(PeerLink.Route) ? _mirrors.ServeAsync(call)

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Daemons.Flight;
 using Storage.Daemons.Osds;
 using Storage.Daemons.Web;
 using Storage.Hosting;
@@ -115,6 +116,7 @@ public sealed class OsdProcess(
                 var self = new PeerIdentity(EntityKind.Osd, (ulong)file.Id, instance);
                 TcpTransport transport = context.NewTransport(_thread.Loop, self, joining, points);
                 transport.Map = () => _daemon?.Map;
+                var sampler = new OsdSampler(context.Recorder, _thread.Loop, () => _daemon!);
                 _daemon = new OsdDaemon(
                     _thread.Loop,
                     context.Shared?.Join(transport) ?? transport,
@@ -122,6 +124,7 @@ public sealed class OsdProcess(
                     options with
                     {
                         ClientTransport = NewMoverTransport,
+                        Observer = sampler,
                     },
                     ClientSession.NewRandom(),
                     context.Log
@@ -138,6 +141,7 @@ public sealed class OsdProcess(
                     }
                 };
                 _daemon.Start();
+                sampler.Start();
 
                 ITransport NewMoverTransport(ulong id)
                 {

@@ -5,6 +5,7 @@ using Storage.Cluster;
 using Storage.Gateway;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Faults;
+using Storage.Hosting.Flight;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
@@ -140,10 +141,12 @@ public sealed class ClientSession : IAsyncDisposable
                     inner.Map
                 )
                 .ConfigureAwait(false);
+            await its.InvokeAsync(new GatewaySampler(context.Recorder, its.Loop, client).Start).ConfigureAwait(false);
             await thread.InvokeAsync(() => faults?.Lead(followed!)).ConfigureAwait(false);
             return new ClientSession(its, client, ownsThread: true);
         };
         session.Keeper.Start();
+        await thread.InvokeAsync(new GatewaySampler(context.Recorder, thread.Loop, inner).Start).ConfigureAwait(false);
         await joining.AwaitAsync(thread, () => inner.Map is not null).ConfigureAwait(false);
         return session;
     }

@@ -2,6 +2,8 @@ using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Hosting.Faults;
+using Storage.Hosting.Flight;
+using Storage.Hosting.Incidents;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
@@ -43,6 +45,12 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
 
     /// <summary>Its last life did not end in order.</summary>
     public bool HasCrashed { get; init; }
+
+    /// <summary>Keeps its newest events.</summary>
+    public FlightRecorder Recorder { get; } = new();
+
+    /// <summary>The newest lines of its process's log.</summary>
+    public RecentLog RecentLog { get; init; } = new();
 
     /// <summary>Makes its way to others; on its loop.</summary>
     public TcpTransport NewTransport(
@@ -90,6 +98,7 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
 
         Log.LogError(failure, "Details");
         Log.LogCritical("{Daemon} cannot go on and ends: {Reason}", Name, failure.Message);
+        Recorder.Close(failure);
         Logging.Dispose(); // writes out what is queued
         Environment.Exit(DaemonHost.ExitFailed);
     }

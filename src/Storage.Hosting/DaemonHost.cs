@@ -32,8 +32,13 @@ public static class DaemonHost
         {
             HasCrashed = settings.Home.Own is { } own && ProgramBuild.WasLeft(own),
         };
+        logging.AddProvider(context.RecentLog);
+        context.Recorder.Start(context.Folder, context.Warn);
         AppDomain.CurrentDomain.UnhandledException += (_, e) =>
+        {
             context.Log.LogCritical(e.ExceptionObject as Exception, "{Daemon}: an exception nobody caught", name);
+            context.Recorder.Close(e.ExceptionObject as Exception);
+        };
         using var signals = new StopSignals(settings.StopLimit, reason =>
         {
             context.Log.LogError(
@@ -57,6 +62,7 @@ public static class DaemonHost
         catch (OperationCanceledException) when (signals.Stopping.IsCancellationRequested)
         {
             context.Log.LogInformation("{Daemon} stopped before it had started", name);
+            context.Recorder.Close();
             return 0;
         }
 #pragma warning disable CA1031 // told, and the process ends
@@ -65,6 +71,7 @@ public static class DaemonHost
         {
             context.Log.Log(Failures.Describe(e) is null ? LogLevel.Error : LogLevel.Debug, e, "Details");
             context.Log.LogCritical("{Daemon} cannot start: {Reason}", name, Failures.Describe(e) ?? e.Message);
+            context.Recorder.Close(e);
             return ExitNotStarted;
         }
 
@@ -91,6 +98,7 @@ public static class DaemonHost
         traces?.Dispose();
         NoteBuild(context, ProgramBuild.Forget);
         context.Log.LogInformation("{Daemon} stopped", name);
+        context.Recorder.Close();
         return 0;
     }
 
@@ -119,6 +127,7 @@ public static class DaemonHost
             context.Log.LogInformation("{Daemon} hands its clients over to the new program", context.Name);
             byte[] message = await daemon.HandOverAsync().ConfigureAwait(false);
             NoteBuild(context, ProgramBuild.Forget);
+            context.Recorder.Close();
             logging.Dispose(); // writes out what is queued
             NextProgram.Start(message);
         }

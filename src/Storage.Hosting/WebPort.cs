@@ -30,6 +30,9 @@ public sealed record WebPort(Socket Socket, IPEndPoint Address)
     /// <summary>The address that the API of a folder's gateway had last.</summary>
     public static IPEndPoint? LastOfApi(string? folder) => Last(s_api, folder);
 
+    /// <summary>The usual address of the web server of a node's OSD or gateway.</summary>
+    public static NodeAddress Of(NodeAddress daemon) => daemon with { Port = daemon.Port + s_web.AboveOwn };
+
     /// <summary>The usual address of the API of a node's gateway.</summary>
     public static NodeAddress ApiOf(NodeAddress gateway) => gateway with { Port = gateway.Port + s_api.AboveOwn };
 

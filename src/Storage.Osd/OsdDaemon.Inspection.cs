@@ -14,6 +14,20 @@ public sealed partial class OsdDaemon
     /// <summary>How often each <see cref="RarePath"/> was taken since the start, by the path's number.</summary>
     public IReadOnlyList<long> RarePaths => _state.RarePaths.Counts;
 
+    /// <summary>Its load since the start.</summary>
+    public OsdTotals Totals =>
+        new(
+            _state.Counters.Reads,
+            _state.Counters.Writes,
+            _state.Counters.CommitLatency.Count,
+            _state.Counters.CommitLatency.Sum,
+            _state.Counters.ReadErrors,
+            _operations.Count
+        );
+
+    /// <summary>Whether it has a connection to a monitor.</summary>
+    public bool HasMonitor => _monitor.IsOpen;
+
     /// <summary>Copies of PGs that are being removed.</summary>
     public int RemovalsUnderWay => _removals.Count;
 

@@ -182,4 +182,7 @@ public sealed record OsdOptions
 
     /// <summary>Makes the disk's light blink for so long; called on the loop. Null if it cannot.</summary>
     public Action<TimeSpan>? Blink { get; init; }
+
+    /// <summary>Is told of rare events, for the flight recorder; null for nobody.</summary>
+    public IOsdObserver? Observer { get; init; }
 }

@@ -19,6 +19,8 @@ public sealed partial class UserFileTests
         "src/Storage.Cli/Commands/ProfileCache.cs",
         "src/Storage.Csi/Node/Host/",
         "src/Storage.Daemons/Monitors/ClusterObserver.cs",
+        "src/Storage.Hosting/Flight/",
+        "src/Storage.Hosting/Incidents/LogExcerpt.cs",
         "src/Storage.Hosting/NextProgram.cs",
         "src/Storage.Hosting/ProgramBuild.cs",
         "src/Storage.Hosting/WebPort.cs",

@@ -8,13 +8,14 @@ using Microsoft.Extensions.DependencyInjection;
 using Storage.Cluster;
 using Storage.Hosting;
 using Storage.Monitor.Admin;
+using Storage.Monitoring;
 using Storage.Reactor.Metrics;
 using Storage.Security;
 
 namespace Storage.Daemons.Web;
 
 /// <summary>A daemon's web server: <c>/metrics</c> and <c>/metrics/ceph</c>, in a secure cluster for identities with
-/// <c>cluster r</c>.</summary>
+/// <c>cluster r</c>, and <c>/incident</c> for administrators.</summary>
 /// <param name="context">The daemon.</param>
 /// <param name="map">Its newest map; asked on any thread.</param>
 public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IAsyncDisposable
@@ -33,6 +34,9 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
     /// <summary>Answers all other paths.</summary>
     public RequestDelegate Rest { get; init; } =
         static call => AnswerAsync(call, 404, "there are /metrics and /metrics/ceph");
+
+    /// <summary>Finds the web servers of the other daemons, for <c>/incident</c>; null if this daemon cannot.</summary>
+    internal Func<Task<IReadOnlyList<ScrapeTarget>>>? FindTargets { get; init; }
 
     private bool AllowsPlain => context.Home.Identity.AllowsPlain && map()?.Security.IsEnforced != true;
 
@@ -94,6 +98,16 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
 
     private async Task ServeAsync(HttpContext call)
     {
+        if (call.Request.Path == "/incident")
+        {
+            await (
+                AllowsPlain || (map() is { } newest && CallerOf(call)?.RightsIn(newest) is { IsAdmin: true })
+                    ? new IncidentEndpoint(context, FindTargets).ServeAsync(call, map())
+                    : AnswerAsync(call, 403, "show the certificate of an identity that has 'admin'")
+            );
+            return;
+        }
+
         bool mayScrape =
             AllowsPlain || (map() is { } known && CallerOf(call)?.RightsIn(known) is { Cluster: not Access.None });
         if (!mayScrape && (!call.Request.IsHttps || call.Request.Path.StartsWithSegments("/metrics")))
@@ -133,6 +147,10 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
         page.Gauge("storage_daemon_memory_bytes", "Resident, of its process").Add(Environment.WorkingSet);
         page.Counter("storage_daemon_gc_pause_seconds_total", "Stood still for the garbage collector")
             .Add(GC.GetTotalPauseDuration().TotalSeconds);
+        page.Counter("storage_daemon_flight_records_total", "Events that its flight recorder has taken")
+            .Add(context.Recorder.Count);
+        page.Gauge("storage_daemon_flight_file_failing", "Whether the flight recorder cannot write its file")
+            .Add(context.Recorder.Problem is not null);
         if (context.Home.Identity.Current is { } identity)
         {
             page.Gauge("storage_certificate_expiry_timestamp_seconds", "When its certificate ends")

@@ -105,7 +105,18 @@ internal sealed class GroupState
 
     // ---- Where the group stands in the present interval.
 
-    public GroupPhase Phase { get; set; } = GroupPhase.Replica;
+    public GroupPhase Phase
+    {
+        get;
+        set
+        {
+            if (field != value)
+            {
+                field = value;
+                _host.Options.Observer?.OnGroupPhase(Id, value, Interval, Info.LastUpdate);
+            }
+        }
+    } = GroupPhase.Replica;
 
     /// <summary>As a member that is not the primary: the interval was activated here. Its writes come only
     /// afterwards.</summary>

@@ -129,6 +129,7 @@ internal sealed partial class Peer(
         if (_isReported && IsOpen)
         {
             _isReported = false;
+            state.Options.Observer?.OnPeerHeard(Osd);
             Report(false, withdrawn: true);
         }
     }
@@ -293,6 +294,7 @@ internal sealed partial class Peer(
         if (!withdrawn && !_isReported)
         {
             Log.Reports(state.Logger, state.Id, Osd, refused ? "its port refuses connections" : "silent");
+            state.Options.Observer?.OnPeerReported(Osd, refused, state.Now - _heardAt);
         }
 
         _isReported = !withdrawn;
