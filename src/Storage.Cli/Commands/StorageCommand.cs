@@ -47,6 +47,7 @@ internal static class StorageCommand
         ("csi", Kubernetes.CsiCommands.Build),
         ("nbd", NbdVerbs.Build),
         ("s3", S3Commands.Build),
+        ("incident", IncidentCommands.Build),
         ("simulate", SimulateCommand.Build),
         ("store", StoreCommands.Build),
         ("endpoints", LocalCommands.Endpoints),

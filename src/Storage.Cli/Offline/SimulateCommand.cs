@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Coding;
+using Storage.Faults.Incidents;
 using Storage.Simulation.Running;
 
 namespace Storage.Cli.Offline;
@@ -8,6 +9,8 @@ namespace Storage.Cli.Offline;
 /// <summary><c>simulate</c>: whole clusters in one thread on virtual time, under faults drawn from a seed.</summary>
 internal static class SimulateCommand
 {
+    private const ulong IncidentSeeds = 200;
+
     public static Verb Build()
     {
         var seed = new Option<ulong?>("--seed")
@@ -24,6 +27,13 @@ internal static class SimulateCommand
         var redundancy = new Option<string?>("--redundancy")
         {
             Description = "Run the scenario on a pool with this erasure code, such as 4+2, instead of copies.",
+        };
+        var incident = new Option<string?>("--incident")
+        {
+            Description =
+                "Take the cluster's shape from a file of 'incident save', and search around its faults. Default "
+                + $"seeds: 1..{IncidentSeeds}.",
+            HelpName = "FILE",
         };
         var follow = new Option<bool>("--follow") { Description = "Print every event as it happens." };
         var watch = new Option<string?>("--watch")
@@ -57,7 +67,8 @@ internal static class SimulateCommand
             "storage simulate --seed 42",
             "storage simulate --seeds 1..200 --jobs 2",
             "storage simulate --seeds 1..50 --scenario power",
-            "storage simulate --seeds 1..50 --scenario disks --redundancy 4+2"
+            "storage simulate --seeds 1..50 --scenario disks --redundancy 4+2",
+            "storage simulate --incident outage.incident --jobs 2"
         )
         {
             seed,
@@ -65,6 +76,7 @@ internal static class SimulateCommand
             jobs,
             scenario,
             redundancy,
+            incident,
             keepGoing,
             logSeeds,
             follow,
@@ -76,7 +88,7 @@ internal static class SimulateCommand
             (run, cancellation) =>
             {
                 ulong first = run.Get(seed) ?? 1;
-                ulong last = first;
+                ulong last = run.Has(incident) && !run.Has(seed) ? IncidentSeeds : first;
                 if (run.Get(seeds) is { } range && !SimulationRequest.TryParseSeeds(range, out first, out last))
                 {
                     throw new OperatorException($"'{range}' is no range of seeds: write FIRST..LAST, as in 1..200.");
@@ -95,12 +107,23 @@ internal static class SimulateCommand
                         : ErasureScenarios.WithRedundancy(chosen, code);
                 }
 
+                if (run.Get(incident) is { } file)
+                {
+                    chosen =
+                        run.Has(scenario) || run.Has(redundancy) || run.Has(standard)
+                            ? throw new OperatorException(
+                                "--incident chooses the scenario: leave --scenario, --redundancy and --standard out."
+                            )
+                            : IncidentScenario.Of(IncidentFile.Load(file), Console.Error.WriteLine);
+                }
+
                 var request = new SimulationRequest
                 {
                     FirstSeed = first,
                     LastSeed = last,
                     Jobs = run.Get(jobs),
                     Scenario = chosen,
+                    ReplayOptions = run.Has(incident) ? $"--incident {run.Get(incident)}" : null,
                     Json = run.Json,
                     ShowProgress = !run.Json && !run.Get(logSeeds) && !Console.IsOutputRedirected,
                     SeedLog = run.Get(logSeeds) ? Console.Error : null,

@@ -140,6 +140,10 @@ public sealed record Scenario
     /// <summary>The very faults, in place of those that the seed would draw; null to draw.</summary>
     public FaultPlan? Plan { get; init; }
 
+    /// <summary>Draws each seed's faults where there is no <see cref="Plan"/>; null to draw them from the mix.
+    /// </summary>
+    public Func<Random, FaultPlan>? DrawPlan { get; init; }
+
     /// <summary>Operations that each client has under way.</summary>
     public int Concurrency { get; init; } = 2;
 

@@ -44,7 +44,8 @@ public sealed class SimulationRun
     public SimulationResult Execute()
     {
         var random = new Random(unchecked((int)(_seed ^ (_seed >> 32)) * 7919));
-        FaultPlan drawn = FaultPlan.Draw(_scenario, new Random(random.Next()));
+        var draws = new Random(random.Next());
+        FaultPlan drawn = _scenario.DrawPlan?.Invoke(draws) ?? FaultPlan.Draw(_scenario, draws);
         FaultPlan plan = _scenario.Plan ?? drawn;
         var cluster = new SimulatedCluster(_scenario, random, _trace, _coverage);
         GroupFollower? groupFollower =

@@ -20,6 +20,9 @@ public sealed record SimulationRequest
     /// <summary>The scenario.</summary>
     public Scenario Scenario { get; init; } = new();
 
+    /// <summary>The options that name the scenario in the command that repeats a seed; null for its name.</summary>
+    public string? ReplayOptions { get; init; }
+
     /// <summary>JSON, one document, instead of text.</summary>
     public bool Json { get; init; }
 
@@ -288,11 +291,14 @@ public static class SimulationRunner
 
                 output.WriteLine(result.Failure);
                 output.WriteLine(string.Create(CultureInfo.InvariantCulture, $"trace hash: {result.TraceHash:x16}"));
+                string options = request.ReplayOptions
+                    ?? $"--scenario {result.Scenario}"
+                        + (request.Scenario.Layout is { } code ? $" --redundancy {code}" : "");
                 output.WriteLine(
                     string.Create(
                         CultureInfo.InvariantCulture,
-                        $"replay: storage simulate --seed {result.Seed} --scenario {result.Scenario}"
-                    ) + (request.Scenario.Layout is { } code ? $" --redundancy {code}" : "")
+                        $"replay: storage simulate --seed {result.Seed} {options}"
+                    )
                 );
                 if (request.ShrinkFor > TimeSpan.Zero && result == _failed.MinBy(r => r.Seed))
                 {

@@ -1,0 +1,119 @@
+using System.Net;
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+using Google.Protobuf;
+using Storage.Cluster;
+using Storage.Hosting.Configuration;
+using Storage.Hosting.Flight;
+using Storage.Hosting.Incidents;
+using Storage.Security;
+
+namespace Storage.Faults.Incidents;
+
+/// <summary>Asks daemons' web servers for their evidence, under the command's identity.</summary>
+internal sealed class DaemonCaller : IDisposable
+{
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(12);
+
+    private readonly HttpClient _http;
+    private readonly string[] _schemes;
+    private readonly string _fsid;
+
+    public DaemonCaller(ClusterFile cluster)
+    {
+        // The certificate is not renewed first, as for other commands: that would need a quorum.
+        IdentityFolder? identity = cluster.HasIdentity ? new IdentityFolder(cluster.Folder) : null;
+        var handler = new SocketsHttpHandler
+        {
+            UseProxy = false,
+            AllowAutoRedirect = false,
+            ConnectTimeout = s_patience / 2,
+        };
+        if (identity?.Current is { } own)
+        {
+            handler.SslOptions = own.Trust.ToMonitors(() => own);
+            handler.SslOptions.RemoteCertificateValidationCallback = (_, shown, _, errors) => IsDaemon(shown, errors);
+        }
+
+        _http = new HttpClient(handler)
+        {
+            Timeout = s_patience,
+            MaxResponseContentBufferSize = IncidentFile.LongestPart,
+        };
+        _schemes =
+            identity?.Current is null ? ["http"]
+            : identity.AllowsPlain ? ["https", "http"]
+            : ["https"];
+        _fsid = cluster.Fsid.ToString();
+    }
+
+    /// <summary>Asks one daemon.</summary>
+    /// <param name="web">HOST:PORT of its web server.</param>
+    /// <param name="query">What follows the question mark.</param>
+    /// <param name="cancellation">Ends the call.</param>
+    /// <returns>Its answer, or else why there is none.</returns>
+    public async Task<(DaemonAnswer? Answer, string Problem)> AskAsync(
+        string web,
+        string query,
+        CancellationToken cancellation
+    )
+    {
+        string problem = "";
+        foreach (string scheme in _schemes)
+        {
+            try
+            {
+                return (await GetAsync(new Uri($"{scheme}://{web}/incident?{query}"), cancellation), "");
+            }
+            catch (Exception e) when (e is HttpRequestException or InvalidProtocolBufferException or UriFormatException)
+            {
+                problem = $"{web}: {e.GetBaseException().Message}";
+            }
+            catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+            {
+                return (null, $"{web} does not answer in time");
+            }
+        }
+
+        return (null, problem);
+    }
+
+    public void Dispose() => _http.Dispose();
+
+    // As for monitors, the cluster's authority vouches for a daemon, whatever address it was reached at.
+    private static bool IsDaemon(X509Certificate? shown, SslPolicyErrors errors) =>
+        shown is X509Certificate2 certificate
+        && (errors & ~SslPolicyErrors.RemoteCertificateNameMismatch) == 0
+        && PeerCertificate.Of(certificate) is { Principal.Role: not EntityRole.Client } peer
+        && peer.JudgeTime(DateTimeOffset.UtcNow) is null;
+
+    private async Task<DaemonAnswer> GetAsync(Uri address, CancellationToken cancellation)
+    {
+        long sent = FlightRecord.Now;
+        using HttpResponseMessage response = await _http.GetAsync(address, cancellation);
+        long received = FlightRecord.Now;
+        if (response.StatusCode != HttpStatusCode.OK)
+        {
+            throw new HttpRequestException(
+                response.StatusCode is HttpStatusCode.Forbidden or HttpStatusCode.Unauthorized
+                    ? "it refuses this identity, which needs 'admin'"
+                    : $"it answers with status {(int)response.StatusCode}; does it run an older release?"
+            );
+        }
+
+        DaemonAnswer answer = DaemonAnswer.Parser.ParseFrom(await response.Content.ReadAsByteArrayAsync(cancellation));
+        if (answer.Evidence is null || !FlightRecord.IsTime(answer.NowUnixUs) || !IncidentFile.IsSound(answer.Evidence))
+        {
+            throw new HttpRequestException("its answer makes no sense");
+        }
+
+        if (answer.Fsid.Length > 0 && answer.Fsid != _fsid)
+        {
+            throw new HttpRequestException("it belongs to another cluster");
+        }
+
+        // Its clock is corrected by the least amount that puts its answer between question and arrival.
+        answer.Evidence.ClockAheadUs = answer.NowUnixUs - Math.Max(sent, Math.Min(answer.NowUnixUs, received));
+        return answer;
+    }
+}

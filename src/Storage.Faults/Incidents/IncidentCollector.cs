@@ -1,0 +1,283 @@
+using Grpc.Core;
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Hosting;
+using Storage.Hosting.Configuration;
+using Storage.Hosting.Flight;
+using Storage.Hosting.Incidents;
+using Storage.Machine;
+using Storage.Nodes.Administration;
+using Storage.Nodes.Processes;
+using Storage.Rpc.Admin;
+
+namespace Storage.Faults.Incidents;
+
+/// <summary>
+/// Gathers an incident. Each daemon is asked itself. For one that does not answer, its folder is read if it is on this
+/// machine, and else another daemon of its machine is asked. Only health and the cluster's log need a quorum.
+/// </summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="period">How far back the incident goes.</param>
+/// <param name="withLogs">Whether it gets the logs, which may name volumes, buckets and objects.</param>
+public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool withLogs)
+{
+    private const int AtOnce = 32;
+    private const string NoRoom = "the file has no room for it; choose a shorter time with --since";
+
+    private readonly List<Source> _sources = [];
+    private readonly HashSet<string> _known = []; // names and addresses of the sources
+    private readonly IncidentHeader _header = new() { Fsid = cluster.Fsid.ToString(), Build = ProgramBuild.Own };
+    private long _room = IncidentFile.MostBytes - IncidentFile.LongestPart;
+
+    private string Query => $"seconds={(long)period.TotalSeconds}{(withLogs ? "&logs" : "")}";
+
+    /// <summary>Gathers what can be reached, and lists the rest as missing. Called once.</summary>
+    /// <exception cref="OperatorException">Nothing can be reached.</exception>
+    public async Task<Incident> CollectAsync(CancellationToken cancellation)
+    {
+        _header.SavedUnixUs = FlightRecord.Now;
+        _header.SinceUnixUs = _header.SavedUnixUs - (long)period.TotalMicroseconds;
+        using var caller = new DaemonCaller(cluster);
+        Task<string?> quorum = AskQuorumAsync(cancellation);
+        AddOwnDaemons();
+
+        // These first ones tell of the others.
+        Source[] first = [.. _sources];
+        await ForEachAsync(first, source => AskAsync(caller, source, "&cluster", cancellation), cancellation);
+        Learn([.. first.Select(source => source.Answer).OfType<DaemonAnswer>()]);
+        await ForEachAsync(
+            _sources.Skip(first.Length),
+            source => AskAsync(caller, source, "", cancellation),
+            cancellation
+        );
+        await ForEachAsync(_sources, source => CompleteAsync(caller, source, cancellation), cancellation);
+
+        List<DaemonEvidence> daemons = [];
+        _header.Missing.Add(await quorum is { } lack ? [lack] : Array.Empty<string>());
+        foreach (Source source in _sources.OrderBy(source => source.Daemon.Name, StringComparer.Ordinal))
+        {
+            if (source.Evidence is { } evidence)
+            {
+                evidence.Name = source.Daemon.Name;
+                daemons.Add(evidence);
+                _header.Daemons.Add(evidence.Name);
+                _header.Missing.Add(evidence.Problems.Select(problem => $"{evidence.Name}: {problem}"));
+            }
+            else
+            {
+                _header.Missing.Add($"{source.Daemon.Name}: {source.Problem}");
+            }
+        }
+
+        return daemons.Count > 0
+            ? new Incident(_header, daemons)
+            : throw new OperatorException(
+                $"no daemon has given its records ({string.Join("; ", _header.Missing.TakeLast(3))}). Run this command "
+                    + "as root on a node, where it also reads the files of daemons that do not run."
+            );
+    }
+
+    private static Task ForEachAsync(
+        IEnumerable<Source> sources,
+        Func<Source, Task> act,
+        CancellationToken cancellation
+    ) =>
+        Parallel.ForEachAsync(
+            sources,
+            new ParallelOptions { MaxDegreeOfParallelism = AtOnce, CancellationToken = cancellation },
+            (source, _) => new ValueTask(act(source))
+        );
+
+    private void AddOwnDaemons()
+    {
+        NodeFile? node = NodeFile.TryRead(cluster.Folder);
+        foreach (DaemonEntry entry in cluster.Daemons)
+        {
+            var process = new DaemonProcess(cluster, entry);
+            var daemon = new KnownDaemon
+            {
+                Name = node is not null && entry.Name is ("nbd.0" or "s3.0") ? $"{entry.Role}.{node.Name}" : entry.Name,
+                Web = WebPort.Last(process.Folder)?.ToString() ?? "",
+                Machine = entry.Host?.Name ?? node?.Name ?? Environment.MachineName,
+            };
+            Add(daemon, process);
+        }
+
+        foreach (MonitorEntry monitor in cluster.Monitors)
+        {
+            NodeAddress address = AddressRules.Parse(monitor.Address);
+            string name = $"mon.{monitor.Name}";
+            string web = PortLayout.WebAddressOf(address, AddressRules.Parse(monitor.AdminAddress))?.ToString() ?? "";
+            Add(
+                new KnownDaemon
+                {
+                    Name = name,
+                    Web = web,
+                    Machine = address.Host,
+                    Folder = name,
+                },
+                null
+            );
+        }
+    }
+
+    private void Learn(DaemonAnswer[] answers)
+    {
+        _header.Map = answers.Select(answer => answer.Map).OfType<MapOutline>().MaxBy(map => map.Epoch);
+        if (_header.Map is null)
+        {
+            _header.Missing.Add("the map and the settings: no daemon that has them answers");
+        }
+
+        // Only monitors know the addresses that daemons have really taken.
+        foreach (
+            KnownDaemon daemon in answers
+                .OrderBy(answer => !answer.Evidence.Name.StartsWith("mon.", StringComparison.Ordinal))
+                .ThenByDescending(answer => answer.Map?.Epoch ?? 0)
+                .SelectMany(answer => answer.Daemons)
+                .OrderBy(daemon => daemon.Web.Length == 0)
+        )
+        {
+            Add(daemon, null);
+        }
+    }
+
+    private void Add(KnownDaemon daemon, DaemonProcess? process)
+    {
+        // A gateway of a local cluster has another name here than at the monitors, and the same address.
+        bool isKnown = _known.Contains(daemon.Name) || (process is null && _known.Contains(daemon.Web));
+        if (!isKnown && IncidentFile.IsName(daemon.Name) && _sources.Count < IncidentFile.MostDaemons)
+        {
+            _known.Add(daemon.Name);
+            _known.Add(daemon.Web.Length > 0 ? daemon.Web : daemon.Name);
+            _sources.Add(new Source(daemon, process));
+        }
+    }
+
+    private async Task AskAsync(DaemonCaller caller, Source source, string more, CancellationToken cancellation)
+    {
+        // The port of a daemon that has ended may be somebody else's by now.
+        if (source.Daemon.Web.Length > 0 && source.Process is not { Pid: null })
+        {
+            (source.Answer, source.Problem) = await caller.AskAsync(source.Daemon.Web, Query + more, cancellation);
+            Keep(source, source.Answer?.Evidence);
+        }
+    }
+
+    private async Task CompleteAsync(DaemonCaller caller, Source source, CancellationToken cancellation)
+    {
+        if (source.Process is { } process && (source.Evidence is null || (withLogs && process.Unit is not null)))
+        {
+            var files = new EvidenceSource(process.Folder, withLogs ? () => ReadLog(process) : null);
+            DaemonEvidence read = await files.ReadAsync(_header.SinceUnixUs, cancellation);
+            read.Host = source.Daemon.Machine;
+            if (source.Evidence is null && read.Records.IsEmpty && read.Log.Count == 0)
+            {
+                source.Problem = read.Problems.FirstOrDefault("it has left no records");
+            }
+            else if (source.Evidence is null)
+            {
+                Keep(source, read);
+            }
+            else if (read.Log.Count > 0)
+            {
+                // The journal also has the daemon's earlier lives.
+                Interlocked.Add(ref _room, IncidentFile.SizeOf(source.Evidence));
+                source.Evidence.Log.Clear();
+                source.Evidence.Log.Add(read.Log);
+                Keep(source, source.Evidence);
+            }
+        }
+        else if (source is { Evidence: null, Problem: not NoRoom } && FindNeighbour(source) is { } neighbour)
+        {
+            string query = $"{Query}&folder={Uri.EscapeDataString(source.Daemon.Folder)}";
+            Keep(source, (await caller.AskAsync(neighbour.Daemon.Web, query, cancellation)).Answer?.Evidence);
+        }
+    }
+
+    private Source? FindNeighbour(Source source) =>
+        _sources.Find(other =>
+            other.Answer is { } answer
+            && (
+                answer.Evidence.Host == source.Daemon.Machine
+                || (NodeAddress.TryParse(other.Daemon.Web, out NodeAddress web) && web.Host == source.Daemon.Machine)
+            )
+        );
+
+    private void Keep(Source source, DaemonEvidence? evidence)
+    {
+        source.Evidence = evidence;
+        if (evidence is not null && Interlocked.Add(ref _room, -IncidentFile.SizeOf(evidence)) < 0)
+        {
+            (source.Evidence, source.Problem) = (null, NoRoom);
+            evidence.Records = Google.Protobuf.ByteString.Empty;
+            evidence.Log.Clear();
+        }
+    }
+
+    private static string ReadLog(DaemonProcess process)
+    {
+        try
+        {
+            return process.Unit is not { } unit
+                ? LogExcerpt.ReadTail(process.LogFile)
+                : SystemTool.Run(
+                    "journalctl",
+                    "--output=short-iso-precise",
+                    "--no-hostname",
+                    $"--lines={LogExcerpt.MostLines}",
+                    $"--unit={unit.Name}"
+                );
+        }
+        catch (OperatorException e)
+        {
+            throw new IOException(e.Message, e);
+        }
+    }
+
+    // Returns what is missing, or null. It changes only fields of the header that nothing else does meanwhile.
+    private async Task<string?> AskQuorumAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            using AdminClient admin = await Task.Run(
+                () => cluster.ConnectAdmin(new AdminClientOptions { Timeout = TimeSpan.FromSeconds(4) }),
+                cancellation
+            );
+            HealthReply health = await admin.HealthAsync(new HealthRequest(), cancellationToken: cancellation);
+            _header.Health.Add(HealthNames.Of(health.Status));
+            _header.Health.Add(health.Checks.Select(check => check.Code));
+            if (withLogs)
+            {
+                var request = new LogLastRequest { Count = LogExcerpt.MostLines };
+                _header.ClusterLog.Add(
+                    from entry in (await admin.LogLastAsync(request, cancellationToken: cancellation)).Entries
+                    where entry.TimeUnixMs * 1000 >= _header.SinceUnixUs
+                    select LogExcerpt.LineOf(entry.TimeUnixMs * 1000, entry.Message, entry.Level >= LogLevel.Warn)
+                );
+            }
+
+            return null;
+        }
+        catch (RpcException e)
+        {
+            return $"health and the cluster's log: the monitors do not give them ({e.Status.Detail})";
+        }
+    }
+
+    private sealed class Source(KnownDaemon daemon, DaemonProcess? process)
+    {
+        public KnownDaemon Daemon => daemon;
+
+        /// <summary>Null unless the daemon belongs to this machine.</summary>
+        public DaemonProcess? Process => process;
+
+        /// <summary>What the daemon itself has answered.</summary>
+        public DaemonAnswer? Answer { get; set; }
+
+        public DaemonEvidence? Evidence { get; set; }
+
+        /// <summary>Why there is no evidence.</summary>
+        public string Problem { get; set; } = "the address of its web server is not known";
+    }
+}
