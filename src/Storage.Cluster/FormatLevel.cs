@@ -84,6 +84,9 @@ public static class FormatLevel
     /// <summary>The authority may be replaced; older daemons would trust only one.</summary>
     public const byte Authorities = Gateways;
 
+    /// <summary>OSDs and gateways may have identities of their own; older daemons would take them for nodes.</summary>
+    public const byte DaemonIdentities = Gateways;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = Gateways;
 }

@@ -132,7 +132,7 @@ public sealed class S3Process(
     // A client's certificate is good for no server.
     private string? ClustersCertificate(NodeAddress listen) =>
         context.Home.Identity.Current?.Own.Principal.Role > EntityRole.Client
-            ? Path.Combine(context.Home.Folder, IdentityFolder.IdentityName)
+            ? Path.Combine(context.Home.Identity.Folder, IdentityFolder.IdentityName)
         : AddressRules.IsLoopback(listen) ? null
         : throw new OperatorException("a gateway that is on no node needs --certificate to serve other machines.");
 

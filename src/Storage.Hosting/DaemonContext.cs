@@ -7,6 +7,7 @@ using Storage.Hosting.Incidents;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
 using Storage.Reactor;
+using Storage.Reactor.Sockets;
 
 namespace Storage.Hosting;
 
@@ -65,6 +66,8 @@ public sealed record DaemonContext(string Name, ILoggerFactory Logging, DaemonHo
         {
             Filter = faults?.Filter,
             Identity = Home.Identity,
+            Neighbours = Home.Neighbours,
+            Socket = new StreamOptions { TrustedUser = Home.OtherUser },
             Label = Label with { IsExposed = isExposed },
         };
         var transport = new TcpTransport(loop, self, joining.Fsid, options);

@@ -2,15 +2,19 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting.Configuration;
+using Storage.Messaging.Tcp;
 using Storage.Security;
 
 namespace Storage.Hosting;
 
 /// <summary>The cluster's folder on a daemon's machine, where its identity is or will be: the daemon's own folder, the
-/// one above it or <c>$STORAGE_CLUSTER</c>, whichever has that cluster's <c>cluster.json</c>.</summary>
+/// one above it or <c>$STORAGE_CLUSTER</c>, whichever has that cluster's <c>cluster.json</c>. An OSD or a gateway
+/// of a node may have an identity of its own, in its own folder.</summary>
 public sealed class DaemonHome
 {
     private readonly bool _isInsecure;
+    private readonly bool _hasOwnIdentity;
+    private readonly bool _isOsd;
     private IReadOnlyList<Cluster.MonitorInfo>? _followed;
 
     /// <param name="own">The daemon's folder, or the cluster's.</param>
@@ -21,12 +25,23 @@ public sealed class DaemonHome
         string[] places = [own, Path.GetFullPath(Path.Combine(own, "..")), ClusterFile.FindFolder(null)];
         Folder = places.FirstOrDefault(place => Holds(place, fsid), own);
         Own = File.Exists(Path.Combine(own, ClusterFile.FileName)) ? null : own;
-        Identity = new IdentityFolder(Folder);
         Node = NodeFile.TryRead(Folder);
+        _hasOwnIdentity =
+            Node is not null && Own is not null && File.Exists(Path.Combine(Own, IdentityFolder.IdentityName));
+        Identity = new IdentityFolder(_hasOwnIdentity ? own : Folder);
         _isInsecure = isInsecure;
+        if (
+            _hasOwnIdentity
+            && (DaemonUser.Find("osd"), DaemonUser.Find("nbd")) is ({ } osds, { } gateways)
+            && (osds.Owns(own) || gateways.Owns(own))
+        )
+        {
+            Neighbours = new Neighbours(Entity.NodePrefix + Node!.Name, osds.User, gateways.User);
+            _isOsd = osds.Owns(own);
+        }
     }
 
-    /// <summary>The folder that holds the daemon's identity and the files of its node or cluster.</summary>
+    /// <summary>The folder that holds the files of the daemon's node or cluster.</summary>
     public string Folder { get; }
 
     /// <summary>The daemon's own folder; null if it has none.</summary>
@@ -37,6 +52,19 @@ public sealed class DaemonHome
 
     /// <summary>Null unless the machine has joined as a node.</summary>
     public NodeFile? Node { get; }
+
+    /// <summary>The node's OSDs and gateways, if this is one that runs as a <see cref="DaemonUser"/>; else
+    /// null.</summary>
+    public Neighbours? Neighbours { get; }
+
+    /// <summary>The user of those <see cref="Neighbours"/> that are of the other kind.</summary>
+    public uint? OtherUser => _isOsd ? Neighbours?.GatewayUser : Neighbours?.OsdUser;
+
+    /// <summary>Where a node's block gateway makes its Unix sockets; null if the machine is no node.</summary>
+    public string? SocketFolder =>
+        Node is null ? null
+        : Neighbours is null ? Folder
+        : Path.Combine(Folder, DaemonUser.SocketFolder);
 
     /// <summary>HOST:PORT of its web server, or <c>off</c>; null for the usual place.</summary>
     public string? WebListen { get; init; }
@@ -55,12 +83,12 @@ public sealed class DaemonHome
     internal IReadOnlyList<MonitorEntry> Monitors =>
         Identity.Current is null ? [] : ClusterFile.TryRead(Folder)?.Monitors ?? [];
 
-    /// <summary>The operator's own certificate and key for HTTPS; null if there is none.</summary>
-    public string? Certificate => OperatorsFile("https.pem") is var path && File.Exists(path) ? path : null;
+    /// <summary>The operator's own certificate and key for HTTPS; null if there is none, and for an OSD that
+    /// may not read it.</summary>
+    public string? Certificate => !_isOsd && OperatorsFile("https.pem") is var path && File.Exists(path) ? path : null;
 
     /// <summary>Where a file is that the operator keeps.</summary>
-    public string OperatorsFile(string name) =>
-        Path.Combine(Folder == NodeFile.DefaultFolder ? NodeFile.SettingsFolder : Folder, name);
+    public string OperatorsFile(string name) => NodeFile.OperatorsFile(Folder, name);
 
     /// <summary>Whether a gateway at an address serves its clients without TLS: on request, and on loopback where it
     /// always did.</summary>
@@ -99,10 +127,10 @@ public sealed class DaemonHome
     }
 
     /// <summary>The NBD gateway's chore, whose map is never an old one from a disk: commands and the next start find
-    /// the monitors.</summary>
+    /// the monitors. A gateway with its own user may not write the node's file; <c>node refresh</c> does.</summary>
     public void FollowMonitors(ClusterMap? map)
     {
-        if (map is not null && map.Monitors != _followed && Identity.Current is not null)
+        if (map is not null && map.Monitors != _followed && Identity.Current is not null && !_hasOwnIdentity)
         {
             MonitorEntry[] now = [.. map.Monitors.Select(MonitorEntry.Of)];
             if (ClusterFile.TryRead(Folder) is { } cluster && !cluster.Monitors.SequenceEqual(now))

@@ -47,6 +47,7 @@ internal sealed class MonitorParts
         new AdminChanges(leader, () => context.Loop.Now, Status.View, random).AddTo(verbs);
         new IdentityVerbs(leader).AddTo(verbs);
         new AuthorityVerbs(leader, () => Status.Mirrors).AddTo(verbs);
+        new DaemonVerbs(leader).AddTo(verbs);
         new JoinVerbs(leader).AddTo(verbs);
         new GatewayAdminVerbs(leader).AddTo(verbs);
         new DiskVerbs(leader).AddTo(verbs);

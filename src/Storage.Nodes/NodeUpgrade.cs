@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
@@ -8,7 +9,8 @@ using Storage.Rpc.Admin;
 namespace Storage.Nodes;
 
 /// <summary><c>upgrade next</c>: restarts this machine's daemons that run another build than this program, one at a
-/// time, each when the cluster can do without it.</summary>
+/// time, each when the cluster can do without it. After the upgrade is finished, it restarts those that can get an
+/// identity of their own.</summary>
 public sealed class NodeUpgrade(
     ClusterFile cluster,
     AdminClient admin,
@@ -33,9 +35,16 @@ public sealed class NodeUpgrade(
         }
 
         using IDisposable alone = await _daemons.HoldAsync(cancellation);
+        bool confines =
+            _daemons.All.Any(process => process.Confinement.IsDue)
+            && await StateExport.ReadMapAsync(admin, cancellation)
+                is { Level: >= FormatLevel.DaemonIdentities, Security.IsEnforced: true };
         DaemonProcess[] due =
         [
-            .. _daemons.All.Where(process => process.Pid is { } pid && !ProgramBuild.IsRunBy(process.Folder, pid)),
+            .. _daemons.All.Where(process =>
+                process.Pid is { } pid
+                && (!ProgramBuild.IsRunBy(process.Folder, pid) || (confines && process.Confinement.IsDue))
+            ),
         ];
         if (due.Length == 0 && !File.Exists(BaselineFile))
         {
@@ -49,6 +58,11 @@ public sealed class NodeUpgrade(
         foreach (DaemonProcess process in due)
         {
             await AwaitAsync(usual, process);
+            if (confines && process.Confinement.IsDue)
+            {
+                await process.StopAsync(cancellation); // a gateway that hands its clients over keeps its user
+            }
+
             await process.RestartAsync(cancellation);
             report($"{process.Name} was restarted");
         }

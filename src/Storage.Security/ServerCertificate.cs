@@ -38,9 +38,11 @@ public sealed class ServerCertificate
             {
                 _loaded = Load(written);
             }
-            catch (Exception error) when (error is CryptographicException or IOException or ArgumentException)
+            catch (Exception error)
+                when (error is CryptographicException or IOException or ArgumentException or UnauthorizedAccessException
+                )
             {
-                // Half of them is replaced; the next connection looks again.
+                // Half of them is replaced, or not readable yet; the next connection looks again.
             }
         }
 

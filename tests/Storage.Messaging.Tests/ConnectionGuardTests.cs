@@ -36,6 +36,37 @@ public sealed class ConnectionGuardTests : IDisposable
         Dial(Transport(_cluster.Issue("x", allow, daysLeft), kind), outcome);
     }
 
+    [Theory]
+    [InlineData("osd.1", "osd", EntityKind.Osd, "message of osd.1")]
+    [InlineData("osd.2", "osd", EntityKind.Osd, "osd.2 may not run osd.1")]
+    [InlineData("osd.1", "osd", EntityKind.Monitor, "osd.1 may not run a monitor")]
+    [InlineData("nbd.a", "gateway", EntityKind.Osd, "nbd.a may not run osd.1")]
+    [InlineData("s3.a", "gateway", EntityKind.Monitor, "s3.a may not run a monitor")]
+    public void ADaemonSpeaksOnlyForItself(string name, string allow, EntityKind kind, string outcome)
+    {
+        Listen(_cluster.Issue("node.a", "monitor"));
+        Dial(Transport(_cluster.Issue(name, allow), kind), outcome);
+    }
+
+    [Theory]
+    [InlineData(1, EntityKind.Osd, "osd.9", "osd.3")]
+    [InlineData(1, EntityKind.Client, "osd.3", "osd.3")]
+    [InlineData(2, EntityKind.Client, "s3", "s3.a")]
+    [InlineData(1, EntityKind.Client, "nbd", null)]
+    [InlineData(1, EntityKind.Monitor, "mon.a", null)]
+    [InlineData(2, EntityKind.Osd, "osd.3", null)]
+    [InlineData(2, EntityKind.Client, "osd.3", null)]
+    [InlineData(3, EntityKind.Client, "nbd", null)]
+    public void ItsUserSaysWhatANeighbourMayBe(uint user, EntityKind kind, string label, string? name) =>
+        Assert.Equal(
+            name is null ? Principal.Stranger : Principal.OnNode(name, "node.a"),
+            new Neighbours("node.a", OsdUser: 1, GatewayUser: 2).Recognize(
+                user,
+                new PeerIdentity(kind, 3, 1),
+                new DaemonLabel(label, "a", "")
+            )
+        );
+
     [Fact]
     public void StrangersAndOtherClustersGetNothing()
     {

@@ -87,6 +87,7 @@ internal sealed class CoreHarness
         ).AddTo(_verbs);
         new IdentityVerbs(Leader).AddTo(_verbs);
         new AuthorityVerbs(Leader, () => Mirrors).AddTo(_verbs);
+        new DaemonVerbs(Leader).AddTo(_verbs);
         new JoinVerbs(Leader).AddTo(_verbs);
         new Gateways.GatewayAdminVerbs(Leader).AddTo(_verbs);
         new Disks.DiskVerbs(Leader).AddTo(_verbs);

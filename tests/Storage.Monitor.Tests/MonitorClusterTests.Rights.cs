@@ -40,9 +40,11 @@ public sealed partial class MonitorClusterTests
     [InlineData("objects r", ForKnown)]
     [InlineData("objects rw", $"{ForKnown} {Data}")]
     [InlineData("s3 rw", $"{ForKnown} {Buckets}")]
-    [InlineData("node", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} NodeProbe")]
+    [InlineData("node", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} NodeProbe DaemonCertify")]
+    [InlineData("osd", ForKnown)]
+    [InlineData("gateway", $"{ForKnown} {Looks} {Data} {Buckets}")]
     [InlineData("admin", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} {Changes} {Trusts}")]
-    [InlineData("monitor", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} {Changes} {Trusts} NodeProbe")]
+    [InlineData("monitor", $"{ForKnown} {Looks} {Data} {Buckets} {Osds} {Changes} {Trusts} NodeProbe DaemonCertify")]
     public void EachCapabilityAllowsItsVerbsAndNoOthers(string capability, string allowed)
     {
         ByteString key = IdentityTests.NewKey();
@@ -57,13 +59,31 @@ public sealed partial class MonitorClusterTests
             },
             PoolCreateReply.Parser
         );
-        Principal who = NewIdentity(capability is "node" or "monitor" ? "node.x" : "x", capability, key);
+        bool isDaemon = capability is "osd" or "gateway";
+        Principal who = isDaemon
+            ? NewIdentity("node.x", "monitor", IdentityTests.NewKey())
+            : NewIdentity(capability is "node" or "monitor" ? "node.x" : "x", capability, key);
         Ask(_nodes[0], "NetworkSet", new NetworkSetRequest { Mode = "secure" }, ChangeReply.Parser);
+        who = isDaemon ? NewDaemon(who, capability == "osd" ? "osd" : "s3", key) : who;
         _loop.RunFor(TimeSpan.FromSeconds(1));
         Assert.Equal(allowed.Split(' ').Order(), AllowedTo(who, key));
         Assert.All([Principal.Anybody, Principal.Stranger, who with { Key = "another" }], other =>
             Assert.Equal(ForAll.Split(' ').Order(), AllowedTo(other, key))
         );
+    }
+
+    private Principal NewDaemon(Principal node, string role, ByteString key)
+    {
+        var create = new OsdCreateRequest { Uuid = CoreHarness.Uuid(0).ToString(), CrushWeight = 1 };
+        AskRaw(_nodes[0], "OsdCreate", create.ToByteArray(), node);
+        var request = new DaemonCertifyRequest
+        {
+            Node = node.Name,
+            Role = role,
+            PublicKey = key,
+        };
+        AskRaw(_nodes[0], "DaemonCertify", request.ToByteArray(), node);
+        return new Principal(role == "osd" ? "osd.0" : "s3.x", Entity.FingerprintOf(key.Span));
     }
 
     private Principal NewAuditor() => NewIdentity("auditor", "cluster r", IdentityTests.NewKey());
@@ -108,6 +128,7 @@ public sealed partial class MonitorClusterTests
         {
             "AuthRenew" => new AuthKeyRequest { Name = who.Name, PublicKey = key },
             "AuthorityConfirm" => new AuthorityConfirmRequest { Name = who.Name },
+            "DaemonCertify" => new DaemonCertifyRequest { Node = who.Name },
             "NodeProbe" => new NodeProbeRequest { Name = who.Name },
             "BlocklistAdd" => new BlocklistAddRequest { Kind = BlocklistKind.LockOwner },
             "PoolSnapshotCreate"

@@ -214,6 +214,11 @@ internal static class NodeCommands
                 "Stops its daemons in order, and lets their disks go. Nothing is copied elsewhere for ten minutes.",
                 "storage node stop"
             ).Does((run, cancellation) => new NodeDaemons(ClusterOf(run).Folder, Report).StopAsync(cancellation)),
+            new Verb(
+                "refresh",
+                "Renews this node's certificate if that is due, and notes the monitors. With systemd a timer runs it.",
+                "storage node refresh"
+            ).Does((run, cancellation) => NodeRefresh.RunAsync(ClusterOf(run), cancellation)),
             SmartCommand.Create(),
             new Verb(
                 "check",

@@ -36,6 +36,12 @@ internal static class UpgradeCommands
                     cancellation
                 );
                 run.Print(reply, $"{reply.Message} (epoch {reply.Epoch})");
+                if (reply.Changed && Hosting.Configuration.NodeFile.TryRead(run.Cluster.Folder) is not null)
+                {
+                    NodeOptions.Report(
+                        "next: 'storage upgrade next' on one node after the other gives its daemons their own rights"
+                    );
+                }
             }
         );
 

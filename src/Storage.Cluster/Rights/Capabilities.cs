@@ -15,20 +15,28 @@ public sealed class Capabilities(IReadOnlyList<Capability> items)
     /// <summary>As what its processes may appear.</summary>
     public EntityRole Role =>
         Has(CapabilityKind.Monitor) ? EntityRole.Monitor
-        : Has(CapabilityKind.Node) ? EntityRole.Node
+        : Has(CapabilityKind.Node) || IsDaemon ? EntityRole.Node
         : EntityRole.Client;
 
     /// <summary>Whether it may give and take rights.</summary>
     public bool IsAdmin => Has(CapabilityKind.Admin) || Has(CapabilityKind.Monitor);
 
-    /// <summary>Whether it is an administrator, or a machine of the cluster.</summary>
-    public bool IsOperator => IsAdmin || Role != EntityRole.Client;
+    /// <summary>Whether it is a machine of the cluster, which cares for its OSDs and gives its daemons their
+    /// identities.</summary>
+    public bool IsNode => Has(CapabilityKind.Node) || Has(CapabilityKind.Monitor);
+
+    /// <summary>Whether it is one OSD or one gateway of a node.</summary>
+    public bool IsDaemon => Has(CapabilityKind.Osd) || Has(CapabilityKind.Gateway);
+
+    /// <summary>Whether it is an OSD, or a machine that may run some.</summary>
+    public bool RunsOsds => IsNode || Has(CapabilityKind.Osd);
+
+    /// <summary>Whether it is an administrator, or a machine or a gateway of the cluster.</summary>
+    public bool IsOperator => IsAdmin || IsNode || Has(CapabilityKind.Gateway);
 
     /// <summary>What it may do with the cluster's state, map and settings.</summary>
     public Access Cluster =>
-        IsAdmin
-            ? Access.All
-            : Sum(item => item.Kind == CapabilityKind.Cluster) | (Has(CapabilityKind.Node) ? Access.Read : 0);
+        IsAdmin ? Access.All : Sum(item => item.Kind == CapabilityKind.Cluster) | (IsOperator ? Access.Read : 0);
 
     /// <summary>Reads capabilities.</summary>
     /// <param name="texts">Each with one, or several between commas; 1 to 64 in all.</param>

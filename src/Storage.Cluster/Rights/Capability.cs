@@ -23,6 +23,13 @@ public enum CapabilityKind
 
     /// <summary>A machine with a monitor: everything.</summary>
     Monitor,
+
+    /// <summary>One OSD, whose number is in the identity's name. As a client it may only move objects between
+    /// tiers.</summary>
+    Osd,
+
+    /// <summary>A node's gateway: all data, and reading the cluster's state.</summary>
+    Gateway,
 }
 
 /// <summary>One thing that an entity may do, as in <c>volumes rw pool=vms namespace=acme</c>.</summary>
@@ -59,6 +66,8 @@ public sealed record Capability(
             ["admin"] or ["allow", "*"] => new(CapabilityKind.Admin),
             ["node"] => new(CapabilityKind.Node),
             ["monitor"] => new(CapabilityKind.Monitor),
+            ["osd"] => new(CapabilityKind.Osd),
+            ["gateway"] => new(CapabilityKind.Gateway),
             ["profile", "rbd", ..] => new(CapabilityKind.Volumes),
             ["profile", "rbd-read-only", ..] => new(CapabilityKind.Volumes, Access.Read),
             ["cluster", var access, ..] => new(CapabilityKind.Cluster, AccessOf(access)),
@@ -94,7 +103,7 @@ public sealed record Capability(
         bool isS3 = ProtectedPools.IsOfS3(pool);
         return Kind switch
         {
-            CapabilityKind.Cluster => false,
+            CapabilityKind.Cluster or CapabilityKind.Osd => false,
             < CapabilityKind.Node when pool.Application == PoolInfo.MirrorApplication => false, // peers' secrets
 
             CapabilityKind.S3 => isS3,

@@ -72,6 +72,16 @@ public sealed record ClusterSecurity
     /// <returns>The changed copy.</returns>
     public ClusterSecurity With(Entity entity) => this with { Entities = Entities.SetItem(entity.Name, entity) };
 
+    /// <summary>The identities of a node's OSDs and gateways.</summary>
+    public IEnumerable<Entity> DaemonsOf(string node) => Entities.Values.Where(entity => entity.Node == node);
+
+    /// <summary>Withdraws an entity, and with a node the identities of its daemons.</summary>
+    public ClusterSecurity Without(string name) =>
+        this with
+        {
+            Entities = Entities.Remove(name).RemoveRange(DaemonsOf(name).Select(daemon => daemon.Name)),
+        };
+
     /// <summary>Lets capabilities follow a pool that is renamed, so that its clients go on.</summary>
     /// <param name="from">Its old name.</param>
     /// <param name="to">Its new one.</param>

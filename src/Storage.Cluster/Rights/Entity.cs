@@ -29,6 +29,9 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
     /// <summary>Of a node: its IP address, then other addresses and DNS names under which clients reach it.</summary>
     public IReadOnlyList<string> Addresses { get; init; } = [];
 
+    /// <summary>Of an OSD or a gateway: the identity of its node. Empty of all others.</summary>
+    public string Node { get; init; } = "";
+
     /// <summary>The newest <see cref="AuthorityReplacement.Step"/> that its holder has confirmed to have on its
     /// disk.</summary>
     public uint AuthorityStep { get; init; }
@@ -49,14 +52,23 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
     internal void Encode(WireWriter writer)
     {
         int start = GrowingRecord.Begin(writer, FormatVersion, FormatVersion);
-        writer.WriteString(Rights.ToString());
+
+        // Clients of release 1.3 would refuse a map with a capability that they do not know. They only ask whether
+        // a server may be one, so they are told 'node', and skip what follows the addresses.
+        writer.WriteString(Rights.IsDaemon ? "node" : Rights.ToString());
         writer.WriteString(string.Join(' ', Keys));
         writer.WriteUInt32((uint)Lifetime.TotalSeconds);
         writer.WriteInt64(Expires);
         writer.WriteString(string.Join(' ', Addresses));
-        if (AuthorityStep > 0)
+        if (AuthorityStep > 0 || Rights.IsDaemon)
         {
-            writer.WriteUInt32(AuthorityStep); // release 1.3 skips what follows the addresses
+            writer.WriteUInt32(AuthorityStep);
+        }
+
+        if (Rights.IsDaemon)
+        {
+            writer.WriteString(Rights.ToString());
+            writer.WriteString(Node);
         }
 
         GrowingRecord.End(writer, start);
@@ -67,13 +79,20 @@ public sealed record Entity(string Name, Capabilities Rights, IReadOnlyList<stri
         WireReader record = GrowingRecord.Read(ref reader, FormatVersion, "entity record", out _);
         try
         {
-            return new Entity(name, Capabilities.Parse(record.ReadString()), Words(record.ReadString()))
+            var entity = new Entity(name, Capabilities.Parse(record.ReadString()), Words(record.ReadString()))
             {
                 Lifetime = TimeSpan.FromSeconds(record.ReadUInt32()),
                 Expires = record.ReadInt64(),
                 Addresses = Words(record.ReadString()),
                 AuthorityStep = record.Remaining > 0 ? record.ReadUInt32() : 0,
             };
+            return record.Remaining == 0
+                ? entity
+                : entity with
+                {
+                    Rights = Capabilities.Parse(record.ReadString()),
+                    Node = record.ReadString(),
+                };
         }
         catch (FormatException e)
         {

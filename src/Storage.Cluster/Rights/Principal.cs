@@ -9,7 +9,7 @@ public enum EntityRole : byte
     /// <summary>As clients only.</summary>
     Client,
 
-    /// <summary>As OSDs and gateways too.</summary>
+    /// <summary>As servers too: OSDs or gateways.</summary>
     Node,
 
     /// <summary>As monitors too.</summary>
@@ -34,12 +34,18 @@ public sealed record Principal(string Name, string Key, EntityRole Role = Entity
     /// <summary>A part of the same process, or a monitor on its own behalf.</summary>
     public static Principal Inside { get; } = new("the daemon itself", "", EntityRole.Monitor);
 
+    /// <summary>A daemon at a Unix socket of its node, whose user the kernel has vouched for. It counts only while the
+    /// map has an identity of that name on that node.</summary>
+    /// <param name="name">One of <see cref="DaemonNames"/>.</param>
+    /// <param name="node">The node's identity, which stands in place of a key.</param>
+    public static Principal OnNode(string name, string node) => new(name, node, EntityRole.Node);
+
     /// <summary>What it may do.</summary>
     /// <param name="map">The newest map there is.</param>
     /// <returns>Null if the map does not know it, or not with this key.</returns>
     public Capabilities? RightsIn(ClusterMap map) =>
         this == Inside || (this == Anybody && !map.Security.IsEnforced) ? Capabilities.Everything
-        : map.Security.Entities.GetValueOrDefault(Name) is { } entity && entity.Keys.Contains(Key) ? entity.Rights
+        : map.Security.Entities.GetValueOrDefault(Name) is { } entity && IsHolderOf(entity) ? entity.Rights
         : null;
 
     /// <summary>Writes it behind a message that is forwarded; nothing for <see cref="Anybody"/>, whom older releases do
@@ -73,4 +79,8 @@ public sealed record Principal(string Name, string Key, EntityRole Role = Entity
         reader.ExpectEnd();
         return principal;
     }
+
+    // A certificate's key is a fingerprint, so it is never the name of a node.
+    private bool IsHolderOf(Entity entity) =>
+        entity.Keys.Contains(Key) || (entity.Rights.IsDaemon && entity.Node == Key);
 }

@@ -42,7 +42,7 @@ internal static class NbdSockets
 
         var server = new NbdServer(loop, endPoint, volumes, options);
         bool isNodes = context.Home is { Node: not null, Own: not null };
-        if ((socketPath ?? (isNodes ? Path.Combine(context.Home.Folder, "nbd.sock") : null)) is { } path)
+        if ((socketPath ?? (isNodes ? Path.Combine(context.Home.SocketFolder!, "nbd.sock") : null)) is { } path)
         {
             SocketFile.Clear(path);
             server.Listen(new UnixDomainSocketEndPoint(path));

@@ -152,11 +152,7 @@ internal sealed class GatewayApi : IAsyncDisposable
     {
         DaemonHome home = _context.Home;
         string? path = home.ApiSocket
-            ?? (
-                _context.Folder is { } folder
-                    ? ApiAddresses.SocketOf(role, folder, home.Node is null ? null : home.Folder)
-                    : null
-            );
+            ?? (_context.Folder is { } folder ? ApiAddresses.SocketOf(role, folder, home.SocketFolder) : null);
         if (path is null or WebPort.Off)
         {
             return null;

@@ -204,7 +204,7 @@ public sealed record ClusterFile
     /// <summary>Replaces the file in <see cref="Folder"/>. Daemons of a rehearsal's hosts are left out, since those
     /// have their own files.</summary>
     public void Write() =>
-        JsonFile.Write(
+        JsonFile.Publish(
             Path.Combine(Folder, FileName),
             this with
             {

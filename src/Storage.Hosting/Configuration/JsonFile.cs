@@ -43,6 +43,10 @@ public static class JsonFile
     /// <summary>Writes a file so that either the old or the new content is there after a crash.</summary>
     public static void Write<T>(string path, T value, JsonTypeInfo<T> type, bool ownerOnly = false) =>
         WholeFile.Replace(path, [.. JsonSerializer.SerializeToUtf8Bytes(value, type), (byte)'\n'], ownerOnly);
+
+    /// <summary>Writes a file as <see cref="Write"/> does, for daemons of all users to read.</summary>
+    public static void Publish<T>(string path, T value, JsonTypeInfo<T> type) =>
+        WholeFile.Publish(path, [.. JsonSerializer.SerializeToUtf8Bytes(value, type), (byte)'\n']);
 }
 
 /// <summary>JSON of the configuration files, generated at build time so that the command starts quickly.</summary>

@@ -29,7 +29,9 @@ public sealed record NodeFile(
     /// <summary>Where an operator's own files are; on a machine that is no node also its identity.</summary>
     internal const string SettingsFolder = "/etc/storage";
 
-    private const string FileName = "node.json";
+    /// <summary>The name of the file in a node's folder.</summary>
+    public const string FileName = "node.json";
+
     private const int FormatVersion = 1;
 
     /// <summary>All that its certificate names.</summary>
@@ -46,6 +48,10 @@ public sealed record NodeFile(
             ? DefaultFolder
             : ClusterFile.FindFolder(data);
 
+    /// <summary>Where a file is that the operator keeps for the daemons of a node's or a cluster's folder.</summary>
+    public static string OperatorsFile(string folder, string name) =>
+        Path.Combine(folder == DefaultFolder ? SettingsFolder : folder, name);
+
     /// <summary>Reads a folder's file; null if it is no node's.</summary>
     public static NodeFile? TryRead(string folder)
     {
@@ -60,5 +66,5 @@ public sealed record NodeFile(
 
     /// <summary>Creates or replaces the file in a node's folder.</summary>
     public void Write(string folder) =>
-        JsonFile.Write(Path.Combine(folder, FileName), this, ConfigurationJson.Default.NodeFile);
+        JsonFile.Publish(Path.Combine(folder, FileName), this, ConfigurationJson.Default.NodeFile);
 }

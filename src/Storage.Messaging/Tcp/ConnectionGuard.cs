@@ -64,8 +64,9 @@ internal sealed class ConnectionGuard(TcpTransport transport, IdentityFolder? id
         }
     }
 
-    /// <summary>Why a peer may not be there as what it says; null if it may.</summary>
-    public string? Judge(Principal principal, EntityKind kind)
+    /// <summary>Why a peer may not be there as what it says; null if it may. Its id is null until it has told
+    /// it.</summary>
+    public string? Judge(Principal principal, EntityKind kind, ulong? id)
     {
         if (principal == Principal.Anybody)
         {
@@ -82,6 +83,8 @@ internal sealed class ConnectionGuard(TcpTransport transport, IdentityFolder? id
             _ when role is null => $"the identity {principal.Name} was withdrawn, or has another key now",
             EntityKind.Monitor when role < EntityRole.Monitor => $"{principal.Name} may not run a monitor",
             EntityKind.Osd when role < EntityRole.Node => $"{principal.Name} may not run an OSD",
+            EntityKind.Osd when !DaemonNames.MayRunOsd(principal.Name, id) =>
+                $"{principal.Name} may not run {(id is null ? "an OSD" : $"osd.{id}")}",
             _ => null,
         };
     }
@@ -118,7 +121,7 @@ internal sealed class ConnectionGuard(TcpTransport transport, IdentityFolder? id
         _reviewed = (transport.Map(), identity?.Current);
         foreach ((TcpConnection connection, TimeSpan opened) in _open.ToArray())
         {
-            if (Judge(PrincipalOf(connection), connection.Peer.Kind) is { } why)
+            if (Judge(PrincipalOf(connection), connection.Peer.Kind, connection.Peer.Id) is { } why)
             {
                 connection.Reject(why);
             }

@@ -7,7 +7,7 @@ using Storage.Security.Tls;
 
 namespace Storage.Messaging.Tcp;
 
-// Who the peer is: what its certificate says, or on a Unix socket of this node's the node itself.
+// Who the peer is: what its certificate says, or on a Unix socket of this node's what its user says.
 internal sealed partial class TcpConnection
 {
     private const byte TlsHandshake = 22;
@@ -32,22 +32,42 @@ internal sealed partial class TcpConnection
         {
             Principal = tls.Peer?.Principal ?? Principal.Stranger;
         }
+        else if (_isWithinNode && _transport.Options.Neighbours is not null)
+        {
+            // Its greeting decides. Until then it is known only that a trusted user listens there.
+            Principal = Principal.Stranger;
+            return;
+        }
         else if (_isWithinNode && stream is StreamSocket { IsPeerTrusted: true })
         {
             Principal = Guard.Own!;
         }
 
         // Before what waits is sent to it. Whoever listens runs at least an OSD.
-        if (_accept is null && JudgePeer(EntityKind.Osd) is { } why)
+        if (_accept is null && JudgePeer(EntityKind.Osd, null) is { } why)
         {
             _transport.TellRefused($"{RemoteAddress} is not believed: {why}");
             Reject(why);
         }
     }
 
-    private string? JudgePeer(EntityKind kind) =>
+    // Returns why the peer is refused, or null.
+    private string? RecognizeNeighbour()
+    {
+        if (_isWithinNode && _transport.Options.Neighbours is { } neighbours && _stream is StreamSocket socket)
+        {
+            Principal = neighbours.Recognize(socket.PeerUser, Peer, Label);
+        }
+
+        // A neighbour may have taken the name of any socket, and only OSDs may listen there.
+        return _accept is null && _isWithinNode && _transport.Options.Neighbours is not null
+            ? JudgePeer(EntityKind.Osd, Peer.Id)
+            : null;
+    }
+
+    private string? JudgePeer(EntityKind kind, ulong? id) =>
         (_transport.Options.Clock is { } clock ? Certificate?.JudgeTime(clock.GetUtcNow()) : null)
-        ?? Guard.Judge(Principal, kind);
+        ?? Guard.Judge(Principal, kind, id);
 
     /// <summary>Goes on under TLS if that is what a caller begins with.</summary>
     private bool TryStartTls(IByteStream stream, BufferSegment data, out int consumed)

@@ -296,7 +296,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         Hello hello = Hello.Decode(body);
         Peer = hello.Identity;
         Label = hello.Label;
-        if (JudgePeer(Peer.Kind) is { } why)
+        if ((RecognizeNeighbour() ?? JudgePeer(Peer.Kind, Peer.Id)) is { } why)
         {
             Refuse(why);
             return;

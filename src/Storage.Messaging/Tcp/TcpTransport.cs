@@ -40,6 +40,11 @@ public sealed record TcpTransportOptions
     /// <c>STORAGE_SHARED_MEMORY</c> is 0.</summary>
     public bool SharedMemory { get; init; } = s_sharedMemory;
 
+    /// <summary>For a daemon with an identity of its own, the others on its node; the other user among them has to be
+    /// <see cref="StreamOptions.TrustedUser"/>. Null, the default, if only processes with its own key are
+    /// near.</summary>
+    public Neighbours? Neighbours { get; init; }
+
     /// <summary>What lies between the messages and the sockets where no TLS does; both ends need the same. Null, the
     /// default, for nothing.</summary>
     public IStreamLayer? Layer { get; init; }
@@ -201,7 +206,7 @@ public sealed class TcpTransport : ITransport
     }
 
     // Who uses another identity on this machine does not find the name, and is taken for what its certificate says.
-    private string NodePart => Guard.Own is { } own ? own.Key[..16] + "/" : "";
+    private string NodePart => Guard.Own is { } own ? (Options.Neighbours?.SocketPart ?? own.Key[..16]) + "/" : "";
 
     private StreamSocket? DialLocally(IPEndPoint endPoint, IStreamHandler handler) =>
         (

@@ -79,6 +79,14 @@ internal sealed partial class AdminChanges
                     draft.SetConfiguration(setting, null);
                 }
 
+                if (
+                    draft.Security.Entities.GetValueOrDefault(DaemonNames.OfOsd((ulong)id.Value)) is
+                    { Rights.IsDaemon: true } own
+                )
+                {
+                    draft.Security = draft.Security.Without(own.Name);
+                }
+
                 draft.Remove(id);
                 draft.Log(
                     EventLevel.Warn,

@@ -159,11 +159,7 @@ internal sealed class GatewayTracker(MapLeader leader)
 
     private static bool MayServe(Principal sender, ClusterMap map) =>
         sender.RightsIn(map) is { } rights
-        && (
-            rights.Role != EntityRole.Client
-            || rights.IsAdmin
-            || map.VisiblePools.Any(pool => rights.In(pool) != Access.None)
-        );
+        && (rights.IsOperator || map.VisiblePools.Any(pool => rights.In(pool) != Access.None));
 
     private static (EventLevel Level, string Text)? Describe(GatewayRecord? before, GatewayRecord? after) =>
         after switch

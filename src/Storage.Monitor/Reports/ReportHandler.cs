@@ -40,10 +40,16 @@ internal sealed class ReportHandler(MonitorContext context, ExposedDaemons expos
             return;
         }
 
-        if (context.Map is { } map && !(message.Principal.RightsIn(map)?.Role >= EntityRole.Node))
+        if (
+            context.Map is { } map
+            && (
+                message.Principal.RightsIn(map)?.RunsOsds != true
+                || !DaemonNames.MayRunOsd(message.Principal.Name, message.Origin.Id)
+            )
+        )
         {
             context.Log.LogWarning(
-                "mon.{Name}: refusing {Type} of {Origin}: {Principal} may not run OSDs",
+                "mon.{Name}: refusing {Type} of {Origin}: {Principal} may not run that OSD",
                 context.Name,
                 message.Type,
                 message.Origin,

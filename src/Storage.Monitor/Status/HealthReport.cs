@@ -185,9 +185,7 @@ public static class HealthReport
     {
         const int Enough = 3;
         int nodes =
-            map.Monitors.Count >= Enough
-                ? 0
-                : map.Security.Entities.Values.Count(entity => entity.Rights.Role != EntityRole.Client);
+            map.Monitors.Count >= Enough ? 0 : map.Security.Entities.Values.Count(entity => entity.Rights.IsNode);
         Add(
             findings,
             "MON_TOO_FEW",

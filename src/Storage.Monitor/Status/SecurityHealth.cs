@@ -59,7 +59,7 @@ internal static class SecurityHealth
             findings,
             "CERTIFICATE_EXPIRED",
             HealthLevel.Error,
-            $"{ended.Length} node(s) can make no new connections",
+            $"{ended.Length} node(s) or daemon(s) can make no new connections",
             ended,
             Remedy
         );

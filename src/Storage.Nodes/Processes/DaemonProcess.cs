@@ -51,6 +51,9 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
     public string LogFile =>
         Unit is null ? Path.Combine(Home, "log", ProcessName + ".log") : $"journalctl -u {Unit.Name}";
 
+    /// <summary>What gives it an identity and a user of its own.</summary>
+    internal DaemonConfinement Confinement => new(cluster, Daemon.Role, Folder, Console.Error.WriteLine);
+
     private string Home => Daemon.Host?.State ?? cluster.Folder;
 
     private string ProcessName => cluster.SingleProcess ? "cluster" : Daemon.OwnName;
@@ -111,7 +114,7 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
         // systemctl would wait without a word for as long as the daemon waits for its address.
         if (Unit is not null && NodeFile.TryRead(Home) is { } node && ListenAddresses.IsMissing(node.Bind))
         {
-            Unit.Start(waits: false);
+            Unit.Start(Confinement.Prepare(), waits: false);
             return false;
         }
 
@@ -154,7 +157,7 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
     {
         if (Unit is not null || Daemon.Host is not null)
         {
-            Unit?.Start();
+            Unit?.Start(Confinement.Prepare());
             Daemon.Host?.Run("storage", "daemon", "start", Daemon.OwnName);
             return false;
         }
@@ -168,7 +171,7 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
         }
 
         _logBefore = File.Exists(LogFile) ? new FileInfo(LogFile).Length : 0;
-        DaemonAccount? account = DaemonAccount.Of(cluster.Folder);
+        DaemonAccount? account = DaemonAccount.Of(cluster.Folder)?.As(Confinement.Prepare());
         string[] program = [.. account?.Launcher ?? [], .. Program()];
         var start = new ProcessStartInfo("/bin/sh")
         {

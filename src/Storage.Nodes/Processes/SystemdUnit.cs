@@ -1,7 +1,10 @@
 using System.Globalization;
+using System.Text;
 using Storage.Coding;
+using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Machine;
+using Storage.Reactor.Files;
 
 namespace Storage.Nodes.Processes;
 
@@ -32,12 +35,23 @@ public sealed record SystemdUnit(string Name, string Folder)
             )
             : null;
 
+    // The units of the package name the node's user, since they are installed before the upgrade is finished.
+    private string UserFile => $"/etc/systemd/system/{Name}.d/own-user.conf";
+
     /// <summary>Starts it, now and at each boot.</summary>
+    /// <param name="user">Its own user; null for the node's.</param>
     /// <param name="waits">Whether to wait until it is ready.</param>
     /// <exception cref="OperatorException">It does not start; the message has its last words.</exception>
-    internal void Start(bool waits = true)
+    internal void Start(DaemonUser? user, bool waits = true)
     {
-        SystemTool.Run("chown", "-R", "-h", "--reference=" + NodeFile.DefaultFolder, Folder);
+        SetUser(user);
+        SystemTool.Run(
+            "chown",
+            "-R",
+            "-h",
+            user is null ? "--reference=" + NodeFile.DefaultFolder : user.Name + ":",
+            Folder
+        );
         Control("enable", "storage.target");
 
         // Units of disks stay failed: that marks the OSDs to start when a disk arrives.
@@ -58,7 +72,11 @@ public sealed record SystemdUnit(string Name, string Folder)
     internal void Stop() => Control("stop");
 
     /// <summary>It is not started again.</summary>
-    public void Disable() => Control("disable");
+    public void Disable()
+    {
+        Control("disable");
+        SetUser(null);
+    }
 
     internal string LastWords() =>
         SystemTool.Run(
@@ -68,6 +86,27 @@ public sealed record SystemdUnit(string Name, string Folder)
             "--unit=" + Name,
             "--unit=" + Name.Replace("-osd@", "-disk@", StringComparison.Ordinal)
         );
+
+    private void SetUser(DaemonUser? user)
+    {
+        string? wanted = user is null ? null : $"# Written by 'storage'.\n[Service]\nUser={user.Name}\n";
+        if (wanted == (File.Exists(UserFile) ? UserText.ReadText(UserFile) : null))
+        {
+            return;
+        }
+
+        if (wanted is null)
+        {
+            File.Delete(UserFile);
+        }
+        else
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(UserFile)!);
+            WholeFile.Publish(UserFile, Encoding.UTF8.GetBytes(wanted));
+        }
+
+        SystemTool.Run("systemctl", "daemon-reload");
+    }
 
     private string Control(params string[] arguments) => SystemTool.Run("systemctl", [.. arguments, Name]);
 }

@@ -14,7 +14,7 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
     private readonly Dictionary<long, (Access Whole, TenantRights? Tenant)> _access = []; // by pool
     private ClusterMap? _judgedBy;
     private bool _isOperator;
-    private bool _isNode;
+    private bool _runsOsds;
     private int _underWay;
     private long _bytes;
     private bool _isPaused;
@@ -35,12 +35,12 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
             _judgedBy = map;
             _access.Clear();
             _isOperator = connection.Principal.RightsIn(map)?.IsOperator ?? false;
-            _isNode = connection.Principal.RightsIn(map)?.Role >= EntityRole.Node;
+            _runsOsds = connection.Principal.RightsIn(map)?.RunsOsds ?? false;
         }
 
         if (operation.IsMover)
         {
-            return _isNode && pool.Tiering is not null;
+            return _runsOsds && pool.Tiering is not null;
         }
 
         pool = map.OwnerOf(pool);

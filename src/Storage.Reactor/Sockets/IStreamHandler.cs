@@ -46,6 +46,10 @@ public sealed record StreamOptions
     /// <summary>The defaults.</summary>
     public static StreamOptions Default { get; } = new();
 
+    /// <summary>A user whose processes are trusted at the other end of a Unix socket, beside this process's user and
+    /// root. Default none.</summary>
+    public uint? TrustedUser { get; init; }
+
     /// <summary>Receive buffer in bytes; the longest piece a handler may leave unconsumed. Default 64 KiB.</summary>
     public int ReceiveBufferSize { get; init; } = 64 << 10;
 

@@ -9,6 +9,7 @@ internal sealed unsafe class SharedAcceptance : IoCompletion
 {
     private readonly ReactorLoop _loop;
     private readonly int _fd;
+    private readonly uint? _trustedUser;
     private readonly Action<int, SharedStream?> _accepted;
     private readonly SharedGreeting* _greeting = (SharedGreeting*)
         NativeMemory.AllocZeroed((nuint)sizeof(SharedGreeting));
@@ -17,14 +18,19 @@ internal sealed unsafe class SharedAcceptance : IoCompletion
     /// <summary>Awaits the offer.</summary>
     /// <param name="loop">The loop.</param>
     /// <param name="fd">The connection; closed if no offer comes.</param>
-    /// <param name="patience">How long to wait.</param>
+    /// <param name="options">How long to wait, and whose memory is taken.</param>
     /// <param name="accepted">Gets the connection, and the memory if that is what both sides use.</param>
-    public SharedAcceptance(ReactorLoop loop, int fd, TimeSpan patience, Action<int, SharedStream?> accepted)
+    public SharedAcceptance(ReactorLoop loop, int fd, StreamOptions options, Action<int, SharedStream?> accepted)
     {
         _loop = loop;
         _fd = fd;
+        _trustedUser = options.TrustedUser;
         _accepted = accepted;
-        _timer = loop.Schedule(patience, static a => _ = Libc.Shutdown(((SharedAcceptance)a!)._fd, 2), this);
+        _timer = loop.Schedule(
+            options.ConnectTimeout,
+            static a => _ = Libc.Shutdown(((SharedAcceptance)a!)._fd, 2),
+            this
+        );
         loop.ReceiveMessage(fd, _greeting->Prepare(), pollFirst: false, this, Libc.MessageCloexec);
     }
 
@@ -42,7 +48,7 @@ internal sealed unsafe class SharedAcceptance : IoCompletion
 
         // Memory of somebody else's process is left alone, whatever it holds.
         SharedStream? shared =
-            _loop.SupportsSharedMemory && descriptors[1] >= 0 && SocketCalls.IsTrusted(_fd)
+            _loop.SupportsSharedMemory && descriptors[1] >= 0 && SocketCalls.IsTrusted(_fd, _trustedUser)
                 ? SharedStream.TryOpen(descriptors[0], ringSize)
                 : null;
         SharedGreeting.Close(descriptors[..1]);

@@ -28,9 +28,9 @@ internal static unsafe class SocketCalls
         return fd >= 0 ? fd : throw new IoException(Libc.LastError, "cannot create a socket");
     }
 
-    /// <summary>A descriptor that is connected to a Unix socket of this user or of root; -1 if there is none that takes
-    /// it now.</summary>
-    public static int TryConnect(UnixDomainSocketEndPoint endPoint)
+    /// <summary>A descriptor that is connected to a Unix socket of a trusted user; -1 if there is none that takes it
+    /// now.</summary>
+    public static int TryConnect(UnixDomainSocketEndPoint endPoint, uint? trustedUser)
     {
         // Not blocking while it connects: a listener that hangs has a full queue some day.
         int fd = Libc.Socket(Libc.AfUnix, Libc.SockStream | Libc.SockCloexec | Libc.SockNonblock, 0);
@@ -44,7 +44,7 @@ internal static unsafe class SocketCalls
         {
             if (
                 Libc.Connect(fd, bytes, (uint)address.Size) == 0
-                && IsTrusted(fd)
+                && IsTrusted(fd, trustedUser)
                 && Libc.FileControl(fd, Libc.SetFlags, 0) == 0
             )
             {
@@ -148,13 +148,18 @@ internal static unsafe class SocketCalls
             : 0;
     }
 
-    /// <summary>Whether the other end was made by this process's user or by root: names of Unix sockets without a file
-    /// are anybody's.</summary>
-    public static bool IsTrusted(int fd)
+    /// <summary>Whether the other end was made by this process's user, by root or by one more user: names of Unix
+    /// sockets without a file are anybody's.</summary>
+    public static bool IsTrusted(int fd, uint? trustedUser) =>
+        PeerUser(fd) is { } user && (user == 0 || user == Libc.EffectiveUser() || user == trustedUser);
+
+    /// <summary>The user who has made the other end of a Unix socket; null if that cannot be told.</summary>
+    public static uint? PeerUser(int fd)
     {
         int* credentials = stackalloc int[3]; // process, user, group
         uint length = 3 * sizeof(int);
         return Libc.GetSocketOption(fd, Libc.SolSocket, Libc.SoPeerCredentials, credentials, &length) == 0
-            && (credentials[1] == 0 || (uint)credentials[1] == Libc.EffectiveUser());
+            ? (uint)credentials[1]
+            : null;
     }
 }

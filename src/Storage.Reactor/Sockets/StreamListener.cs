@@ -203,7 +203,7 @@ public sealed class StreamListener : IDisposable
             Armed = (flags & IoRing.CqeMore) != 0;
             if (result >= 0 && listener._shares)
             {
-                _ = new SharedAcceptance(listener._loop, result, listener._options.ConnectTimeout, listener.Adopt);
+                _ = new SharedAcceptance(listener._loop, result, listener._options, listener.Adopt);
             }
             else if (result >= 0)
             {

@@ -44,7 +44,7 @@ public sealed unsafe partial class StreamSocket
         }
 
         int doorbell = loop.DoorbellDescriptor,
-            fd = SocketCalls.TryConnect(endPoint);
+            fd = SocketCalls.TryConnect(endPoint, options.TrustedUser);
         if (fd < 0)
         {
             return null;

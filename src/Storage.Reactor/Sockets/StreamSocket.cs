@@ -70,7 +70,10 @@ public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
     public int PeerProcess => _state == State.Open ? SocketCalls.PeerProcess(_fd) : 0;
 
     /// <summary>Whether it is a Unix socket whose other end belongs to this process's user or to root.</summary>
-    public bool IsPeerTrusted => _state == State.Open && SocketCalls.IsTrusted(_fd);
+    public bool IsPeerTrusted => _state == State.Open && SocketCalls.IsTrusted(_fd, trustedUser: null);
+
+    /// <summary>The user at the other end of a Unix socket; null once the socket is closed.</summary>
+    public uint? PeerUser => _state == State.Open ? SocketCalls.PeerUser(_fd) : null;
 
     /// <summary>True while bytes can be sent and received.</summary>
     public bool IsOpen => _state == State.Open;
@@ -118,7 +121,7 @@ public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
     /// <param name="handler">Its owner.</param>
     /// <param name="options">Settings.</param>
     /// <returns>The socket; null if nobody listens there, has no room for more, or belongs to neither this process's
-    /// user nor root.</returns>
+    /// user nor root nor <see cref="StreamOptions.TrustedUser"/>.</returns>
     public static StreamSocket? TryConnect(
         ReactorLoop loop,
         UnixDomainSocketEndPoint endPoint,
@@ -129,7 +132,7 @@ public sealed unsafe partial class StreamSocket : IByteStream, IDisposable
         ArgumentNullException.ThrowIfNull(loop);
         ArgumentNullException.ThrowIfNull(endPoint);
         ArgumentNullException.ThrowIfNull(handler);
-        int fd = SocketCalls.TryConnect(endPoint);
+        int fd = SocketCalls.TryConnect(endPoint, options?.TrustedUser);
         if (fd < 0)
         {
             return null;

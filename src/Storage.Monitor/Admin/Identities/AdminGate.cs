@@ -43,7 +43,7 @@ internal sealed class AdminGate(MonitorDaemon daemon, IdentityFolder? identity, 
         }
 
         Principal who = isTls ? peer?.Principal ?? Principal.Stranger : Principal.Anybody;
-        bool signs = request.Method is "AuthCreate" or "AuthRenew" or "AuthRotate" or "NodeJoin";
+        bool signs = request.Method is "AuthCreate" or "AuthRenew" or "AuthRotate" or "NodeJoin" or "DaemonCertify";
         AdminRequest owned = isTls || signs ? OwnedBy(who, request) : request;
         if (request.Method == "AuthorityBegin")
         {

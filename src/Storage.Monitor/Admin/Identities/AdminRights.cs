@@ -60,10 +60,10 @@ internal static class AdminRights
             or "TokenRemove"
             or "MonAdd"
             or "MonRemove" => rights.IsAdmin,
-            "NodeProbe" => rights.Role >= EntityRole.Node
-                && NodeProbeRequest.Parser.ParseFrom(request).Name == who.Name,
+            "NodeProbe" => rights.IsNode && NodeProbeRequest.Parser.ParseFrom(request).Name == who.Name,
+            "DaemonCertify" => rights.IsNode && IsNewestOf(DaemonCertifyRequest.Parser.ParseFrom(request).Node),
             "OsdCreate" or "OsdOut" or "OsdIn" or "OsdReweight" or "OsdPurge" or "OsdMove" or "OsdSetDevice" => operates
-                || rights.Role >= EntityRole.Node,
+                || rights.IsNode,
             "PoolSnapshotCreate" => PoolSnapshotCreateRequest.Parser.ParseFrom(request) is var create
                 && (Writes(create.PoolId) || tenant.Allow(create)),
             "PoolSnapshotPublish" => PoolSnapshotPublishRequest.Parser.ParseFrom(request) is var publish

@@ -132,6 +132,7 @@ internal static class IdentityRequests
             ExpiresUnixMs = entity.Expires,
             Addresses = { entity.Addresses },
             AuthorityStep = entity.AuthorityStep,
+            Node = entity.Node,
         };
 
     public static string CheckName(string name) =>

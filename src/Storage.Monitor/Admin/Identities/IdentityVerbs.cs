@@ -101,12 +101,20 @@ internal sealed class IdentityVerbs(MapLeader leader)
     {
         Entity before = Find(draft.Security, request.Name);
         Entity entity = At(before, request.Addresses);
-        return (
-            draft.Certify(entity),
-            entity.Addresses.SequenceEqual(before.Addresses)
-                ? ""
-                : $"{entity.Name} is at {string.Join(", ", entity.Addresses)} now"
-        );
+        ClusterSecurity next = draft.Certify(entity);
+        if (entity.Addresses.SequenceEqual(before.Addresses))
+        {
+            return (next, "");
+        }
+
+        // Its daemons need certificates with the new addresses. They renew once the map says that half life is over.
+        foreach (Entity daemon in draft.Security.DaemonsOf(entity.Name))
+        {
+            long due = draft.UnixMilliseconds + (long)(daemon.Lifetime.TotalMilliseconds / 2);
+            next = next.With(daemon with { Addresses = entity.Addresses, Expires = Math.Min(daemon.Expires, due) });
+        }
+
+        return (next, $"{entity.Name} is at {string.Join(", ", entity.Addresses)} now");
     }
 
     private static (ClusterSecurity, string) Rotate(MapDraft draft, AuthKeyRequest request)
@@ -145,6 +153,11 @@ internal sealed class IdentityVerbs(MapLeader leader)
     {
         Entity entity = WithLifetime(Find(draft.Security, request.Name), request.LifetimeSeconds);
         Capabilities rights = request.Allow.Count == 0 ? entity.Rights : RightsOf(entity.Name, request.Allow);
+        if (entity.Rights.IsDaemon && request.Allow.Count > 0)
+        {
+            throw Invalid($"{entity.Name} is a daemon of {entity.Node}, and its rights cannot be changed");
+        }
+
         if (rights.Role != EntityRole.Monitor)
         {
             RefuseMonitor(draft, entity);
@@ -157,10 +170,7 @@ internal sealed class IdentityVerbs(MapLeader leader)
     {
         Entity entity = Find(draft.Security, request.Name);
         RefuseMonitor(draft, entity);
-        if (
-            !request.Confirmed
-            && draft.Osds.FirstOrDefault(osd => osd.IsUp && entity.Addresses.Contains(osd.Address.Host)) is { } up
-        )
+        if (!request.Confirmed && draft.Osds.FirstOrDefault(osd => osd.IsUp && Runs(entity, osd)) is { } up)
         {
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,
@@ -169,14 +179,11 @@ internal sealed class IdentityVerbs(MapLeader leader)
             );
         }
 
-        return (
-            draft.Security with
-            {
-                Entities = draft.Security.Entities.Remove(entity.Name),
-            },
-            $"identity {entity.Name} withdrawn"
-        );
+        return (draft.Security.Without(entity.Name), $"identity {entity.Name} withdrawn");
     }
+
+    private static bool Runs(Entity entity, Cluster.OsdInfo osd) =>
+        entity.Addresses.Contains(osd.Address.Host) && DaemonNames.MayRunOsd(entity.Name, (ulong)osd.Id.Value);
 
     private static (ClusterSecurity, string) SetMode(MapDraft draft, NetworkSetRequest request)
     {
@@ -226,6 +233,11 @@ internal sealed class IdentityVerbs(MapLeader leader)
         try
         {
             Capabilities rights = Capabilities.Parse(texts);
+            if (rights.IsDaemon)
+            {
+                throw Invalid("only a node gives 'osd' and 'gateway', to the daemons that it starts");
+            }
+
             return name.StartsWith(Entity.NodePrefix, StringComparison.Ordinal) == (rights.Role != EntityRole.Client)
                 ? rights
                 : throw Invalid(
@@ -241,7 +253,7 @@ internal sealed class IdentityVerbs(MapLeader leader)
 
     private static Entity At(Entity entity, Google.Protobuf.Collections.RepeatedField<string> addresses) =>
         addresses.Count == 0 ? entity
-        : entity.Rights.Role == EntityRole.Client ? throw Invalid("only nodes have addresses")
+        : !entity.Rights.IsNode ? throw Invalid("only nodes have addresses")
         : entity with { Addresses = CheckAddresses(addresses) };
 
     private static Entity WithLifetime(Entity entity, uint seconds) =>
