@@ -182,6 +182,18 @@ public sealed class MonitorDaemon : IDisposable
     /// <summary>Stops, if that was not done. The transport and the storage belong to the caller.</summary>
     public void Dispose() => Stop();
 
+    /// <summary>Queues a change for which the admin API has no method; the simulator places PGs with it. This monitor
+    /// must lead.</summary>
+    public void Request(MapChange change) =>
+        _context.Loop.Post(
+            state =>
+            {
+                _context.Leader.Request((MapChange)state!);
+                _parts.Driver.SchedulePump();
+            },
+            change
+        );
+
     /// <summary>Answers a request of the admin API (admin.proto). May be called from any thread; posts to the loop
     /// once.</summary>
     /// <param name="request">The request. One that names itself is carried out once, however often and wherever it

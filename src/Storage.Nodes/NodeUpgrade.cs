@@ -100,12 +100,15 @@ public sealed class NodeUpgrade(
             return unclean;
         }
 
-        // Releases before 1.2 did not tell of an insecure network.
+        // Releases before 1.2 did not tell of an insecure network, nor those before 1.4 of a lack of room for healing.
         if (
             (await ChecksAsync()).FirstOrDefault(check =>
                 check.Severity == HealthStatus.Err
                 || check.Code is "MON_DOWN" or "OSD_DOWN"
-                || (usual?.Contains(check.Code) == false && check.Code is not ("NETWORK_INSECURE" or "MIRROR_LATE"))
+                || (
+                    usual?.Contains(check.Code) == false
+                    && check.Code is not ("NETWORK_INSECURE" or "MIRROR_LATE" or "HOST_LOSS_NO_ROOM")
+                )
             ) is
             { } worse
         )

@@ -134,6 +134,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Tells how old the copies at other sites are.</summary>
     public MirrorReportService MirrorReports => field ??= new(context);
 
+    /// <summary>Says what a change or a failure would do.</summary>
+    public RehearsalService Rehearsals => field ??= new(context, S3);
+
     /// <summary>Single objects of a pool; only commands use this.</summary>
     public ObjectService Objects => field ??= new(context);
 

@@ -104,7 +104,8 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         await browser.Page.GotoAsync("/osd?id=2");
         await browser.PressAsync("Identify", "osd.2/block; its activity light");
         await browser.PressAsync("Mark out", "Are you sure?");
-        await browser.PressAsync("Do it", (await cluster.StorageAsync("osd", "out", "osd.2")).Expect(1).Error.Trim());
+        string refusal = (await cluster.StorageAsync("osd", "out", "osd.2", "--json")).Expect(1).Error.Trim();
+        await browser.PressAsync("Do it", refusal);
         await browser.FollowAsync("Log");
         await browser.SeeAsync("user.admin in the dashboard: uploads s3://tour/" + Markup);
         Assert.Equal(0, await browser.Page.Locator("main img").CountAsync());

@@ -88,6 +88,12 @@ public sealed class OperatorTests(ClusterFixture cluster)
 
         // Too few OSDs would be left for three copies.
         await RefusedAsync("2 of the 3 places", "osd", "out", "0");
+        await RefusedAsync("Pool precious could not keep 3 copies", "osd", "out", "0");
+        Assert.Contains(
+            "\"verdict\": \"data_loss\"",
+            (await cluster.StorageAsync("rehearse", "lose osd 0 1 2", "--json")).Expect().Output,
+            StringComparison.Ordinal
+        );
         await RefusedAsync("1 of the 3 places it needs (now 3): its I/O would stop", "osd", "out", "0", "1");
         await RefusedAsync("2 of the 3 places", "osd", "reweight", "0", "0");
         await RefusedAsync("2 of the 3 places", "osd", "crush", "reweight", "0", "0");

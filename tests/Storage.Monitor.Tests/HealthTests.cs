@@ -34,6 +34,7 @@ public sealed class HealthTests
             { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
             { "PG_SHARED_DEVICE", "pool 'p' has fewer devices than copies for 4 pgs" },
             { "POOL_FAILURE_DOMAIN", "pool 'cold' (2+1) has too many shards on one host" },
+            { "HOST_LOSS_NO_ROOM", "would be 96 % full" },
             { "JOB_FAILED", "job 1-a: no room" },
             { "SCHEDULE_MISSED", "schedule nightly was due" },
             { "MIRROR_LATE", "late one" },
@@ -306,6 +307,10 @@ public sealed class HealthTests
                     _core.Admin("OsdDown", new OsdIdsRequest { Osds = { 1, 2 } });
                 }
 
+                break;
+            case "HOST_LOSS_NO_ROOM":
+                ErasurePoolUpkeepTests.AddOsd(_core, 3, "host3");
+                HealingRoomTests.Examine(_core, poolBytes: 960);
                 break;
             case "POOL_FAILURE_DOMAIN":
                 ErasurePoolUpkeepTests.AddOsd(_core, 3, "host0");

@@ -12,7 +12,7 @@ public sealed partial class MonitorClusterTests
     private const string Looks =
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
-        + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat AuthorityStatus";
+        + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat AuthorityStatus ClusterFigures";
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease";

@@ -63,6 +63,11 @@ internal static class BalancerCommands
         }.Does(
             async (run, cancellation) =>
             {
+                if (execute && run.Get(most) == 0)
+                {
+                    await MovePreview.ShowAsync(run, "balancer run", cancellation);
+                }
+
                 BalanceReply reply = await run
                     .Admin.BalanceAsync(
                         new BalanceRequest { Execute = execute, MostMoves = run.Get(most) },

@@ -36,6 +36,19 @@ internal static class CrushCommands
             )
         );
 
+    /// <summary>Reads a map in its text or compiled form, and gives its text.</summary>
+    public static string ReadText(string path)
+    {
+        try
+        {
+            return CrushCommand.Load(path).DecompileText();
+        }
+        catch (CrushFormatException e)
+        {
+            throw new OperatorException($"{path}: {e.Message}", e);
+        }
+    }
+
     private static Verb Export()
     {
         var file = new Option<string?>("--output", "-o")
@@ -87,17 +100,9 @@ internal static class CrushCommands
         return verb.Does(
             async (run, cancellation) =>
             {
-                string path = run.Get(file);
-                string text;
-                try
-                {
-                    text = CrushCommand.Load(path).DecompileText();
-                }
-                catch (CrushFormatException e)
-                {
-                    throw new OperatorException($"{path}: {e.Message}", e);
-                }
-
+                string text = ReadText(run.Get(file));
+                var change = new Contracts.RehearseRequest { Change = "crush import", CrushMap = text };
+                await MovePreview.ShowAsync(run, change, cancellation);
                 var request = new CrushSetRequest { Text = text, Confirmed = run.Get(Changes.Sure) };
                 ChangeReply reply = await run
                     .Admin.CrushSetAsync(request, cancellationToken: cancellation)

@@ -239,6 +239,11 @@ internal static class OsdCommands
             {
                 var request = new OsdIdsRequest { Confirmed = run.Get(Changes.Sure) };
                 request.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
+                if (name != "down")
+                {
+                    await MovePreview.ShowAsync(run, $"osd {name} {string.Join(' ', request.Osds)}", cancellation);
+                }
+
                 OsdIdsReply reply = await call(run.Admin, request, cancellation).ConfigureAwait(false);
                 run.Print(reply, ChangeText.OfMarking(reply, name));
             }
@@ -290,6 +295,8 @@ internal static class OsdCommands
         }.Does(
             async (run, cancellation) =>
             {
+                string change = $"osd {(crush ? "crush " : "")}reweight {run.Get(osd)} {run.Get(weight)}";
+                await MovePreview.ShowAsync(run, change, cancellation);
                 ChangeReply reply = await run
                     .Admin.OsdReweightAsync(
                         new OsdReweightRequest

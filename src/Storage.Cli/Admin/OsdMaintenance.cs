@@ -348,6 +348,20 @@ internal static class OsdMaintenance
     private static async Task EditAsync(Invocation run, CrushEditRequest request, CancellationToken cancellation)
     {
         request.Confirmed = run.Get(Changes.Sure);
+        string? edit = request switch
+        {
+            { Move: { } move } =>
+                $"move {move.Name} {string.Join(' ', move.Location.Select(at => $"{at.Key}={at.Value}"))}",
+            { SetClass: { DeviceClass: "" } set } => $"rm-device-class {string.Join(' ', set.Osds)}",
+            { SetClass: { } set } => $"set-device-class {set.DeviceClass} {string.Join(' ', set.Osds)}",
+            { RemoveItem.Length: > 0 } => $"remove {request.RemoveItem}",
+            _ => null,
+        };
+        if (edit is not null)
+        {
+            await MovePreview.ShowAsync(run, $"osd crush {edit}", cancellation);
+        }
+
         ChangeReply reply = await run
             .Admin.CrushEditAsync(request, cancellationToken: cancellation)
             .ConfigureAwait(false);

@@ -433,6 +433,12 @@ internal static class PoolCommands
                     );
                 }
 
+                if (run.Get(key) is "size" or "redundancy" or "pg_num" or "rule" or "failure_domain" or "device_class")
+                {
+                    string change = $"pool set {run.Get(name)} {run.Get(key)} {run.Get(value)}";
+                    await MovePreview.ShowAsync(run, change, cancellation);
+                }
+
                 // Monitors take bytes.
                 string given =
                     run.Get(key) == "quota_bytes"

@@ -186,6 +186,7 @@ internal static class TierCommands
                     Tier = run.Get(tier),
                     Confirmed = run.Get(sure),
                 };
+                await MovePreview.ShowAsync(run, $"pool tier drain {request.Pool} {request.Tier}", cancellation);
                 PoolTierReply reply = await run.Admin.PoolTierDrainAsync(request, cancellationToken: cancellation);
                 Print(run, reply, $"pool {request.Pool} drains its tier {request.Tier}");
                 if (run.Get(wait))

@@ -23,6 +23,7 @@ internal static class StorageCommand
         ("status", StatusCommands.Status),
         ("health", StatusCommands.Health),
         ("log", StatusCommands.Log),
+        ("rehearse", RehearseCommand.Build),
         ("df", SpaceCommands.Build),
         ("target", Targets.TargetCommands.Build),
         ("job", Jobs.JobCommands.Build),

@@ -202,6 +202,7 @@ internal static class OsdDiskCommands
             async (run, node) =>
             {
                 int osd = OsdName.Parse(run.Get(s_osd));
+                await Admin.MovePreview.ShowAsync(run, $"osd remove {osd}", node.Cancellation);
                 await new OsdRemoval(node).RemoveAsync(osd);
                 run.Print(new RemovedOsd { Osd = osd }, $"osd.{osd} is removed");
             }

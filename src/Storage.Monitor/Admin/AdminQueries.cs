@@ -30,6 +30,9 @@ internal sealed partial class AdminQueries(
         verbs.Query<OsdDumpRequest>("OsdDump", OsdDump);
         verbs.Query<OsdIdsRequest>("OsdOkToStop", request => Judge(request, OsdSafety.JudgeStop));
         verbs.Query<OsdIdsRequest>("OsdSafeToDestroy", request => Judge(request, OsdSafety.JudgeDestroy));
+        verbs.Query<ClusterFiguresRequest>("ClusterFigures", request =>
+            Trials.FigureReport.Make(Map, leader.Statistics, Views(), request.Level)
+        );
         verbs.Query<PoolListRequest>("PoolList", request => NewPoolListing().List(request));
         verbs.Query<PoolHeatRequest>("PoolHeat", request => NewPoolListing().Heat(request));
         verbs.Query<PoolAutoscaleStatusRequest>("PoolAutoscaleStatus", _ => AutoscaleStatus());

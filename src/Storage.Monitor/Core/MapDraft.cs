@@ -117,7 +117,14 @@ public sealed class MapDraft
 
     /// <summary>Adds or changes an OSD.</summary>
     /// <param name="osd">Its new record.</param>
-    public void Set(OsdInfo osd) => _osds[osd.Id.Value] = osd;
+    public void Set(OsdInfo osd)
+    {
+        _osds[osd.Id.Value] = osd;
+        OsdEdits++;
+    }
+
+    /// <summary>Counts the changes of OSDs, so that a count of them can tell whether it is still right.</summary>
+    internal int OsdEdits { get; private set; }
 
     /// <summary>Marks an OSD down.</summary>
     /// <param name="osd">Its present record.</param>
@@ -125,7 +132,11 @@ public sealed class MapDraft
 
     /// <summary>Removes an OSD.</summary>
     /// <param name="id">Its number.</param>
-    public void Remove(OsdId id) => _osds[id.Value] = null;
+    public void Remove(OsdId id)
+    {
+        _osds[id.Value] = null;
+        OsdEdits++;
+    }
 
     /// <summary>Adds or changes a pool.</summary>
     /// <param name="pool">The pool.</param>

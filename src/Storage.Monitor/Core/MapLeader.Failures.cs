@@ -19,6 +19,7 @@ public sealed partial class MapLeader
     private readonly Dictionary<int, (TimeSpan Extra, TimeSpan At)> _hasty = [];
     private FailureDomains? _domains;
     private Storage.Crush.CrushMap? _domainsOf;
+    private InCounts? _inCounts;
     private TimeSpan _lastTick;
 
     /// <summary>Where each OSD stands.</summary>
@@ -121,6 +122,7 @@ public sealed partial class MapLeader
         Statistics.Expire(map);
         JudgeQuotas(map, now);
         Progress.Update(map, Statistics.Views(map, now, Policy.StaleAfter), now);
+        Statistics.Healing.Tick(map, Domains, Statistics, Policy, now);
         Balance(map, now);
         Autoscale(map, now);
     }
@@ -361,21 +363,19 @@ public sealed partial class MapLeader
         }
     }
 
-    private Verdict DraftOut(MapDraft draft, OsdId id, double seconds)
+    internal Verdict DraftOut(MapDraft draft, OsdId id, double seconds)
     {
         if (draft.FindOsd(id) is not { IsUp: false, IsIn: true } osd || (draft.Flags & ClusterFlags.NoOut) != 0)
         {
             return Verdict.NoChange;
         }
 
-        int total = 0,
-            inside = 0;
-        foreach (OsdInfo other in draft.Osds)
+        if (_inCounts?.Describes(draft) != true)
         {
-            total++;
-            inside += other.IsIn ? 1 : 0;
+            _inCounts = new InCounts(draft, Domains);
         }
 
+        (int inside, int total) = _inCounts!.OfCluster;
         if (inside <= 1 || (double)inside / total < Policy.MinInRatio)
         {
             LogOnce(
@@ -386,7 +386,7 @@ public sealed partial class MapLeader
             return Verdict.NoChange;
         }
 
-        if (WouldEmpty(draft, id) is { } bucket)
+        if (_inCounts.WouldEmpty(id, Policy.MinInRatio) is { } bucket)
         {
             LogOnce(
                 EventLevel.Warn,
@@ -396,35 +396,9 @@ public sealed partial class MapLeader
             return Verdict.NoChange;
         }
 
-        draft.Set(osd with { Weight = 0, AutoOut = true });
+        _inCounts.MarkOut(osd);
         draft.Log(EventLevel.Warn, _name, $"{id} is marked out: down for {seconds:0} s");
         return Verdict.Drafted;
-    }
-
-    // When a rack or a room fails as a whole, the rest has no room for its data: whoever repairs the rack decides.
-    // Hosts may go.
-    private string? WouldEmpty(MapDraft draft, OsdId id)
-    {
-        foreach ((string type, string name) in Domains.LocationOf(id).SkipWhile(above => above.Type == "host"))
-        {
-            int total = 0,
-                inside = 0;
-            foreach (OsdInfo osd in draft.Osds)
-            {
-                if (Domains.LocationOf(osd.Id).Contains((type, name)))
-                {
-                    total++;
-                    inside += osd.IsIn && osd.Id != id ? 1 : 0;
-                }
-            }
-
-            if (total > 2 && (double)inside / total < Policy.MinInRatio)
-            {
-                return $"{type} {name}";
-            }
-        }
-
-        return null;
     }
 
     private void JudgeQuotas(ClusterMap map, TimeSpan now)

@@ -17,7 +17,7 @@ public sealed partial class MapLeader
     /// <summary>What the monitors' own connections show; null unless the cluster is stretched.</summary>
     internal SiteView? Sites { get; set; }
 
-    private void JudgeSites(ClusterMap map, TimeSpan now)
+    internal void JudgeSites(ClusterMap map, TimeSpan now)
     {
         if (map.Stretch is not { } stretch || Sites is not var (home, link))
         {

@@ -79,6 +79,12 @@ public sealed class ClusterStatistics
     /// <summary>What the tiers have served and moved since this monitor leads.</summary>
     internal Tiers.TierCounters Tiers { get; } = new();
 
+    /// <summary>How fast OSDs have recovered since this monitor leads.</summary>
+    internal RecoveryPace Pace { get; } = new();
+
+    /// <summary>The hosts for whose data the other hosts have no room.</summary>
+    internal HealingRoom Healing { get; } = new();
+
     /// <summary>Forgets everything.</summary>
     public void Clear()
     {
@@ -86,6 +92,8 @@ public sealed class ClusterStatistics
         _groups.Clear();
         _pools.Clear();
         Tiers.Clear();
+        Pace.Clear();
+        Healing.Clear();
         _expiredFor = null;
     }
 
@@ -107,6 +115,7 @@ public sealed class ClusterStatistics
         }
         else
         {
+            Pace.Record(before.RatesOf, statistics, (now - before.RatesAt).TotalSeconds);
             _osds[osd] = new OsdReport(
                 statistics,
                 now,
@@ -156,6 +165,7 @@ public sealed class ClusterStatistics
         foreach (int osd in _osds.Keys.Where(osd => map.FindOsd(new OsdId(osd)) is null).ToArray())
         {
             _osds.Remove(osd);
+            Pace.Forget(new OsdId(osd));
         }
 
         foreach (PgId group in lostPools ? _groups.Keys.Where(group => !map.Contains(group)).ToArray() : [])

@@ -21,6 +21,7 @@ public static class HealthReport
         "CERTIFICATE_EXPIRING",
         "FAST_DEVICE_DOWN",
         "GATEWAY_DOWN",
+        "HOST_LOSS_NO_ROOM",
         "JOB_FAILED",
         "MIRROR_FAILING",
         "MIRROR_LATE",
@@ -117,6 +118,7 @@ public static class HealthReport
                 .Select(osd => osd.Id),
         ];
         JudgeSpace(findings, map, statistics, policy, full);
+        statistics.Healing.Judge(findings);
         OsdDiskHealth.Judge(findings, map, statistics, osd => HostOf(osd, domains.Value));
         JudgeReadErrors(findings, map, statistics);
         JudgeSlowOperations(findings, map, statistics);

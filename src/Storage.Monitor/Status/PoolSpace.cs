@@ -56,6 +56,46 @@ public static class PoolSpace
             : available;
     }
 
+    /// <summary>The bytes that one member of a PG holds before compression: a copy, or a mean shard.</summary>
+    internal static long MemberBytes(PoolInfo pool, PgView view, ClusterStatistics statistics)
+    {
+        long bytes = view.Report?.Bytes ?? 0;
+        if (pool.Layout is not { } layout)
+        {
+            return bytes;
+        }
+
+        // Small objects fill only the first data shard and the parity, so shards may be much more than 1/k.
+        (long sum, int known) = (0, 0);
+        foreach (OsdId osd in view.Mapping.Acting)
+        {
+            if (statistics.ShardOn(osd, view.Group) is { } shard)
+            {
+                (sum, known) = (sum + shard.DataBytes, known + 1);
+            }
+        }
+
+        return known > 0 ? sum / known : bytes / layout.DataShards;
+    }
+
+    /// <summary>The share of their data that compression leaves, above 0 to 1, of the pools that have such
+    /// data.</summary>
+    internal static Dictionary<long, double> StoredShares(ClusterMap map, ClusterStatistics statistics)
+    {
+        var saved = new Dictionary<long, long>();
+        foreach (OsdInfo osd in map.Osds.Where(osd => osd.IsUp))
+        {
+            foreach ((long pool, long original, long stored) in statistics.Of(osd.Id)?.Compression ?? [])
+            {
+                saved[pool] = saved.GetValueOrDefault(pool) + original - stored;
+            }
+        }
+
+        return Used(map, statistics)
+            .Where(used => used.Value > 0 && saved.GetValueOrDefault(used.Key) > 0)
+            .ToDictionary(used => used.Key, used => used.Value / ((double)used.Value + saved[used.Key]));
+    }
+
     /// <summary>What each pool's data takes on all disks together: its copies, compressed where they are.</summary>
     /// <param name="map">The newest map.</param>
     /// <param name="statistics">What OSDs reported.</param>

@@ -20,6 +20,9 @@ internal sealed class DrainFinisher(MapLeader leader, string name)
     private Dictionary<(long Pool, Epoch Changed), TimeSpan> _firstSeenEmpty = [];
     private TimeSpan _nextAt;
 
+    /// <summary>How long a tier stays after it is empty.</summary>
+    public static TimeSpan GraceIn(ClusterMap map) => s_grace * TierTime.ScaleOf(map);
+
     /// <summary>Forgets everything.</summary>
     public void Clear() => _firstSeenEmpty.Clear();
 
@@ -44,7 +47,7 @@ internal sealed class DrainFinisher(MapLeader leader, string name)
             }
 
             TimeSpan since = _firstSeenEmpty[drain] = before.GetValueOrDefault(drain, now);
-            if (isEmpty && now - since >= s_grace * TierTime.ScaleOf(map))
+            if (isEmpty && now - since >= GraceIn(map))
             {
                 leader.Request(new MapChange((draft, _) => Remove(draft, store)), ("drained", drain));
             }

@@ -31,21 +31,27 @@ internal sealed class DrainSpace
         foreach (PoolInfo store in map.Pools.Where(IsDraining))
         {
             long bytes = held.GetValueOrDefault(store.Id).Bytes;
-            PoolInfo target = map.TiersOf(store).Last(tier => store.Tiering!.IsOpen(tier.Id));
+            PoolInfo target = TargetOf(map, store);
             Dictionary<OsdId, double> shares = PoolSpace.SharesOf(target, group => map.Locate(group).Up);
             _targets[store.Id] = bytes == 0 ? [] : [.. shares.Keys.Order()];
             foreach ((OsdId osd, double share) in shares)
             {
                 long leaves = statistics.Of(osd)?.Pools.FirstOrDefault(entry => entry.Pool == store.Id).Bytes ?? 0;
-                double arrives = bytes * share;
-                _reserved[osd] =
-                    _reserved.GetValueOrDefault(osd) + (long)Math.Max(arrives - leaves, arrives * LeastShare);
+                _reserved[osd] = _reserved.GetValueOrDefault(osd) + RoomNeeded(bytes * share, leaves);
             }
         }
     }
 
     /// <summary>Whether a pool of the map is a tier that drains.</summary>
     public static bool IsDraining(PoolInfo store) => store.PgCount > 0 && store.Tiering?.IsOpen(store.Id) == false;
+
+    /// <summary>The tier in which the objects of a tier that drains are expected.</summary>
+    public static PoolInfo TargetOf(ClusterMap map, PoolInfo store) =>
+        map.TiersOf(store).Last(tier => store.Tiering!.IsOpen(tier.Id));
+
+    /// <summary>The room that a drain needs on an OSD to which so many bytes come, and which so many leave.</summary>
+    public static long RoomNeeded(double arrives, long leaves) =>
+        (long)Math.Max(arrives - leaves, arrives * LeastShare);
 
     /// <summary>Refuses a drain for which there is too little room beside the drains that are under way.</summary>
     /// <param name="map">The map in which the tier drains.</param>

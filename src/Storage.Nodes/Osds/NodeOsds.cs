@@ -31,7 +31,8 @@ public sealed class NodeOsds(
 
     internal Action<string> Report => report;
 
-    internal CancellationToken Cancellation => cancellation;
+    /// <summary>Ends the command that changes this node.</summary>
+    public CancellationToken Cancellation => cancellation;
 
     internal NodeDaemons Daemons { get; } = new(cluster.Folder, report);
 

@@ -51,6 +51,9 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     /// <summary>The pool of users and indexes; null if the cluster has no S3.</summary>
     public long? IndexPool => client.Map?.FindPool(s_options.IndexPool)?.Id;
 
+    /// <summary>The name of the pool for the objects of buckets that have no pool of their own.</summary>
+    public string DefaultPool => StorageClasses.PoolOf(client.Map, StorageClasses.Standard)?.Name ?? s_options.DataPool;
+
     /// <summary>All pools of the map whose PGs may have something of a bucket; hidden tiers too.</summary>
     public IEnumerable<PoolInfo> Pools =>
         client.Map is { } map

@@ -26,6 +26,16 @@ public sealed class Guarantees(VolumeStore store, long pool)
     public async ValueTask<long> GetCapacityAsync(CancellationToken cancellation = default) =>
         (await ReadAsync(cancellation)).GetValueOrDefault(Capacity);
 
+    /// <summary>Operations a second that may be promised in all, and those that are promised.</summary>
+    public async ValueTask<(long Capacity, long Promised)> GetBalanceAsync(CancellationToken cancellation = default)
+    {
+        Dictionary<string, long> book = await ReadAsync(cancellation);
+        return (
+            book.GetValueOrDefault(Capacity),
+            book.Where(entry => entry.Key.StartsWith(Volumes, StringComparison.Ordinal)).Sum(entry => entry.Value)
+        );
+    }
+
     /// <summary>Notes what may be promised in all. Promises that were given stay.</summary>
     public async ValueTask SetCapacityAsync(long operations, CancellationToken cancellation = default) =>
         await TryChangeAsync(Put(new ObjectOperation(), Capacity, operations), cancellation);

@@ -22,10 +22,14 @@ internal sealed class UsageReader(IObjectClient client, PoolInfo pool, Action<Vo
     /// <returns>False if the sums are incomplete, because a primary still recovers objects of these volumes, or because
     /// the tier was removed meanwhile.</returns>
     /// <exception cref="ObjectOperationException">The cluster refuses.</exception>
-    public async ValueTask<bool> ReadAsync(VolumeRange volumes, CancellationToken cancellation)
+    public ValueTask<bool> ReadAsync(VolumeRange volumes, CancellationToken cancellation) =>
+        ReadAsync(volumes, Enumerable.Range(0, pool.PgCount).Select(seed => (uint)seed), cancellation);
+
+    /// <summary>The same in the PGs with these seeds.</summary>
+    public async ValueTask<bool> ReadAsync(VolumeRange volumes, IEnumerable<uint> seeds, CancellationToken cancellation)
     {
         bool isComplete = true;
-        for (uint seed = 0; seed < (uint)pool.PgCount; seed++)
+        foreach (uint seed in seeds)
         {
             uint first = new ObjectId("", seed).SortHash;
             uint last = first + (uint)((1UL << (32 - PgSplit.BitsOf(seed, pool.PgCount))) - 1);

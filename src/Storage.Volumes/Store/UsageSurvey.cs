@@ -80,6 +80,22 @@ public sealed class UsageSurvey(VolumeStore store)
             };
     }
 
+    /// <summary>Finds out what volumes and their snapshots take in some PGs of a pool or tier.</summary>
+    /// <returns>Bytes by the volume's id.</returns>
+    public async ValueTask<Dictionary<string, long>> MeasureGroupsAsync(
+        PoolInfo tier,
+        IEnumerable<uint> seeds,
+        CancellationToken cancellation
+    )
+    {
+        var bytes = new Dictionary<ulong, long>();
+        var reader = new UsageReader(store.Client, tier, sum =>
+            bytes[sum.Volume] = bytes.GetValueOrDefault(sum.Volume) + sum.Bytes
+        );
+        await reader.ReadAsync(VolumeRange.All, seeds, cancellation);
+        return bytes.ToDictionary(entry => VolumeObjects.IdOf(entry.Key), entry => entry.Value);
+    }
+
     // Of some volumes, or of all if null. The volumes whose sums may be incomplete are added to the list.
     private async ValueTask<Dictionary<ulong, Count>> ReadCountersAsync(
         PoolInfo pool,

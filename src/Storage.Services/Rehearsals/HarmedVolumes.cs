@@ -1,0 +1,140 @@
+using Storage.Block;
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.Monitor.Core;
+using Storage.Volumes;
+
+namespace Storage.Services;
+
+/// <summary>Finds the volumes that a rehearsed change harms, by asking the harmed PGs what they hold. It also judges
+/// the volumes' guaranteed rates.</summary>
+internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
+{
+    private readonly Dictionary<PgId, Harm> _harmed = forecast
+        .Groups.Where(fate => fate is { Worst: > Harm.Degraded, Source: not null })
+        .AggregateBy(fate => fate.Source!.Value, Harm.None, (worst, fate) => fate.Worst > worst ? fate.Worst : worst)
+        .ToDictionary();
+
+    private ClusterMap Map => forecast.Before;
+
+    private IEnumerable<PoolInfo> Pools =>
+        Map.VisiblePools.Where(pool => !ProtectedPools.IsOfS3(pool) && pool.Application != PoolInfo.MirrorApplication);
+
+    /// <summary>What results call a harm to something that is not counted in bytes.</summary>
+    public static string WordOf(Harm harm) =>
+        harm switch
+        {
+            Harm.Lost => "lost",
+            Harm.Unavailable or Harm.ReadOnly => "waits",
+            _ => "",
+        };
+
+    /// <summary>Lists the harmed volumes, in no order.</summary>
+    public async Task<List<HarmedVolume>> FindAsync(CancellationToken cancellation)
+    {
+        var all = new Dictionary<string, (VolumeInfo Info, HarmedVolume Row, Harm Worst)>();
+        foreach (PoolInfo pool in _harmed.Count == 0 ? [] : Pools)
+        {
+            Dictionary<string, long> lost = await MeasureAsync(pool, isLost: true, cancellation);
+            Dictionary<string, long> waiting = await MeasureAsync(pool, isLost: false, cancellation);
+            IReadOnlyList<ListedVolume> listed = await store.Listing.ReadAsync(pool.Name, "", cancellation);
+            foreach (VolumeInfo volume in listed.Select(one => one.Info).OfType<VolumeInfo>())
+            {
+                Harm header = Worse(HarmOf(pool, volume.HeaderObject), HarmOf(pool, VolumeObjects.Directory));
+                var row = new HarmedVolume
+                {
+                    Name = volume.Name.ToString(),
+                    LostBytes = lost.GetValueOrDefault(volume.Id),
+                    WaitingBytes = waiting.GetValueOrDefault(volume.Id),
+                    Header = WordOf(header),
+                };
+                Harm data =
+                    row.LostBytes > 0 ? Harm.Lost
+                    : row.WaitingBytes > 0 ? Harm.Unavailable
+                    : Harm.None;
+                all[volume.Id] = (volume, row, Worse(header, data));
+            }
+        }
+
+        foreach ((VolumeInfo volume, HarmedVolume row, _) in all.Values)
+        {
+            Harm inherited = Harm.None;
+            HashSet<string> seen = [];
+            for (VolumeInfo at = volume; at.Parent is { VolumeId: var id } && seen.Add(id) && all.ContainsKey(id); )
+            {
+                (at, _, Harm worst) = all[id];
+                inherited = Worse(inherited, worst);
+            }
+
+            row.Parent = WordOf(inherited);
+        }
+
+        return [.. all.Values.Where(one => one.Worst > Harm.None || one.Row.Parent.Length > 0).Select(one => one.Row)];
+    }
+
+    /// <summary>Names the pools that have promised more operations a second than they could do. A pool's measured
+    /// capacity is taken to shrink with the weight of the OSDs that are left for its fastest tier.</summary>
+    public async Task<List<string>> JudgeGuaranteesAsync(CancellationToken cancellation)
+    {
+        var broken = new List<string>();
+        var domains = new FailureDomains(Map.Crush);
+        foreach (PoolInfo pool in Pools)
+        {
+            long fastest = Map.TiersOf(pool)[0].Id;
+            GroupFate[] fates = [.. forecast.Groups.Where(fate => fate.Pool.Id == fastest)];
+            double before = WeightOf(fates.SelectMany(fate => fate.Holders));
+            double after = WeightOf(fates.SelectMany(fate => fate.Places));
+            if (after >= before)
+            {
+                continue;
+            }
+
+            (long capacity, long promised) = await new Guarantees(store, pool.Id).GetBalanceAsync(cancellation);
+            long left = (long)(capacity * after / before);
+            if (promised > left)
+            {
+                broken.Add(
+                    $"Pool {pool.Name} has guaranteed {promised} operations a second to its volumes, and could do "
+                        + $"about {left}."
+                );
+            }
+        }
+
+        return broken;
+
+        double WeightOf(IEnumerable<OsdId> osds) => osds.Distinct().Sum(osd => (double)domains.WeightOf(osd));
+    }
+
+    private static Harm Worse(Harm one, Harm other) => one > other ? one : other;
+
+    // Headers lie in the fastest tier, and are found through the directory.
+    private Harm HarmOf(PoolInfo pool, string name)
+    {
+        uint hash = Placement.HashName(name);
+        return Worse(In(Map.TiersOf(pool)[0]), In(Map.DirectoryOf(pool)));
+
+        Harm In(PoolInfo tier) => _harmed.GetValueOrDefault(ClusterMap.GroupOf(tier, hash));
+    }
+
+    private async Task<Dictionary<string, long>> MeasureAsync(
+        PoolInfo pool,
+        bool isLost,
+        CancellationToken cancellation
+    )
+    {
+        var sums = new Dictionary<string, long>();
+        foreach (PoolInfo tier in Map.TiersOf(pool))
+        {
+            IEnumerable<uint> seeds =
+                from entry in _harmed
+                where entry.Key.Pool == tier.Id && (entry.Value == Harm.Lost) == isLost
+                select entry.Key.Seed;
+            foreach ((string volume, long bytes) in await store.Usage.MeasureGroupsAsync(tier, seeds, cancellation))
+            {
+                sums[volume] = sums.GetValueOrDefault(volume) + bytes;
+            }
+        }
+
+        return sums;
+    }
+}
