@@ -84,6 +84,7 @@ public sealed class OsdProcess(
             BindHost = bind,
             Device = OsdDiskIndicator.Describe(folder),
             Disks = () => smart.Disks,
+            EmptyDisks = () => smart.EmptyDisks,
             Blink = length => _indicator!.Blink(length),
             MonitorAddresses = context.Home.MonitorsOf(file),
         };

@@ -23,6 +23,9 @@ public sealed record OsdOptions
     /// <summary>Tells what SMART says of the disks under the OSD. Called on the loop; it must not block.</summary>
     public Func<IReadOnlyList<DiskHealth>> Disks { get; init; } = static () => [];
 
+    /// <summary>Tells which disks of the OSD's machine hold nothing. Called on the loop; it must not block.</summary>
+    public Func<IReadOnlyList<EmptyDisk>> EmptyDisks { get; init; } = static () => [];
+
     /// <summary>Makes a transport that presents a client with the given id and this node's identity. The OSD needs it
     /// to move objects, once it has a PG of a tiered pool.</summary>
     public Func<ulong, Messaging.ITransport>? ClientTransport { get; init; }

@@ -196,7 +196,8 @@ internal static class NodeCommands
     public static Command Node() =>
         StorageCommand.Group(
             "node",
-            "This machine's part of the cluster.",
+            "This machine's part of the cluster, and the list of all nodes.",
+            NodeListCommand.Create(),
             new Verb(
                 "start",
                 "Starts its daemons that do not run. With systemd a boot does that.",

@@ -11,7 +11,7 @@ internal static class SmartCommand
     public static Verb Create() =>
         new Verb(
             "smart",
-            "Reads the SMART data of its OSDs' disks for them, as root. With systemd a timer does that.",
+            "Reads its OSDs' SMART data and looks for empty disks, as root. With systemd a timer does that.",
             "storage node smart"
         ).Does(
             async (run, cancellation) =>
@@ -25,6 +25,7 @@ internal static class SmartCommand
                     NodeOptions.ClusterOf(run).Folder,
                     cancellation
                 );
+                DiskInventory.SaveEmpty();
                 Table table = Terminal.Table("DEVICE", "MODEL", "SERIAL", "STATE", "DETAIL");
                 foreach (SmartReading disk in disks)
                 {

@@ -12,7 +12,7 @@ namespace Storage.Machine.Smart;
 public sealed record SmartSource(Smartctl Tool, string Folder)
 {
     // Six turns of the timer. By then another disk may have got the name.
-    private static readonly TimeSpan s_oldest = TimeSpan.FromHours(1);
+    internal static readonly TimeSpan Oldest = TimeSpan.FromHours(1);
 
     /// <summary>That of this machine.</summary>
     public static SmartSource Installed { get; } = new(Smartctl.Installed, "/run/storage-smart");
@@ -52,7 +52,7 @@ public sealed record SmartSource(Smartctl Tool, string Folder)
             var file = new FileInfo(PathOf(name));
             return
                 file is { Exists: true, Length: <= Smartctl.LargestDocument }
-                && DateTime.UtcNow - file.LastWriteTimeUtc <= s_oldest
+                && DateTime.UtcNow - file.LastWriteTimeUtc <= Oldest
                 ? SmartDocument.Judge(DeviceOf(name), File.ReadAllBytes(file.FullName))
                 : new DiskHealth(DeviceOf(name), DiskCondition.Unknown, $"no data of the last hour; {Advice}");
         }

@@ -2,12 +2,14 @@ using Storage.Messaging;
 
 namespace Storage.Machine.Smart;
 
-/// <summary>Keeps the SMART verdicts of an OSD's disks current, away from the OSD's loop.</summary>
+/// <summary>Keeps the SMART verdicts of an OSD's disks and the list of its machine's empty disks current, away from
+/// the OSD's loop.</summary>
 public sealed class SmartWatch : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _running;
     private volatile DiskHealth[] _disks = [];
+    private volatile EmptyDisk[] _empty = [];
 
     /// <summary>Begins at once.</summary>
     /// <param name="disks">The kernel's names of whole disks.</param>
@@ -15,11 +17,13 @@ public sealed class SmartWatch : IAsyncDisposable
     /// <param name="asksItself">Run smartctl, which needs root; else read the saved documents.</param>
     /// <param name="interval">Between two readings.</param>
     public SmartWatch(string[] disks, SmartSource source, bool asksItself, TimeSpan interval) =>
-        _running =
-            disks.Length == 0 ? Task.CompletedTask : Task.Run(() => RunAsync(disks, source, asksItself, interval));
+        _running = Task.Run(() => RunAsync(disks, source, asksItself, interval));
 
     /// <summary>The newest verdicts. Any thread.</summary>
     public IReadOnlyList<DiskHealth> Disks => _disks;
+
+    /// <summary>The machine's empty disks, as <see cref="EmptyDiskFile"/> has them. Any thread.</summary>
+    public IReadOnlyList<EmptyDisk> EmptyDisks => _empty;
 
     /// <summary>Watches the disks of the OSD in a folder.</summary>
     public static SmartWatch Of(string folder) =>
@@ -62,6 +66,7 @@ public sealed class SmartWatch : IAsyncDisposable
                 }
 
                 _disks = found;
+                _empty = new EmptyDiskFile(source.Folder).Read();
                 await Task.Delay(interval, _stop.Token).ConfigureAwait(false);
             }
         }

@@ -75,7 +75,7 @@ public sealed record DiskHealth(string Device, DiskCondition Condition, string D
     }
 
     // A disk's firmware chooses these words, and operators' terminals show them.
-    private static string ReadText(ref WireReader reader) =>
+    internal static string ReadText(ref WireReader reader) =>
         string.Concat(reader.ReadString().Take(LongestText).Select(c => c is >= ' ' and <= '~' ? c : '?'));
 
     private static int? ReadFigure(ref WireReader reader) => reader.ReadInt32() is >= 0 and <= 255 and var n ? n : null;

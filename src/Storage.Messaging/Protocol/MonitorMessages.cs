@@ -414,6 +414,9 @@ public sealed record OsdStatistics(
     /// <summary>What SMART says of the disks under it; sent only together with <see cref="Database"/>.</summary>
     public IReadOnlyList<DiskHealth> Disks { get; init; } = [];
 
+    /// <summary>The disks of its machine that hold nothing; sent only together with <see cref="Database"/>.</summary>
+    public IReadOnlyList<EmptyDisk> EmptyDisks { get; init; } = [];
+
     /// <summary>Its complete shards of erasure-coded PGs, whether it leads them or not; sent only together with
     /// <see cref="Database"/>.</summary>
     public IReadOnlyDictionary<PgId, ShardStatistics> Shards { get; init; } =
@@ -490,14 +493,19 @@ public sealed record OsdStatistics(
         {
             Database.Encode(writer);
             DiskHealth.EncodeAll(writer, Disks);
-            if (Shards.Count > 0 || Tiers.Count > 0)
+            if (Shards.Count > 0 || Tiers.Count > 0 || EmptyDisks.Count > 0)
             {
                 ShardStatistics.EncodeAll(writer, Shards);
             }
 
-            if (Tiers.Count > 0)
+            if (Tiers.Count > 0 || EmptyDisks.Count > 0)
             {
                 TierStatistics.EncodeAll(writer, Tiers);
+            }
+
+            if (EmptyDisks.Count > 0)
+            {
+                EmptyDisk.EncodeAll(writer, EmptyDisks);
             }
         }
     }
@@ -600,6 +608,7 @@ public sealed record OsdStatistics(
             Disks = reader.Remaining > 0 ? DiskHealth.DecodeAll(ref reader) : [],
             Shards = reader.Remaining > 0 ? ShardStatistics.DecodeAll(ref reader) : Shards,
             Tiers = reader.Remaining > 0 ? TierStatistics.DecodeAll(ref reader) : Tiers,
+            EmptyDisks = reader.Remaining > 0 ? EmptyDisk.DecodeAll(ref reader) : [],
         };
     }
 }

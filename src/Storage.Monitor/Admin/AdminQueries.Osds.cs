@@ -77,6 +77,7 @@ internal sealed partial class AdminQueries
         };
         reply.Flags.Add(FlagNames.Of(map.Flags));
         Dictionary<int, (ulong All, ulong Primary)> groups = CountGroups(map);
+        HashSet<string> hostsWithEmptyDisks = [];
         foreach (Cluster.OsdInfo osd in map.Osds)
         {
             if (request.Osds.Count > 0 && !request.Osds.Contains(osd.Id.Value))
@@ -127,6 +128,16 @@ internal sealed partial class AdminQueries
             foreach ((string type, string name) in leader.Domains.LocationOf(osd.Id))
             {
                 entry.Location[type] = name;
+            }
+
+            // All OSDs of a host report the same list.
+            if (
+                osd.IsUp
+                && report is { EmptyDisks.Count: > 0 }
+                && hostsWithEmptyDisks.Add(entry.Location.TryGetValue("host", out string host) ? host : "")
+            )
+            {
+                entry.EmptyDisks.Add(OsdDiskReplies.EmptyDisksOf(report));
             }
 
             reply.Osds.Add(entry);

@@ -25,6 +25,14 @@ internal static class OsdDiskReplies
 
     public static IEnumerable<DiskHealthInfo> DisksOf(OsdStatistics? report) => (report?.Disks ?? []).Select(Describe);
 
+    public static IEnumerable<EmptyDiskInfo> EmptyDisksOf(OsdStatistics report) =>
+        report.EmptyDisks.Select(disk => new EmptyDiskInfo
+        {
+            Device = disk.Device,
+            Bytes = (ulong)disk.Bytes,
+            Label = disk.Label,
+        });
+
     private static DiskHealthInfo Describe(DiskHealth disk)
     {
         var info = new DiskHealthInfo

@@ -46,6 +46,15 @@ public static class DiskInventory
             },
         ];
 
+    /// <summary>Saves the list of empty disks for the OSDs to report. Needs root. Unlike <see cref="FindEmpty"/> it
+    /// opens no disk exclusively, which could disturb an administrator who is formatting that disk.</summary>
+    public static void SaveEmpty() =>
+        new EmptyDiskFile(SmartSource.Installed.Folder).Save(
+            from disk in Disk.In().DistinctBy(disk => disk.Number)
+            where disk.IsPlain && disk.Bytes >= 128 << 20 && !disk.IsHeld && disk.Inspect().What is null
+            select new EmptyDisk(disk.Path, disk.Bytes, $"{disk.Model} {disk.Serial}".Trim())
+        );
+
     /// <summary>Reads the SMART data of the disks of a node's OSDs, and saves it for them. Needs root.</summary>
     public static async Task<SmartReading[]> ReadSmartAsync(string nodeFolder, CancellationToken cancellation)
     {

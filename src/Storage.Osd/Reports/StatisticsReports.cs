@@ -91,6 +91,7 @@ internal sealed class StatisticsReports(
             Device = state.Options.Device,
             Database = database.Space,
             Disks = state.Options.Disks(),
+            EmptyDisks = state.Options.EmptyDisks(),
             Shards = ShardFigures(),
             Tiers = tiers.Statistics(),
             RecoveryObjects = counters.RecoveryObjects,
