@@ -22,6 +22,7 @@ internal static class S3BucketCommands
             Set(),
             Remove(),
             RemoveObject(),
+            S3ShareCommand.Build(),
             S3RecountCommand.Build()
         );
 

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Contracts;
+using Storage.S3.Authentication;
 using Storage.S3.Backend;
 using Storage.S3.Users;
 
@@ -93,6 +94,36 @@ public sealed class BucketService
                     await _s3.Buckets.RemoveAsync(await _s3.Buckets.FindAsync(name, cancellation), key, cancellation)
                 );
                 return new BucketChange { Bucket = name };
+            },
+            cancellation
+        );
+
+    /// <summary>Signs a link to an object with the first key of the bucket's owner. The link stops working when that
+    /// key is removed. Whether the object exists is not checked. Only commands and the dashboard use this: callers of
+    /// the API can read the keys, and sign links themselves.</summary>
+    public Task<string> ShareAsync(ObjectLink link, Caller caller, CancellationToken cancellation) =>
+        _s3.RunAsync(
+            caller,
+            async () =>
+            {
+                if (link.Lifetime < TimeSpan.FromSeconds(1) || link.Lifetime > ObjectLink.LongestLifetime)
+                {
+                    throw S3Fields.Invalid("a link works for 1 second to 7 days.");
+                }
+
+                // A link without a key would list the whole bucket, and browsers take "." and ".." out of a path.
+                if (link.Key.Length == 0 || link.Key.Split('/').Any(part => part is "." or ".."))
+                {
+                    throw S3Fields.Invalid("a link needs a key that is not empty, and has no part '.' or '..'.");
+                }
+
+                OwnedBucket bucket = await _s3.Buckets.FindAsync(S3Fields.Bucket(link.Bucket), cancellation);
+                return await _s3.Users.FindAsync(bucket.Owner, cancellation) is { Keys: [var keys, ..] }
+                    ? link.Sign(keys, DateTimeOffset.UtcNow)
+                    : throw new ServiceException(
+                        ErrorCode.Refused,
+                        $"the bucket's owner {bucket.Owner} has no key to sign a link with: give that user a key."
+                    );
             },
             cancellation
         );

@@ -1,0 +1,38 @@
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text;
+using Storage.S3.Backend;
+using Storage.S3.Protocol;
+
+namespace Storage.S3.Authentication;
+
+/// <summary>A link by which anybody may download one object for some time: a presigned URL of Signature Version
+/// 4.</summary>
+/// <param name="Gateway">Where the link's user reaches an S3 gateway; only its scheme, host and port count.</param>
+/// <param name="Region">The region that the gateway expects.</param>
+/// <param name="Bucket">The object's bucket.</param>
+/// <param name="Key">The object's key.</param>
+/// <param name="Lifetime">How long the link works: one second to <see cref="LongestLifetime"/>.</param>
+public sealed record ObjectLink(Uri Gateway, string Region, string Bucket, string Key, TimeSpan Lifetime)
+{
+    /// <summary>Seven days, which is the most that the signature allows.</summary>
+    public static TimeSpan LongestLifetime { get; } = TimeSpan.FromDays(7);
+
+    /// <summary>Makes the URL. It contains the access key, and nothing from which the secret key follows.</summary>
+    public string Sign(AccessKeyPair keys, DateTimeOffset now)
+    {
+        const string Algorithm = "AWS4-HMAC-SHA256";
+        string time = now.UtcDateTime.ToString(SignatureV4.TimeFormat, CultureInfo.InvariantCulture);
+        string scope = $"{time[..8]}/{Region}/s3/aws4_request";
+        string path = S3Uri.Encode($"/{Bucket}/{Key}", keepSlash: true);
+        string credential = S3Uri.Encode($"{keys.AccessKey}/{scope}", keepSlash: false);
+        string query =
+            $"X-Amz-Algorithm={Algorithm}&X-Amz-Credential={credential}&X-Amz-Date={time}"
+            + $"&X-Amz-Expires={(long)Lifetime.TotalSeconds}&X-Amz-SignedHeaders=host";
+        string request = $"GET\n{path}\n{query}\nhost:{Gateway.Authority}\n\nhost\nUNSIGNED-PAYLOAD";
+        string hash = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(request)));
+        byte[] key = SignatureV4.KeyOf(keys.SecretKey, time[..8], Region, "s3");
+        string signature = SignatureV4.Sign(key, $"{Algorithm}\n{time}\n{scope}\n{hash}");
+        return $"{Gateway.Scheme}://{Gateway.Authority}{path}?{query}&X-Amz-Signature={signature}";
+    }
+}
