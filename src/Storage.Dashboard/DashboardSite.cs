@@ -1,3 +1,4 @@
+using Grpc.Core;
 using Microsoft.AspNetCore.Components.Web;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
@@ -23,7 +24,9 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
     {
         ["/"] = typeof(Overview),
         ["/machines"] = typeof(Machines),
+        ["/osds"] = typeof(OsdList),
         ["/osd"] = typeof(OsdPage),
+        ["/pools"] = typeof(PoolList),
         ["/pool"] = typeof(PoolPage),
         ["/pgs"] = typeof(Groups),
         ["/pg"] = typeof(GroupPage),
@@ -33,6 +36,9 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         ["/targets"] = typeof(TargetList),
         ["/target"] = typeof(TargetPage),
         ["/schedules"] = typeof(ScheduleList),
+        ["/backups"] = typeof(BackupList),
+        ["/mirrors"] = typeof(MirrorList),
+        ["/usage"] = typeof(UsagePage),
         ["/api"] = typeof(ApiPage),
         ["/buckets"] = typeof(Buckets),
         ["/bucket"] = typeof(BucketPage),
@@ -46,6 +52,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
 
     private readonly Logins _logins = new(view);
     private readonly ChangeRunner _runner = new(view);
+    private readonly ClusterReadings _readings = new(view);
 
     /// <summary>Answers one request of a browser. Failures that a user can understand, and a cluster that takes too
     /// long, are answered as refusals.</summary>
@@ -54,7 +61,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         Protect(call.Response);
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(call.RequestAborted);
         patience.CancelAfter(s_patience);
-        var visit = new Visit(call, view, null) { Patience = patience.Token };
+        var visit = new Visit(call, view, null) { Patience = patience.Token, Readings = _readings };
         try
         {
             visit = visit with { User = _logins.Find(call) };
@@ -95,11 +102,17 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         Protect(call.Response);
         (int status, string text) = failure switch
         {
+            OperationCanceledException
+            or RpcException { StatusCode: StatusCode.Unavailable } when !visit.View.HasLeader => (
+                503,
+                "This needs a quorum of the monitors. Overview, Alerts, Machines, OSDs and Pools show the last known "
+                    + "state."
+            ),
             OperationCanceledException => (
                 503,
-                "The cluster does not answer: the monitors have no quorum, or a PG that this page needs is not active."
+                "The cluster does not answer in time. Perhaps a PG that this page needs is not active."
             ),
-            UnauthorizedAccessException => (403, failure.Message),
+            UnauthorizedAccessException or ServiceException { Code: ErrorCode.NotPermitted } => (403, failure.Message),
             FileNotFoundException => (404, failure.Message),
             _ => (400, Failures.Describe(failure) ?? failure.Message),
         };
@@ -112,6 +125,11 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
 
     private static async Task RenderAsync(Visit visit, Type page, int status = 200)
     {
+        if (visit.User is not null)
+        {
+            visit = visit with { State = await visit.Readings.ReadStateAsync() };
+        }
+
         await using ServiceProvider services = new ServiceCollection().AddSingleton(visit).BuildServiceProvider();
         await using var renderer = new HtmlRenderer(services, visit.View.Context.Logging);
         string html = await renderer.Dispatcher.InvokeAsync(async () =>
@@ -206,6 +224,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         // Most are over at once; of the others the page shows what they print.
         await _runner.StartAsync(run, button.Kind, button.Work, visit.Patience);
         await Task.WhenAny(run.Ended, Task.Delay(TimeSpan.FromSeconds(2)));
+        _readings.Expire();
         visit.Call.Response.Redirect(QueryHelpers.AddQueryString(run.Back, "job", run.Id));
     }
 }

@@ -1,3 +1,4 @@
+using System.Globalization;
 using Microsoft.AspNetCore.Http;
 using Storage.Coding;
 using Storage.Rpc.Admin;
@@ -13,8 +14,18 @@ internal static class Show
     public static string Time(long unixMilliseconds) =>
         $"{DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds):yyyy-MM-dd HH:mm:ss} UTC";
 
-    /// <summary>Rewrites a time that a service has given, such as <c>2026-01-31T23:59:00Z</c>.</summary>
-    public static string Time(string text) => text.Replace('T', ' ').Replace("Z", " UTC");
+    public static string Time(DateTimeOffset time) => Time(time.ToUnixTimeMilliseconds());
+
+    /// <summary>Rewrites a time that a service has given, such as <c>2026-01-31T23:59:00.123Z</c>.</summary>
+    public static string Time(string text) =>
+        DateTimeOffset.TryParse(text, CultureInfo.InvariantCulture, out DateTimeOffset time) ? Time(time) : text;
+
+    /// <summary>Bytes, or a dash if they are not known.</summary>
+    public static string Size(long? bytes) => bytes is { } known ? Amount.Bytes(known) : "–";
+
+    /// <summary>The first few of some words, and how many others there are.</summary>
+    public static string Some(IReadOnlyCollection<string> words, int most = 4) =>
+        string.Join(", ", words.Take(most)) + (words.Count > most ? $" and {words.Count - most} more" : "");
 
     public static string Span(long seconds) => Durations.Rough(TimeSpan.FromSeconds(seconds));
 

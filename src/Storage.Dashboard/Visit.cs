@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
 using Storage.Daemons.Monitors;
 using Storage.Hosting.Configuration;
 using Storage.Services;
@@ -14,6 +15,15 @@ internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? Us
     /// <summary>Ends when a page has waited too long for the cluster.</summary>
     public CancellationToken Patience { get; init; }
 
+    /// <summary>The reads that all requests share.</summary>
+    public required ClusterReadings Readings { get; init; }
+
+    /// <summary>The cluster's state. It is read before a page is rendered for a user who has logged in.</summary>
+    public ClusterState State { get; init; } = new(null, HasQuorum: true, null);
+
+    /// <summary>The user, as the services see a caller.</summary>
+    public Caller Caller => new(User!.Principal);
+
     /// <summary>The change whose outcome is shown.</summary>
     public ChangeRun? Run { get; init; }
 
@@ -21,15 +31,28 @@ internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? Us
     public string Message { get; init; } = "";
 
     /// <summary>This page's address, without what is meant for one look.</summary>
-    public string Here => Call.Request.Path + QueryString.Create(Call.Request.Query.Where(pair => pair.Key != "job"));
+    public string Here => HereWith();
 
     /// <summary>This machine's daemons, if it has a list of them.</summary>
     public ClusterFile Cluster => ClusterFile.TryRead(View.Context.Home.Folder) ?? View.Cluster;
 
     public string this[string parameter] => Call.Request.Query[parameter].ToString();
 
+    /// <summary>This page's address with some parameters replaced; an empty value removes one.</summary>
+    public string HereWith(params (string Name, string Value)[] changes) =>
+        Call.Request.Path
+        + QueryString.Create(
+            Call.Request.Query.ExceptBy(["job", .. changes.Select(one => one.Name)], one => one.Key)
+                .Concat(
+                    from change in changes
+                    where change.Value.Length > 0
+                    select KeyValuePair.Create(change.Name, new StringValues(change.Value))
+                )
+        );
+
     /// <summary>Reads through the services, on their loop. Every user sees names and states, also with no
-    /// capability for volumes, so pages read as <see cref="Caller.Self"/>.</summary>
+    /// capability for volumes, so pages read those with the monitor's rights, and all else as
+    /// <see cref="Caller"/>.</summary>
     public async Task<T> ReadAsync<T>(Func<ClusterServices, Task<T>> read) =>
         await (await View.OpenClientAsync(Patience)).CallAsync(read);
 

@@ -13,6 +13,9 @@ public abstract class VisitPart : ComponentBase
 
     internal CancellationToken Patience => Visit.Patience;
 
+    /// <summary>The column by which the user has sorted, as <see cref="Sorting{T}"/> takes it.</summary>
+    internal string Sort => Visit["sort"];
+
     /// <inheritdoc/>
     public override async Task SetParametersAsync(ParameterView parameters)
     {

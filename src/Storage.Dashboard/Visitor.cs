@@ -65,7 +65,10 @@ internal sealed record Visitor(Principal Principal, Capabilities Rights)
 
         // Only capabilities for volumes count: with 's3 rw', a volume's name could lead into the pools of S3.
         var ofVolumes = new Capabilities([.. Rights.Items.Where(item => item.Kind == CapabilityKind.Volumes)]);
-        foreach (VolumeName name in change.Values.Where(value => value != "-").Select(VolumeName.Parse))
+
+        // The first value of 'target rm --host' is the host. What follows '@' is a snapshot, or the time of a backup.
+        IEnumerable<string> volumes = change.Values.Skip(change.Verb[^1] == "--host" ? 1 : 0).Where(one => one != "-");
+        foreach (VolumeName name in volumes.Select(volume => VolumeName.Parse(volume.Split('@')[0])))
         {
             if (map.FindPool(name.Pool) is not { } pool || ofVolumes.In(pool) != Access.All)
             {

@@ -7,19 +7,30 @@ namespace Storage.Monitoring;
 /// <summary>What the leading monitor has said of the cluster at one time.</summary>
 public sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo> Osds, IReadOnlyList<PoolInfo> Pools)
 {
+    /// <summary>When the monitor had answered.</summary>
+    public DateTimeOffset Time { get; init; }
+
+    /// <summary>The share of an OSD's space from which health warns.</summary>
+    public double NearfullRatio { get; init; }
+
     /// <exception cref="RpcException">There is no leader, or one of a release that tells less.</exception>
     public static async Task<ClusterPicture> TakeAsync(MonitorClient admin, CancellationToken cancellation)
     {
         StatusReply status = await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
-        return status.Proof is null
-            ? throw new RpcException(
+        if (status.Proof is null)
+        {
+            throw new RpcException(
                 new Status(StatusCode.Unimplemented, $"mon.{status.Quorum.Leader} leads, and is of an older release")
-            )
-            : new ClusterPicture(
-                status,
-                (await admin.OsdDumpAsync(new OsdDumpRequest(), cancellationToken: cancellation)).Osds,
-                (await admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation)).Pools
             );
+        }
+
+        OsdDumpReply osds = await admin.OsdDumpAsync(new OsdDumpRequest(), cancellationToken: cancellation);
+        PoolListReply pools = await admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation);
+        return new ClusterPicture(status, osds.Osds, pools.Pools)
+        {
+            Time = DateTimeOffset.UtcNow,
+            NearfullRatio = osds.NearfullRatio,
+        };
     }
 
     /// <summary>The CRUSH host of an OSD; empty if it has none.</summary>

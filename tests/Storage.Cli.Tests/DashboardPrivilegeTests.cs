@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
+using Storage.Cli.Commands;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Dashboard;
@@ -22,6 +23,13 @@ public sealed class DashboardPrivilegeTests
     [InlineData("verb=s3 bucket rm&bucket=photos", true)]
     [InlineData("verb=job cancel&id=1-ab", true)]
     [InlineData("verb=volume detach --force&volume=vm&node=host1", true)]
+    [InlineData("verb=target rm --host&volume=vm&host=iqn.2004-10.com.example:a", true)]
+    [InlineData("verb=volume restore&backup=vm@2026-12-24T20:50:00Z&name=old&target=far", true)]
+    [InlineData("verb=volume rm&volume=vm&volume=db", true)]
+    [InlineData("verb=volume rm&volume=vm&volume=secrets/vm", false)]
+    [InlineData("verb=volume restore&backup=vm@2026-12-24T20:50:00Z&name=secrets/old&target=far", false)]
+    [InlineData("verb=target rm --host&volume=secrets/vm&host=vm", false)]
+    [InlineData("verb=mirror demote&name=vm", false)]
     [InlineData("verb=volume detach&volume=secrets/vm&node=host1", false)]
     [InlineData("verb=volume create&name=s3.index/vm&size=1G", false)]
     [InlineData("verb=volume clone&snapshot=db@s&name=secrets/copy", false)]
@@ -63,6 +71,45 @@ public sealed class DashboardPrivilegeTests
     public void OnlyAnAdministratorDownloadsAMovedVolumeByItsOldName(string rights, string command) =>
         Assert.Equal(command, Transfers.Download(new Visitor(s_me, Capabilities.Parse(rights)), "db").ToString());
 
+    [Theory]
+    [InlineData("verb=osd out&osd=1&osd=2&osd=1", "storage osd out 1 2")]
+    [InlineData(
+        "verb=volume snapshot create&volume=a&volume=b&name=s",
+        "storage volume snapshot create a@s|storage volume snapshot create b@s"
+    )]
+    [InlineData("verb=s3 quota&bucket=b&size= &objects=5", "storage s3 quota --bucket=b --max-objects=5")]
+    [InlineData("verb=pool set redundancy&pool=p&value=2", "storage pool set p redundancy 2")]
+    [InlineData("verb=volume rename&volume=fast/a&name=b", "storage volume rename fast/a fast/b")]
+    public void AFormBecomesCommandsThatTheProgramTakes(string form, string commands)
+    {
+        IReadOnlyList<Change> steps = Read(form).Steps;
+        Assert.Equal(commands.Split('|'), steps.Select(step => step.ToString()));
+        Assert.All(steps, step => Assert.Empty(StorageCommand.Parse([.. step.Verb, .. step.Arguments]).Errors));
+    }
+
+    [Theory]
+    [InlineData("verb=pool create&name=p&redundancy=4+2&application=block&class=ssd")]
+    [InlineData("verb=pool tier add&pool=p&class=hdd&redundancy=2&insist=1")]
+    [InlineData("verb=volume resize --allow-shrink&volume=a&size=1G")]
+    [InlineData("verb=volume backup create&volume=a&target=far")]
+    [InlineData("verb=volume backup rm&backup=a@2026-12-24T20:50:00Z&target=far")]
+    [InlineData("verb=volume restore&backup=a@2026-12-24T20:50:00Z&name=b&target=far")]
+    [InlineData("verb=mirror enable&name=a&every=5m&peer=far")]
+    [InlineData("verb=s3 bucket share&bucket=b&key=-k&endpoint=http://host&time=1d")]
+    public void TheProgramTakesTheCommandThatAButtonShows(string form)
+    {
+        Change change = Read(form);
+        Assert.Empty(StorageCommand.Parse([.. change.Verb, .. change.Arguments]).Errors);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(101)]
+    public void AnActionOnSeveralTakesOneToAHundredRows(int rows) =>
+        Assert.Throws<OperatorException>(() =>
+            Read("verb=volume rm" + string.Concat(Enumerable.Range(0, rows).Select(i => $"&volume=v{i}")))
+        );
+
     [Fact]
     public void WorkThatWaitsForDataLeavesRoomForRequestsToTheMonitors()
     {
@@ -77,7 +124,9 @@ public sealed class DashboardPrivilegeTests
     private static Change Read(string form) =>
         Change.Of(
             new FormCollection(
-                form.Split('&').Select(field => field.Split('=')).ToDictionary(f => f[0], f => new StringValues(f[1]))
+                form.Split('&')
+                    .GroupBy(field => field.Split('=')[0], field => field.Split('=')[1])
+                    .ToDictionary(same => same.Key, same => new StringValues([.. same]))
             ),
             takesFaults: true
         );

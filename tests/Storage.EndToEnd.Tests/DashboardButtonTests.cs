@@ -59,6 +59,97 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
     }
 
     [Fact]
+    public async Task SeveralVolumesAreChangedAtOnceAndAFailureStopsNoOther()
+    {
+        await LogInAsync();
+        await PressAsync("volume create&name=row1&size=8MiB", "Done", "8 MiB");
+        await PressAsync("volume create&name=row0&size=32MiB", "Done", "32 MiB");
+        await PressAsync("volume rename&volume=row0&name=row2", "Done", "is now row2");
+        await PressAsync("volume resize --allow-shrink&volume=row2&size=16MiB", "Done", "16 MiB");
+        await PressAsync("volume snapshot create&volume=row1&volume=none&volume=row2&name=s", "Failed", "row2@s taken");
+        await PressAsync("volume clone&snapshot=row1@s&name=row3", "Done", "is a clone");
+        Assert.Contains("/volume?name=row3", await _browser.GetStringAsync("/volume?name=row1"));
+        Assert.Matches(
+            "(?s)>row3<.*>clone<.*>row2<.*>row1<",
+            await _browser.GetStringAsync("/volumes?q=row&sort=-Name")
+        );
+
+        const string Rows = "volume=row3&volume=row2&volume=row1";
+        (_, string question) = await PostAsync("/change", $"verb=volume rm&{Rows}");
+        Assert.Equal(3, question.Split("name=\"volume\"").Length - 1);
+        await PressAsync($"volume rm&{Rows}", "Done", "volume row1 removed");
+        Assert.Contains("storage volume rm row2", await _browser.GetStringAsync("/log"));
+    }
+
+    [Fact]
+    public async Task PoolsFlagsAndQuotasAreSetAndShown()
+    {
+        await LogInAsync();
+        await PressAsync("pool create&name=knobs&redundancy=3&application=block&class=", "Done", "pool knobs created");
+        await PressAsync("pool set&pool=knobs&key=quota_bytes&value=3GiB", "Done", "quota_bytes");
+        await PressAsync("pool set&pool=knobs&key=compression&value=zstd", "Done", "zstd");
+        Assert.Matches("(?s)<dd[^>]*>3 GiB</dd>.*<dd[^>]*>zstd", await _browser.GetStringAsync("/pool?name=knobs"));
+        await PressAsync("pool rm&pool=knobs", "Failed", "--yes-i-really-mean-it");
+        await PressAsync("pool rm&pool=knobs&insist=1", "Done", "removed");
+
+        await PressAsync("osd set&flag=noout", "Done", "noout");
+        await SeeAsync("/machines", "Unset noout");
+        await SeeAsync("/volumes", "<b>Warning:</b>");
+        await PressAsync("osd unset&flag=noout", "Done", "noout");
+        await PressAsync("osd in&osd=0&osd=1", "Done", "already in");
+        Assert.Contains("osd.2", (await cluster.StorageAsync("node", "ls", "--json")).Expect().Output);
+        await SeeAsync("/usage", "Added up at");
+        await SeeAsync("/mirrors", "This report is of");
+    }
+
+    [Fact]
+    public async Task ALinkGivesOneObjectToAnybody()
+    {
+        const string Key = "a b/ü+%41&?.txt";
+        await LogInAsync();
+        await PressAsync("s3 bucket create&name=links&owner=demo", "Done", "belongs to demo");
+        await PressAsync("s3 quota&bucket=links&size=&objects=7", "Done", "at most 7 objects");
+        Assert.Contains("7 objects</dd>", await _browser.GetStringAsync("/bucket?name=links"));
+        using var content = new StringContent("for you");
+        (await _browser.PutAsync($"/object?bucket=links&name={Uri.EscapeDataString(Key)}", content)).Dispose();
+
+        string key = $"key={Uri.EscapeDataString(Uri.EscapeDataString(Key))}";
+        string share = $"s3 bucket share&bucket=links&endpoint={cluster.S3}";
+        string link = (await PressAsync($"{share}&{key}&time=1m", "Done", "X-Amz-Expires=60")).Trim();
+        using var stranger = new HttpClient();
+        Assert.Equal("for you", await stranger.GetStringAsync(link));
+        using HttpResponseMessage other = await stranger.GetAsync(link.Replace(".txt", ".doc"));
+        Assert.Equal(HttpStatusCode.Forbidden, other.StatusCode);
+        await PressAsync($"{share}&{key}&time=8d", "Failed", "7 days");
+        await PressAsync($"{share}&key=..&time=1m", "Failed", "no part");
+        await PressAsync($"s3 bucket rm-object&bucket=links&{key}", "Done", "removed");
+        await PressAsync("s3 bucket rm&bucket=links", "Done", "removed");
+    }
+
+    [Fact]
+    public async Task WithoutAQuorumPagesShowTheLastKnownStateAndWhoIsMissing()
+    {
+        await LogInAsync();
+        await SeeAsync("/", "3 of 3 OSDs are up");
+        await cluster.KillAsync("mon.b", "mon.c");
+        try
+        {
+            await SeeAsync("/", $"mon.b at 127.0.0.1:{cluster.PortBase + 1} and mon.c at");
+            Assert.Contains("3 of 3 OSDs were up", await _browser.GetStringAsync("/"));
+            Assert.Contains("osd.2", await _browser.GetStringAsync("/machines"));
+            using HttpResponseMessage log = await _browser.GetAsync("/log");
+            Assert.Equal(HttpStatusCode.ServiceUnavailable, log.StatusCode);
+            Assert.Contains("This needs a quorum", await log.Content.ReadAsStringAsync());
+        }
+        finally
+        {
+            await cluster.StartAsync("mon.b", "mon.c");
+        }
+
+        await SeeAsync("/", "3 of 3 OSDs are up");
+    }
+
+    [Fact]
     [Trait("Length", "long")]
     public async Task LongWorkRunsInTheMonitor()
     {
@@ -93,7 +184,10 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await PostAsync("/login", $"user=admin&password={endpoints.RootElement.GetProperty("dashboard_password")}");
     }
 
-    private async Task PressAsync(string form, string outcome, string text)
+    private Task SeeAsync(string path, string text) =>
+        cluster.WaitAsync($"'{text}' on {path}", async () => (await _browser.GetStringAsync(path)).Contains(text));
+
+    private async Task<string> PressAsync(string form, string outcome, string text)
     {
         (Uri page, string html) = await PostAsync("/change", $"confirmed=1&back=/api&verb={form}");
         await cluster.WaitAsync($"the end of {form}", async () =>
@@ -107,6 +201,7 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
             card["outcome"].Value == outcome && printed.Contains(text),
             $"{form}: {card["outcome"]}: {printed}"
         );
+        return printed;
 
         bool IsRunning() => Card().Match(html).Groups["outcome"].Value == "Running";
     }

@@ -25,6 +25,22 @@ public sealed class DashboardRoleTests(ClusterFixture cluster)
             await PostAsync("/change", "verb=auth+caps&name=user.otto&allow=admin&confirmed=1")
         );
         Assert.DoesNotContain("Make a password", await browser.GetStringAsync("/users"));
+        foreach (string path in (string[])["/usage", "/mirrors"])
+        {
+            using HttpResponseMessage page = await browser.GetAsync(path);
+            Assert.Equal((path, HttpStatusCode.Forbidden), (path, page.StatusCode));
+        }
+
+        // The monitors judge changes of pools by the user's own rights.
+        using var pool = new StringContent(
+            "verb=pool+create&name=ottos&redundancy=3&application=mirror&back=/api",
+            null,
+            "application/x-www-form-urlencoded"
+        );
+        using HttpResponseMessage refusal = await browser.PostAsync("/change", pool);
+        await cluster.WaitAsync("the refusal", async () =>
+            (await browser.GetStringAsync(refusal.RequestMessage!.RequestUri)).Contains("user.otto may not call")
+        );
         Assert.Contains($":{cluster.NbdPort}", await browser.GetStringAsync("/machines"));
         (await cluster.StorageAsync("auth", "rm", "user.otto")).Expect();
 

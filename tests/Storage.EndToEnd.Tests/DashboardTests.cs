@@ -20,8 +20,10 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/", "1 osd down"),
         ("/alerts", "OSD_DOWN"),
         ("/machines", "osd.1 down, in"),
+        ("/osds", "down, in"),
         ("/osd?id=1", "down, in"),
         ("/pgs", "undersized"),
+        ("/pools", "1 osd down"),
         ("/pool?name=volumes", "Heat"),
         ("/pg?id=1.0", "osd.1, for a copy"),
         ("/volumes", "demo"),
@@ -29,6 +31,9 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/targets", "Export"),
         ("/jobs?show=all", "Jobs"),
         ("/schedules", "schedule create"),
+        ("/backups", "backup target"),
+        ("/mirrors", "This report is of"),
+        ("/usage", "Added up at"),
         ("/api", "/v1/volumes/list"),
         ("/buckets", "found"),
         ("/users", "user.admin"),
@@ -90,6 +95,15 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         await browser.PressAsync("Move to trash", "it goes to the trash");
         await browser.PressAsync("Do it", "stays in the trash");
         await browser.PressAsync("Restore tour", "Done: storage volume trash restore");
+        await browser.TickAsync("Tick tour2");
+        await browser.PressAsync("Take snapshots", "snapshot tour2@all taken", ("Snapshot's name", "all"));
+
+        // A tick stays with its volume when a live page gets a new first row.
+        await browser.TickAsync("Tick tour2");
+        (await cluster.StorageAsync("volume", "create", "0-tour", "--size", "1M")).Expect();
+        await browser.SeeAsync("0-tour");
+        Assert.Equal("tour2", await browser.Page.Locator("[form=several]:checked").GetAttributeAsync("value"));
+        (await cluster.StorageAsync("volume", "rm", "0-tour", "--now")).Expect();
         await browser.FollowAsync("tour2");
         Assert.Equal(content, await browser.DownloadAsync("Download as a raw image"));
 
@@ -224,7 +238,9 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
             (string path, string shows) in ((string, string)[])
                 [
                     ("/", "of 1000 OSDs"),
-                    ("/machines", "osd.999"),
+                    ("/machines?q=h99", "osd.999"),
+                    ("/osds?sort=-OSD", "osd.999"),
+                    ("/volumes?sort=-Name", "vm9999"),
                     ("/volumes", "10,000 found"),
                     ("/volumes?q=vm9999", "1 found"),
                 ]

@@ -106,7 +106,7 @@ internal static class PoolCommands
                 }
 
                 (uint copies, StripeLayout? code) = run.Get(redundancy) is { } text
-                    ? ParseRedundancy(text)
+                    ? RedundancyText.Parse(text)
                     : (run.Get(size), null);
                 PoolTierSpec[] specs = [.. (run.Get(tiers) ?? []).Select(TierCommands.ParseTier)];
                 bool isForVolumes = code is not null || specs.Length > 0;
@@ -158,14 +158,6 @@ internal static class PoolCommands
             }
         );
     }
-
-    private static (uint Copies, StripeLayout? Code) ParseRedundancy(string text) =>
-        StripeLayout.Parse(text) is { } code ? (0, code)
-        : uint.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out uint copies) && copies > 0
-            ? (copies, null)
-        : throw new OperatorException(
-            $"--redundancy {text}: give a number of copies, as in 3, or data and parity shards, as in 4+2."
-        );
 
     private static Verb List() =>
         new Verb("ls", "Pools with settings and usage.", "storage pool ls", "storage pool ls --json").Does(

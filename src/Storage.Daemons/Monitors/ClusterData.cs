@@ -26,6 +26,13 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
 
     internal Census? LastCensus { get; private set; }
 
+    /// <summary>Adds up the records of usage of a month, as <c>storage usage</c> does.</summary>
+    public Task<List<Contracts.BillRow>> MakeBillAsync(
+        DateOnly month,
+        BillGrouping by,
+        CancellationToken cancellation
+    ) => UsageBill.MakeAsync(client, month, by, static _ => { }, cancellation);
+
     /// <summary>Reads in all pools what health reports of jobs and schedules. A pool that does not answer is left
     /// out: health reports its PGs.</summary>
     internal Task<OverdueWork[]> FindOverdueAsync(TimeSpan grace, CancellationToken cancellation) =>

@@ -55,6 +55,15 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
     /// <summary>What the dashboard's charts show of the last day.</summary>
     public ClusterHistory History { get; } = new();
 
+    /// <summary>The health checks that this monitor has seen raised.</summary>
+    public AlertHistory Alerts { get; } = new();
+
+    /// <summary>The newest picture that was taken for the history; null before the first one.</summary>
+    public ClusterPicture? LastPicture { get; private set; }
+
+    /// <summary>Whether this monitor knows of a leader. Without one, no request to the monitors is answered.</summary>
+    public bool HasLeader => daemon.LeaderId != 0;
+
     internal ScrapeTargets Targets { get; } = new();
 
     /// <summary>How to reach the cluster from here.</summary>
@@ -76,6 +85,16 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the wishes for tiers", TimeSpan.FromSeconds(10), ReconcileWishesAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
         );
+
+    /// <summary>Calls the admin API as <see cref="Admin"/> does, but with the rights of an identity.</summary>
+    public MonitorClient AdminAs(Principal caller) => new(new InsideCalls(daemon, caller));
+
+    /// <summary>Asks all monitors which daemons are connected, and adds those that were connected earlier.</summary>
+    public async Task<IReadOnlyList<ScrapeTarget>> ListDaemonsAsync(CancellationToken cancellation)
+    {
+        await FindTargetsAsync(cancellation);
+        return Targets.All;
+    }
 
     /// <summary>Connects to the OSDs when it is first called, and again after the client has failed.</summary>
     public async Task<MonitorDataClient> OpenClientAsync(CancellationToken cancellation)
@@ -163,11 +182,13 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
 
     private async Task LookAsync(CancellationToken cancellation)
     {
-        if (daemon.LeaderId != 0)
+        if (HasLeader)
         {
             var watch = Stopwatch.StartNew();
             ClusterPicture picture = await ClusterPicture.TakeAsync(Admin, cancellation);
-            History.Add(picture, DateTimeOffset.UtcNow);
+            LastPicture = picture;
+            History.Add(picture, picture.Time);
+            Alerts.Add(picture.Status.Checks, picture.Time);
 
             // The leader goes through all PGs for this, so a large cluster is looked at less often.
             await Task.Delay(
@@ -252,6 +273,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
         )
         {
             (History.Minutes, Targets.All) = ([.. kept.Minutes], [.. kept.Targets]);
+            Alerts.All = [.. kept.Alerts ?? []];
         }
     }
 
@@ -262,7 +284,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             WholeFile.Replace(
                 _file,
                 JsonSerializer.SerializeToUtf8Bytes(
-                    new KeptView(History.Minutes, Targets.All),
+                    new KeptView(History.Minutes, Targets.All, Alerts.All),
                     KeptViewJson.Default.KeptView
                 )
             );
@@ -309,7 +331,11 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
 }
 
 /// <summary>What outlives a monitor's restart. Nothing needs it.</summary>
-internal sealed record KeptView(IReadOnlyList<ClusterSample> Minutes, IReadOnlyList<ScrapeTarget> Targets);
+internal sealed record KeptView(
+    IReadOnlyList<ClusterSample> Minutes,
+    IReadOnlyList<ScrapeTarget> Targets,
+    IReadOnlyList<PastAlert>? Alerts
+);
 
 [JsonSerializable(typeof(KeptView))]
 internal sealed partial class KeptViewJson : JsonSerializerContext;

@@ -1,4 +1,4 @@
-// Keeps a page live, remembers the theme, and uploads files. All else works without a script.
+// Keeps a page live, remembers the theme, ticks all rows, and uploads files. All else works without a script.
 "use strict";
 
 const root = document.documentElement;
@@ -6,7 +6,9 @@ root.dataset.theme = localStorage.theme ?? (matchMedia("(prefers-color-scheme: d
 
 // A form that is about something else now is replaced, so that what was typed into it cannot hit the wrong thing.
 const subject = (node) =>
-  node.nodeName === "FORM" ? [...node.querySelectorAll("[type=hidden]")].map((field) => field.value).join() : "";
+  node.nodeName === "FORM" ? [...node.querySelectorAll("[type=hidden], button")].map((one) => one.value).join() : "";
+
+const ticks = () => [...document.querySelectorAll("[form=several]")];
 
 // Changes only what differs, so that focus, selection and typed text stay.
 function update(old, fresh) {
@@ -33,7 +35,13 @@ async function refresh() {
   try {
     const answer = await fetch(location.href, { signal: AbortSignal.timeout(8000) });
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-    update(document.querySelector("main"), page.querySelector("main"));
+    // A tick belongs to its row's name, not to its place: rows move when the list changes.
+    const ticked = new Set(ticks().filter((box) => box.checked).map((box) => box.value));
+    for (const part of ["main", "#verdict", "#menu"]) {
+      const old = document.querySelector(part), fresh = page.querySelector(part);
+      if (old && fresh) update(old, fresh);
+    }
+    ticks().forEach((box) => (box.checked = ticked.has(box.value)));
     document.title = page.title;
     shownAt = new Date();
   } catch {
@@ -51,6 +59,10 @@ addEventListener("DOMContentLoaded", async () => {
     await new Promise((done) => setTimeout(done, seconds * 1000));
     if (!document.hidden && document.getElementById("live").checked) await refresh();
   }
+});
+
+addEventListener("change", ({ target }) => {
+  if (target.id === "tick-all") ticks().forEach((box) => (box.checked = target.checked));
 });
 
 addEventListener("submit", (event) => {

@@ -1,4 +1,6 @@
+using Storage.Coding;
 using Storage.Contracts;
+using Storage.S3.Authentication;
 using Storage.Services;
 
 namespace Storage.Dashboard;
@@ -12,7 +14,14 @@ internal static class BucketButtons
         new("s3 bucket rm", Privilege.Buckets, "!{bucket}", RemoveAsync),
         new("s3 bucket recount", Privilege.Buckets, "{bucket}", RecountAsync),
         new("s3 bucket set", Privilege.Buckets, "{bucket} --tier={tier}", SetTierAsync),
-        new("s3 bucket rm-object", Privilege.Buckets, "!{bucket} {%key}", RemoveObjectAsync),
+        new("s3 bucket rm-object", Privilege.Buckets, "!{bucket} {*%key}", RemoveObjectAsync),
+        new("s3 bucket share", Privilege.Buckets, "{bucket} {*%key} --endpoint={endpoint} --for={time}", ShareAsync),
+        new(
+            "s3 quota",
+            Privilege.Buckets,
+            "--bucket={bucket} --max-size={size}? --max-objects={objects}?",
+            SetQuotaAsync
+        ),
         VolumeButtons.Proof(ProofSubject.Bucket, "bucket"),
         new("s3 user create", Privilege.Admin, "{name}", CreateUserAsync) { Kind = WorkKind.Data },
         new("s3 user info", Privilege.Admin, "{name}", ShowUserAsync) { Kind = WorkKind.Data },
@@ -63,6 +72,35 @@ internal static class BucketButtons
         };
         await run.CallAsync(all => all.Buckets.RemoveObjectAsync(request, run.Caller, default));
         return $"object {request.Key} removed";
+    }
+
+    private static Task<string> ShareAsync(ChangeRun run)
+    {
+        var link = new ObjectLink(
+            S3Fields.Address(run.Change.Option("endpoint")),
+            run.Cluster.S3Region,
+            run.Subject,
+            run.Change.Values[1],
+            Durations.Parse(run.Change.Option("for"))
+        );
+        return run.CallAsync(all => all.Buckets.ShareAsync(link, run.Caller, default));
+    }
+
+    private static async Task<string> SetQuotaAsync(ChangeRun run)
+    {
+        var quota = new S3Limits
+        {
+            MaxBytes = run.Change.FindOption("max-size") is { } size ? Amount.ParseBytes(size) : null,
+            MaxObjects = run.Change.FindOption("max-objects") switch
+            {
+                null => null,
+                var text when long.TryParse(text, out long count) => count,
+                var text => throw new OperatorException($"'{text}' is no number of objects."),
+            },
+        };
+        var request = new SetBucketQuotaRequest { Bucket = run.Change.Option("bucket"), Quota = quota };
+        S3QuotaChange change = await run.CallAsync(all => all.Buckets.SetQuotaAsync(request, run.Caller, default));
+        return $"bucket {change.Bucket}: {S3Fields.QuotaOf(change.Quota).Describe()}";
     }
 
     private static async Task<string> CreateUserAsync(ChangeRun run)

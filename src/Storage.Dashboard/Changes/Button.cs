@@ -6,12 +6,16 @@ namespace Storage.Dashboard;
 /// <param name="Verb">The command of <c>storage</c> that does the same. Forms name the button by it.</param>
 /// <param name="Needs">Who may press it.</param>
 /// <param name="Pattern">The command's arguments, in which <c>{name}</c> is a field of the form. If it begins with
-/// <c>!</c>, the user has to confirm. <c>--flag?</c> counts only if the form has the checkbox <c>flag</c>.</param>
+/// <c>!</c>, the user has to confirm. <c>--flag?</c> counts only if the form has the checkbox <c>flag</c>, and
+/// <c>--option={name}?</c> only if its field is filled in. The form may have several values for <c>{*name}</c>.</param>
 /// <param name="Work">Calls a service or the monitors, and returns the text to show.</param>
 internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func<ChangeRun, Task<string>> Work)
 {
     private static readonly Dictionary<string, Button> s_all = ClusterButtons
-        .All.Concat(VolumeButtons.All)
+        .All.Concat(PoolButtons.All)
+        .Concat(VolumeButtons.All)
+        .Concat(BackupButtons.All)
+        .Concat(MirrorButtons.All)
         .Concat(TargetButtons.All)
         .Concat(BucketButtons.All)
         .Concat(FaultButtons.All)
@@ -23,6 +27,15 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
 
     /// <summary>What the confirmation says; null for the command's own description.</summary>
     public string? Warning { get; init; }
+
+    /// <summary>The command's name. It differs from <see cref="Verb"/> if a command has several buttons.</summary>
+    public string Command { get; init; } = Verb;
+
+    /// <summary>The command takes all values of <c>{*name}</c> at once; otherwise it runs once for each.</summary>
+    public bool TakesList { get; init; }
+
+    /// <summary>Whether a button is one that the user has to confirm.</summary>
+    public static bool IsDangerous(string verb) => s_all.GetValueOrDefault(verb)?.Pattern.StartsWith('!') == true;
 
     /// <exception cref="OperatorException">There is no such button, or it needs fault injection.</exception>
     public static Button Find(string verb, bool takesFaults) =>

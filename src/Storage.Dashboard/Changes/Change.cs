@@ -14,6 +14,7 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     public const string Insist = "--yes-i-really-mean-it";
 
     private const int LongestValue = 1024;
+    private const int MostSubjects = 100;
 
     /// <summary>The form's fields, to send it again.</summary>
     public (string Name, string Value)[] Fields { get; private init; } = [];
@@ -28,45 +29,25 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
     /// <summary>The user has overruled a guard.</summary>
     public bool Insists => Options.Contains(Insist);
 
+    /// <summary>The commands that it consists of, in order: one, or one for each row that the user has ticked.
+    /// </summary>
+    public IReadOnlyList<Change> Steps => Several ?? [this];
+
     private string[] Options { get; init; } = [];
+
+    private Change[]? Several { get; init; }
 
     /// <exception cref="OperatorException">The form is none of ours.</exception>
     public static Change Of(IFormCollection form, bool takesFaults)
     {
-        string verb = form["verb"].ToString();
-        string pattern = Button.Find(verb, takesFaults).Pattern;
-        ILookup<bool, string> words = pattern
-            .TrimStart('!')
-            .Split(' ', StringSplitOptions.RemoveEmptyEntries)
-            .Where(word => !word.EndsWith('?') || form.ContainsKey(word[2..^1]))
-            .Select(word => word.TrimEnd('?'))
-            .ToLookup(word => word[0] == '-', word => Field().Replace(word, Fill));
-        return Of(
-            verb,
-            [.. words[false]],
-            [.. words[true], .. form.ContainsKey("insist") ? [Insist] : Array.Empty<string>()]
-        ) with
+        var button = Button.Find(form["verb"].ToString(), takesFaults);
+        Change[] steps = [.. SubjectsOf(button, form).Select(subject => Fill(button, form, subject))];
+        return Of(button.Command, [.. steps.SelectMany(step => step.Values)], steps[0].Options) with
         {
-            Fields = [.. form.Select(field => (field.Key, field.Value.ToString()))],
-            WantsConfirmation = pattern.StartsWith('!') && !form.ContainsKey("confirmed"),
+            Several = steps.Length > 1 && !button.TakesList ? steps : null,
+            Fields = [.. form.SelectMany(field => field.Value.Select(value => (field.Key, value ?? "")))],
+            WantsConfirmation = button.Pattern.StartsWith('!') && !form.ContainsKey("confirmed"),
         };
-
-        // {%name} comes percent-encoded and is taken as it is: browsers change line ends in fields.
-        // {+name} names a volume in the pool and namespace of the snapshot, unless it has a pool of its own.
-        string Fill(Match field)
-        {
-            string name = field.Groups[2].Value,
-                text = form[name].ToString();
-            string value = field.Groups[1].Value switch
-            {
-                "%" => Uri.UnescapeDataString(text),
-                "+" => Beside(form["snapshot"].ToString().Trim(), text.Trim()),
-                _ => text.Trim(),
-            };
-            return value.Length is > 0 and <= LongestValue && !value.Contains('\0')
-                ? value
-                : throw new OperatorException($"'{name}' takes 1 to {LongestValue} characters.");
-        }
     }
 
     /// <summary>Values are never taken for options.</summary>
@@ -81,18 +62,75 @@ internal sealed partial record Change(string[] Verb, string[] Arguments)
         };
 
     /// <summary>The value of an option that the button's pattern has, such as <c>size</c>.</summary>
-    public string Option(string name) =>
-        Options.First(option => option.StartsWith($"--{name}=", StringComparison.Ordinal)).Split('=', 2)[1];
+    public string Option(string name) => FindOption(name) ?? throw new OperatorException($"--{name} is missing.");
+
+    /// <summary>The value of an option that the user may leave out; null then.</summary>
+    public string? FindOption(string name) =>
+        Options.FirstOrDefault(option => option.StartsWith($"--{name}=", StringComparison.Ordinal))?.Split('=', 2)[1];
 
     /// <summary>Whether the change has an option without a value, such as <c>read-only</c>.</summary>
     public bool Has(string flag) => Options.Contains($"--{flag}");
 
-    /// <summary>As it would be typed.</summary>
-    public override string ToString() => string.Join(' ', ["storage", .. Verb, .. Arguments.Select(ShellWord.Quote)]);
+    /// <summary>As it would be typed, with a line for each step.</summary>
+    public override string ToString() =>
+        Several is null
+            ? string.Join(' ', ["storage", .. Verb, .. Arguments.Select(ShellWord.Quote)])
+            : string.Join('\n', Several.Select(step => step.ToString()));
+
+    private static string[] SubjectsOf(Button button, IFormCollection form)
+    {
+        if (Field().Matches(button.Pattern).FirstOrDefault(field => field.Groups["several"].Success) is not { } list)
+        {
+            return [""];
+        }
+
+        string[] subjects = [.. form[list.Groups["name"].Value].OfType<string>().Distinct()];
+        return subjects.Length is > 0 and <= MostSubjects
+            ? subjects
+            : throw new OperatorException($"tick 1 to {MostSubjects} rows of the list, and press the button again.");
+    }
+
+    private static Change Fill(Button button, IFormCollection form, string subject)
+    {
+        ILookup<bool, string> words = button
+            .Pattern.TrimStart('!')
+            .Split(' ', StringSplitOptions.RemoveEmptyEntries)
+            .Where(word => !word.EndsWith('?') || IsGiven(word))
+            .Select(word => word.TrimEnd('?'))
+            .ToLookup(word => word[0] == '-', word => Field().Replace(word, ValueOf));
+        return Of(
+            button.Command,
+            [.. words[false]],
+            [.. words[true], .. form.ContainsKey("insist") ? [Insist] : Array.Empty<string>()]
+        );
+
+        bool IsGiven(string word) =>
+            Field().Match(word) is { Success: true } field
+                ? !string.IsNullOrWhiteSpace(form[field.Groups["name"].Value])
+                : form.ContainsKey(word[2..^1]);
+
+        // {%name} comes percent-encoded and is taken as it is: browsers change line ends in fields.
+        // {+name} names a volume in the pool and namespace of the form's snapshot, backup or volume, unless it has a
+        // pool of its own.
+        string ValueOf(Match field)
+        {
+            string name = field.Groups["name"].Value;
+            string text = field.Groups["several"].Success ? subject : form[name].ToString();
+            string value = field.Groups["kind"].Value switch
+            {
+                "%" => Uri.UnescapeDataString(text),
+                "+" => Beside($"{form["snapshot"]}{form["backup"]}{form["volume"]}".Trim(), text.Trim()),
+                _ => text.Trim(),
+            };
+            return value.Length is > 0 and <= LongestValue && !value.Contains('\0')
+                ? value
+                : throw new OperatorException($"'{name}' takes 1 to {LongestValue} characters.");
+        }
+    }
 
     private static string Beside(string other, string name) =>
         name.Length == 0 || name.Contains('/') ? name : other[..(other.LastIndexOf('/') + 1)] + name;
 
-    [GeneratedRegex(@"\{([%+]?)(\w+)\}")]
+    [GeneratedRegex(@"\{(?<several>\*)?(?<kind>[%+]?)(?<name>\w+)\}")]
     private static partial Regex Field();
 }

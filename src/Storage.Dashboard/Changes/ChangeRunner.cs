@@ -36,11 +36,15 @@ internal sealed class ChangeRunner(ClusterObserver view)
         CancellationToken patience
     )
     {
-        run.User.Require(run.Change, view.Map);
+        foreach (Change step in run.Change.Steps)
+        {
+            run.User.Require(step, view.Map);
+        }
+
         IDisposable slot = Limits.Enter(kind);
         try
         {
-            await NoteAsync(run.User, run.Change.ToString(), patience);
+            await NoteAsync(run.User, run.Change.Steps[0].ToString(), patience);
         }
         catch
         {
@@ -78,13 +82,39 @@ internal sealed class ChangeRunner(ClusterObserver view)
 
     private async Task<bool> RunAsync(ChangeRun run, Func<ChangeRun, Task<string>> work, IDisposable slot)
     {
+        using (slot)
+        {
+            if (run.Change.Steps.Count == 1)
+            {
+                return await RunStepAsync(run, work);
+            }
+
+            // A step that fails does not stop the others: each is about another row.
+            bool isDone = true;
+            foreach ((int index, Change step) in run.Change.Steps.Index())
+            {
+                var part = new ChangeRun(view, run.User, step, run.Back);
+                isDone &= await RunStepAsync(part, index == 0 ? work : NoteAndWorkAsync);
+                run.Print(part.Output);
+            }
+
+            return isDone;
+        }
+
+        async Task<string> NoteAndWorkAsync(ChangeRun part)
+        {
+            using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(10));
+            await NoteAsync(part.User, part.Change.ToString(), patience.Token);
+            return await work(part);
+        }
+    }
+
+    private async Task<bool> RunStepAsync(ChangeRun run, Func<ChangeRun, Task<string>> work)
+    {
         try
         {
-            using (slot)
-            {
-                run.Print(await work(run));
-                return true;
-            }
+            run.Print(await work(run));
+            return true;
         }
         catch (Exception failure)
         {

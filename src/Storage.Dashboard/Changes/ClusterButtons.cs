@@ -11,11 +11,19 @@ internal static class ClusterButtons
 {
     public static IReadOnlyList<Button> All { get; } =
     [
-        Of("osd out", Privilege.Cluster, "!{osd}", async (admin, run) =>
-            ChangeText.OfMarking(await admin.OsdOutAsync(OsdOf(run)), "out")
+        Of("osd out", Privilege.Cluster, "!{*osd}", MarkOutAsync) with
+        {
+            TakesList = true,
+        },
+        Of("osd in", Privilege.Cluster, "{*osd}", MarkInAsync) with
+        {
+            TakesList = true,
+        },
+        Of("osd set", Privilege.Cluster, "{flag}", async (admin, run) =>
+            ChangeText.Of(await admin.OsdSetFlagAsync(new() { Flag = run.Subject }), $"{run.Subject} is set")
         ),
-        Of("osd in", Privilege.Cluster, "{osd}", async (admin, run) =>
-            ChangeText.OfMarking(await admin.OsdInAsync(OsdOf(run)), "in")
+        Of("osd unset", Privilege.Cluster, "{flag}", async (admin, run) =>
+            ChangeText.Of(await admin.OsdUnsetFlagAsync(new() { Flag = run.Subject }), $"{run.Subject} is unset")
         ),
         Of("osd identify", Privilege.Cluster, "{osd}", async (admin, run) =>
             (await admin.OsdIdentifyAsync(OsdOf(run))).Message
@@ -53,9 +61,15 @@ internal static class ClusterButtons
     ) => new(verb, needs, pattern, async run => await work((await run.ConnectAsync()).Admin, run));
 
     private static OsdIdsRequest OsdOf(ChangeRun run) =>
-        new() { Osds = { OsdName.Parse(run.Subject) }, Confirmed = run.Change.Insists };
+        new() { Osds = { run.Change.Values.Select(osd => OsdName.Parse(osd)) }, Confirmed = run.Change.Insists };
 
     private static string TextOf(ChangeReply reply) => $"{reply.Message} (epoch {reply.Epoch})";
+
+    private static async Task<string> MarkOutAsync(AdminClient admin, ChangeRun run) =>
+        ChangeText.OfMarking(await admin.OsdOutAsync(OsdOf(run)), "out");
+
+    private static async Task<string> MarkInAsync(AdminClient admin, ChangeRun run) =>
+        ChangeText.OfMarking(await admin.OsdInAsync(OsdOf(run)), "in");
 
     private static async Task<string> AskSafetyAsync(AdminClient admin, ChangeRun run)
     {

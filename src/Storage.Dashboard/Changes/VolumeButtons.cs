@@ -12,10 +12,15 @@ internal static class VolumeButtons
     [
         new("volume create", Privilege.Volumes, "{name} --size={size}", CreateAsync),
         new("volume resize", Privilege.Volumes, "{volume} --size={size}", ResizeAsync),
+        new("volume resize --allow-shrink", Privilege.Volumes, "!{volume} --size={size}", ResizeAsync)
+        {
+            Warning = "Makes the volume smaller. The data beyond its new end is lost: shrink its file system first.",
+        },
+        new("volume rename", Privilege.Volumes, "{volume} {+name}", RenameAsync),
         new("volume set", Privilege.Volumes, "{volume} --tier={tier}", SetTierAsync),
-        new("volume rm", Privilege.Volumes, "!{volume} --with-snapshots", RemoveAsync),
+        new("volume rm", Privilege.Volumes, "!{*volume} --with-snapshots", RemoveAsync),
         new("volume clone", Privilege.Volumes, "{snapshot} {+name}", CloneAsync),
-        new("volume snapshot create", Privilege.Volumes, "{volume}@{name}", TakeSnapshotAsync),
+        new("volume snapshot create", Privilege.Volumes, "{*volume}@{name}", TakeSnapshotAsync),
         new("volume snapshot rm", Privilege.Volumes, "!{snapshot}", RemoveSnapshotAsync),
         new("volume snapshot rollback", Privilege.Volumes, "!{snapshot}", RollBackAsync),
         new("volume trash restore", Privilege.Volumes, "{volume}", RestoreAsync),
@@ -67,13 +72,30 @@ internal static class VolumeButtons
 
     private static async Task<string> ResizeAsync(ChangeRun run)
     {
-        var request = new ResizeVolumeRequest { Volume = run.Subject, Size = SizeOf(run) };
+        var request = new ResizeVolumeRequest
+        {
+            Volume = run.Subject,
+            Size = SizeOf(run),
+            AllowShrink = run.Change.Verb.Contains("--allow-shrink"),
+        };
         Volume volume = await run.CallAsync(all => all.Volumes.ResizeAsync(request, run.Caller, default));
         string next =
             !volume.Exported && volume.Openers.Any(opener => opener.SnapshotId == 0)
                 ? $"\nIts guest sees that after 'storage volume reconnect {volume.FullName}' and QEMU's block_resize."
                 : "";
         return $"volume {volume.FullName} has {Amount.Bytes(volume.Size)}{next}";
+    }
+
+    private static async Task<string> RenameAsync(ChangeRun run)
+    {
+        var request = new RenameVolumeRequest
+        {
+            Volume = run.Subject,
+            NewName = run.Change.Values[1],
+            MustExist = true,
+        };
+        Volume volume = await run.CallAsync(all => all.Volumes.RenameAsync(request, run.Caller, default));
+        return $"volume {request.Volume} is now {volume.FullName}";
     }
 
     private static async Task<string> RemoveAsync(ChangeRun run)

@@ -4,9 +4,11 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
 
-/// <summary>The admin API for a monitor's own process, with the monitor's rights and without a connection. Unary calls
-/// that are awaited only.</summary>
-public sealed class InsideCalls(MonitorDaemon daemon) : CallInvoker
+/// <summary>The admin API for a monitor's own process, without a connection. Unary calls that are awaited
+/// only.</summary>
+/// <param name="daemon">The monitor.</param>
+/// <param name="caller">Whose rights count; null for the monitor's.</param>
+public sealed class InsideCalls(MonitorDaemon daemon, Cluster.Principal? caller = null) : CallInvoker
 {
     /// <inheritdoc/>
     public override AsyncUnaryCall<TResponse> AsyncUnaryCall<TRequest, TResponse>(
@@ -59,7 +61,7 @@ public sealed class InsideCalls(MonitorDaemon daemon) : CallInvoker
         {
             ReadOnlyMemory<byte> reply = await daemon.HandleAdminAsync(
                 new AdminRequest(method, request.ToByteArray()),
-                daemon.Itself,
+                caller ?? daemon.Itself,
                 cancellation
             );
             return (TResponse)

@@ -16,6 +16,20 @@ public sealed record Census(
 {
     private const double Gib = 1 << 30;
 
+    private readonly Lazy<ILookup<string, VolumeUsage>> _volumesByName = new(() =>
+        Volumes.ToLookup(one => one.Volume!.Name.ToString())
+    );
+
+    private readonly Lazy<ILookup<string, S3Usage>> _bucketsByName = new(() =>
+        Buckets.ToLookup(one => one.Bucket.Name, one => one.Holds)
+    );
+
+    /// <summary>What the volume that had a whole name took; null if there was none.</summary>
+    public VolumeUsage? FindVolume(string name) => _volumesByName.Value[name].FirstOrDefault();
+
+    /// <summary>What the bucket that had a name held; null if there was none.</summary>
+    public S3Usage? FindBucket(string name) => _bucketsByName.Value[name].FirstOrDefault();
+
     /// <summary>How many buckets wait for a count of their index, or are being counted.</summary>
     public int UncountedBuckets { get; init; }
 

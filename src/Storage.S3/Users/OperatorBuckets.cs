@@ -86,6 +86,10 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     public async Task<OwnedBucket> FindAsync(string name, CancellationToken cancellation) =>
         Describe(await ReadAsync(name, cancellation));
 
+    /// <summary>Reads what is set on a bucket.</summary>
+    public async Task<BucketOverview> ReadSettingsAsync(string name, CancellationToken cancellation) =>
+        BucketOverview.Of((await ReadAsync(name, cancellation)).Settings);
+
     /// <summary>Whether the bucket of a name is still the one with an id.</summary>
     public async Task<bool> ExistsAsync(string name, string id, CancellationToken cancellation) =>
         IndexPool is not null && (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket?.Id == id;

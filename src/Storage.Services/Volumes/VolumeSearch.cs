@@ -20,12 +20,14 @@ public sealed class VolumeSearch(ServiceContext context)
     /// <param name="most">The most volumes to describe: 1 to 1000; 0 means 100.</param>
     /// <param name="caller">Who asks.</param>
     /// <param name="cancellation">Gives up.</param>
+    /// <param name="order">Sorts the matches before any is left out; by default they go by pool and name.</param>
     public async Task<VolumeMatches> FindAsync(
         string text,
         int first,
         int most,
         Caller caller,
-        CancellationToken cancellation
+        CancellationToken cancellation,
+        Func<IEnumerable<VolumeName>, IEnumerable<VolumeName>>? order = null
     )
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
@@ -37,7 +39,8 @@ public sealed class VolumeSearch(ServiceContext context)
         }
 
         names.RemoveAll(name => !name.ToString().Contains(text, StringComparison.OrdinalIgnoreCase));
-        List<Contracts.Volume?> volumes = await VolumeListing.EachAsync(names.Skip(first).Take(size), name =>
+        IEnumerable<VolumeName> shown = (order?.Invoke(names) ?? names).Skip(first).Take(size);
+        List<Contracts.Volume?> volumes = await VolumeListing.EachAsync(shown, name =>
             DescribeAsync(name, cancellation)
         );
         return new VolumeMatches(names.Count, [.. volumes.OfType<Contracts.Volume>()]);

@@ -1,0 +1,47 @@
+using Storage.Contracts;
+
+namespace Storage.Dashboard;
+
+/// <summary>The buttons for backups. Each calls one method of a service, in the user's name. Gateways make and restore
+/// the backups, so that their data does not pass through a monitor.</summary>
+internal static class BackupButtons
+{
+    public static IReadOnlyList<Button> All { get; } =
+    [
+        new("volume backup create", Privilege.Volumes, "{volume} --target={target} --detach", CreateAsync),
+        new("volume restore", Privilege.Volumes, "{backup} {+name} --target={target} --detach", RestoreAsync),
+        new("volume backup rm", Privilege.Volumes, "!{*backup} --target={target}", RemoveAsync),
+    ];
+
+    private static string Tell(Job job) => $"job {job.Id} ({job.Kind} {job.Description}): {job.State}; see Jobs";
+
+    private static async Task<string> CreateAsync(ChangeRun run)
+    {
+        var request = new CreateBackupRequest { Target = run.Change.Option("target"), Volumes = { run.Subject } };
+        return Tell(await run.CallAsync(all => all.Jobs.StartAsync(all.BackupJob, request, run.Caller, default)));
+    }
+
+    private static async Task<string> RestoreAsync(ChangeRun run)
+    {
+        var request = new RestoreBackupRequest
+        {
+            Target = run.Change.Option("target"),
+            Backup = run.Subject,
+            Volume = run.Change.Values[1],
+            Exclusive = true,
+        };
+        return Tell(await run.CallAsync(all => all.Jobs.StartAsync(all.RestoreJob, request, run.Caller, default)));
+    }
+
+    private static async Task<string> RemoveAsync(ChangeRun run)
+    {
+        var request = new RemoveBackupsRequest
+        {
+            Target = run.Change.Option("target"),
+            Backups = { run.Subject },
+            MustExist = true,
+        };
+        RemoveBackupsReply reply = await run.CallAsync(all => all.Backups.RemoveAsync(request, run.Caller, default));
+        return $"backup {string.Join(", ", reply.Removed)} removed";
+    }
+}

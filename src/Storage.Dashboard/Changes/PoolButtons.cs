@@ -1,0 +1,114 @@
+using System.Globalization;
+using Storage.Coding;
+using Storage.Nodes.Administration;
+using Storage.Rpc.Admin;
+using static Storage.Rpc.Admin.Monitor;
+
+namespace Storage.Dashboard;
+
+/// <summary>The buttons for pools and their tiers. They call the monitors in the user's name, because some changes of
+/// a pool decide who reaches its data, and the monitors allow those only to administrators.</summary>
+internal static class PoolButtons
+{
+    public static IReadOnlyList<Button> All { get; } =
+    [
+        Of(
+            "pool create",
+            "{name} --redundancy={redundancy} --application={application} --device-class={class}?",
+            CreateAsync
+        ),
+        Of("pool set", "{pool} {key} {value}", SetAsync),
+        Of("pool set redundancy", "!{pool} redundancy {value}", SetAsync) with
+        {
+            Command = "pool set",
+            Warning = "Converts the pool to another redundancy. That may move all of its data, while clients go on.",
+        },
+        Of("pool rm", "!{pool}", RemoveAsync),
+        Of("pool tier add", "!{pool} {class}:{redundancy}", AddTierAsync),
+        Of("pool tier drain", "!{pool} {tier}", (admin, run) => DrainAsync(admin, run, cancels: false)),
+        Of("pool tier cancel", "{pool} {tier}", (admin, run) => DrainAsync(admin, run, cancels: true)),
+        Of("pool tier pause", "{pool}", (admin, run) => PauseAsync(admin, run, pauses: true)),
+        Of("pool tier resume", "{pool}", (admin, run) => PauseAsync(admin, run, pauses: false)),
+    ];
+
+    private static Button Of(string verb, string pattern, Func<MonitorClient, ChangeRun, Task<string>> work) =>
+        new(verb, Privilege.Cluster, pattern, run => work(run.View.AdminAs(run.User.Principal), run));
+
+    private static string Tell(string done, IEnumerable<string> summary, IEnumerable<string> warnings) =>
+        string.Join('\n', [done, .. summary, .. warnings.Select(warning => $"Warning: {warning}")]);
+
+    private static async Task<string> CreateAsync(MonitorClient admin, ChangeRun run)
+    {
+        (uint copies, Cluster.StripeLayout? code) = RedundancyText.Parse(run.Change.Option("redundancy"));
+        var request = new PoolCreateRequest
+        {
+            Name = run.Subject,
+            Type = code is null ? PoolType.Replicated : PoolType.Erasure,
+            Size = copies,
+            DataChunks = (uint)(code?.DataShards ?? 0),
+            CodingChunks = (uint)(code?.ParityShards ?? 0),
+            Application = run.Change.Option("application"),
+            DeviceClass = run.Change.FindOption("device-class") ?? "",
+            Confirmed = run.Change.Insists,
+        };
+        PoolCreateReply reply = await admin.PoolCreateAsync(request);
+        return Tell($"pool {request.Name} created, id {reply.PoolId}", reply.Summary, reply.Warnings);
+    }
+
+    private static async Task<string> SetAsync(MonitorClient admin, ChangeRun run)
+    {
+        (string key, string value) = (run.Change.Values[1], run.Change.Values[2]);
+        var request = new PoolSetRequest
+        {
+            Name = run.Subject,
+            Key = key,
+            Value = key == "quota_bytes" ? Amount.ParseBytes(value).ToString(CultureInfo.InvariantCulture) : value,
+            Confirmed = run.Change.Insists,
+        };
+        return ChangeText.Of(await admin.PoolSetAsync(request), $"pool {request.Name}: {key} = {value}");
+    }
+
+    private static async Task<string> RemoveAsync(MonitorClient admin, ChangeRun run) =>
+        run.Change.Insists
+            ? ChangeText.Of(
+                await admin.PoolRemoveAsync(new() { Name = run.Subject, Confirmed = true }),
+                $"pool {run.Subject} removed"
+            )
+            : throw new OperatorException(
+                $"this removes pool {run.Subject} and all of its data for good; add {Change.Insist} to do it."
+            );
+
+    private static async Task<string> AddTierAsync(MonitorClient admin, ChangeRun run)
+    {
+        string[] parts = run.Change.Values[1].Split(':', 2);
+        var request = new PoolTierAddRequest
+        {
+            Pool = run.Subject,
+            Tier = new PoolTierSpec { DeviceClass = parts[0], Redundancy = parts[1] },
+            Confirmed = run.Change.Insists,
+        };
+        PoolTierReply reply = await admin.PoolTierAddAsync(request);
+        return Tell($"pool {request.Pool} has the tier {run.Change.Values[1]}", reply.Summary, reply.Warnings);
+    }
+
+    private static async Task<string> DrainAsync(MonitorClient admin, ChangeRun run, bool cancels)
+    {
+        var request = new PoolTierDrainRequest
+        {
+            Pool = run.Subject,
+            Tier = run.Change.Values[1],
+            Cancel = cancels,
+            Confirmed = run.Change.Insists,
+        };
+        PoolTierReply reply = await admin.PoolTierDrainAsync(request);
+        string done = $"pool {request.Pool} {(cancels ? "keeps" : "drains")} its tier {request.Tier}";
+        return Tell(done, reply.Summary, reply.Warnings);
+    }
+
+    private static async Task<string> PauseAsync(MonitorClient admin, ChangeRun run, bool pauses)
+    {
+        PoolTierReply reply = await admin.PoolTierPauseAsync(new() { Pool = run.Subject, Paused = pauses });
+        string done = $"the moves of pool {run.Subject} {(pauses ? "are paused" : "go on")}";
+        return Tell(done, reply.Summary, reply.Warnings);
+    }
+}

@@ -1,0 +1,33 @@
+using Storage.Monitoring;
+using Storage.Rpc.Admin;
+
+namespace Storage.Dashboard;
+
+/// <summary>What every page knows of the cluster.</summary>
+/// <param name="Picture">The last known state; null if this monitor has had no answer since its start.</param>
+/// <param name="HasQuorum">Whether this monitor knows of a leader.</param>
+/// <param name="Problem">Why the picture is old although there is a leader; null if it is not.</param>
+internal sealed record ClusterState(ClusterPicture? Picture, bool HasQuorum, string? Problem)
+{
+    /// <summary>Whether the picture shows the cluster as it is now.</summary>
+    public bool IsCurrent => this is { HasQuorum: true, Problem: null, Picture: not null };
+
+    /// <summary>The health checks that are raised and not muted, the worst first.</summary>
+    public HealthCheck[] Alerts { get; } = [.. Picture?.Status.Checks.Where(check => !check.Muted) ?? []];
+
+    /// <summary>The colour of the cluster's health, and a word for it.</summary>
+    public (string Tone, string Text) Verdict =>
+        !HasQuorum ? ("bad", "No quorum")
+        : !IsCurrent ? ("warn", "Unknown")
+        : Picture!.Status.Health switch
+        {
+            HealthStatus.Ok => ("good", "Healthy"),
+            HealthStatus.Warn => ("warn", "Warning"),
+            _ => ("bad", "Error"),
+        };
+
+    /// <summary>The picture, for a page that has nothing to show without one.</summary>
+    /// <exception cref="TimeoutException">There is none.</exception>
+    public ClusterPicture RequirePicture() =>
+        Picture ?? throw new TimeoutException("This monitor has not learnt the state of the cluster since its start.");
+}
