@@ -38,6 +38,33 @@ public sealed class ChecksumTests(GatewayFixture gateway) : IClassFixture<Gatewa
     }
 
     [Theory]
+    [InlineData((1 << 20) + 1)]
+    [InlineData((9 << 20) + 4321)]
+    public async Task TheMd5OfALongBodyCoversItsPiecesInOrder(int length)
+    {
+        string bucket = await gateway.NewBucketAsync();
+        byte[] content = RandomNumberGenerator.GetBytes(length);
+        byte[] md5 = MD5.HashData(content);
+        Task<PutObjectResponse> PutAsync(string key) =>
+            gateway.Client.PutObjectAsync(
+                new PutObjectRequest
+                {
+                    BucketName = bucket,
+                    Key = key,
+                    InputStream = new MemoryStream(content),
+                    MD5Digest = Convert.ToBase64String(md5),
+                }
+            );
+
+        Assert.Equal($"\"{Convert.ToHexStringLower(md5)}\"", (await PutAsync("right")).ETag);
+        Assert.Equal(content, await gateway.GetBytesAsync(bucket, "right"));
+
+        content[^1] ^= 1;
+        AmazonS3Exception error = await Assert.ThrowsAnyAsync<AmazonS3Exception>(() => PutAsync("wrong"));
+        Assert.Equal("BadDigest", error.ErrorCode);
+    }
+
+    [Theory]
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(1000)]

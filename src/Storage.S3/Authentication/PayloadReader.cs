@@ -21,7 +21,7 @@ public sealed class PayloadReader : IDisposable
     private readonly Stream _body;
     private readonly AuthenticatedRequest _request;
     private readonly bool _chunked;
-    private readonly IncrementalHash _md5 = IncrementalHash.CreateHash(HashAlgorithmName.MD5);
+    private readonly PayloadMd5 _md5 = new();
     private readonly IncrementalHash? _sha256;
     private readonly IncrementalHash? _chunkSha256;
     private readonly byte[]? _expectedMd5;
@@ -116,7 +116,20 @@ public sealed class PayloadReader : IDisposable
     /// <param name="cancellation">Ends the wait.</param>
     /// <returns>Bytes read; 0 at the end, when everything was verified.</returns>
     /// <exception cref="S3Exception">The body is malformed, incomplete, or not what was signed.</exception>
-    public async ValueTask<int> ReadAsync(Memory<byte> destination, CancellationToken cancellation)
+    public ValueTask<int> ReadAsync(Memory<byte> destination, CancellationToken cancellation) =>
+        ReadPieceAsync(destination, defersMd5: false, cancellation);
+
+    /// <summary>Reads data.</summary>
+    /// <param name="destination">Filled from its start; not empty.</param>
+    /// <param name="defersMd5">The caller gives these bytes to <see cref="HashAsync"/>, and ends with
+    /// <see cref="EndAsync"/>. Not for a body with <see cref="Allowed"/>, which may end at any read.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    /// <returns>Bytes read; 0 at the end, when everything was verified.</returns>
+    internal async ValueTask<int> ReadPieceAsync(
+        Memory<byte> destination,
+        bool defersMd5,
+        CancellationToken cancellation
+    )
     {
         if (_finished)
         {
@@ -135,7 +148,11 @@ public sealed class PayloadReader : IDisposable
                 throw new S3Exception(S3Error.EntityTooLarge);
             }
 
-            _md5.AppendData(data);
+            if (!defersMd5)
+            {
+                _md5.Append(data);
+            }
+
             _sha256?.AppendData(data);
             _chunkSha256?.AppendData(data);
             Checksum?.Append(data);
@@ -146,12 +163,17 @@ public sealed class PayloadReader : IDisposable
         return 0;
     }
 
+    /// <summary>Adds the next bytes whose MD5 was deferred, on another thread. They must stay as they are until the
+    /// task has ended.</summary>
+    internal Task HashAsync(ReadOnlyMemory<byte> data) => _md5.AppendAsync(data);
+
     /// <summary>Expects the end, which verifies the whole.</summary>
     /// <param name="cancellation">Ends the wait.</param>
     /// <returns>When everything was verified.</returns>
     /// <exception cref="S3Exception">There is more, or the body is not what was signed.</exception>
     public async ValueTask EndAsync(CancellationToken cancellation)
     {
+        await _md5.Pending;
         if (!_finished && await ReadAsync(new byte[1], cancellation) > 0)
         {
             throw new S3Exception(S3Error.InvalidRequest, "The body is longer than its length said.");
@@ -449,7 +471,7 @@ public sealed class PayloadReader : IDisposable
             throw new S3Exception(S3Error.EntityTooSmall, "The upload is smaller than the form's policy allows.");
         }
 
-        _md5Result = _md5.GetHashAndReset();
+        _md5Result = _md5.Finish(BytesRead);
         if (_sha256 is not null && Convert.ToHexStringLower(_sha256.GetHashAndReset()) != _request.PayloadSha256)
         {
             throw new S3Exception(S3Error.XAmzContentSHA256Mismatch);

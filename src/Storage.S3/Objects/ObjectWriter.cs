@@ -17,6 +17,9 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
     /// <summary>The largest part, and the largest object of a single PUT.</summary>
     internal const long LargestPut = 5L << 30;
 
+    /// <summary>A shorter body is hashed by the thread that receives it: another one would gain too little.</summary>
+    private const int LongestHashedInPlace = 1 << 20;
+
     private Task? _arrival;
     private byte[] _tags = []; // of the chunk that is being written
 
@@ -80,6 +83,12 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         var inFlight = new Queue<Task>();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
 
+        // A cipher overwrites the bytes that the hash would read.
+        bool defersMd5 =
+            cipher is null
+            && body.Allowed is null
+            && body.DeclaredLength > Math.Max(segment.Chunk, LongestHashedInPlace);
+
         // The begin of a block that is still to come: only whole ones can be encrypted.
         var rest = new byte[cipher is null ? 0 : SegmentCipher.BlockBytes];
         int kept = 0;
@@ -98,7 +107,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
                 try
                 {
                     rest.AsSpan(0, kept).CopyTo(buffer.Span);
-                    filled = await FillAsync(buffer.Memory[kept..count], body, stop.Token);
+                    filled = await FillAsync(buffer.Memory[kept..count], body, defersMd5, stop.Token);
                     int there = kept + filled;
                     kept =
                         cipher is null || filled == 0 || body.BytesRead == body.DeclaredLength
@@ -118,7 +127,8 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
                 if (whole > 0)
                 {
                     DataPlace place = data.PlaceOf(bucketId, segment, body.DeclaredLength, offset, whole, cipher);
-                    inFlight.Enqueue(WritePieceAsync(place, buffer, count, cancellation));
+                    Task hashing = defersMd5 ? body.HashAsync(buffer.Memory[..whole]) : Task.CompletedTask;
+                    inFlight.Enqueue(WritePieceAsync(place, buffer, count, hashing, cancellation));
                 }
 
                 if (filled == 0)
@@ -209,7 +219,12 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
     }
 
     // Ends early if the client lets it wait while others need the memory.
-    private async ValueTask<int> FillAsync(Memory<byte> destination, PayloadReader body, CancellationToken cancellation)
+    private async ValueTask<int> FillAsync(
+        Memory<byte> destination,
+        PayloadReader body,
+        bool defersMd5,
+        CancellationToken cancellation
+    )
     {
         int filled = 0;
         while (filled < destination.Length)
@@ -226,7 +241,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
                 await ArriveAsync(body, cancellation);
             }
 
-            int count = await body.ReadAsync(destination[filled..], cancellation);
+            int count = await body.ReadPieceAsync(destination[filled..], defersMd5, cancellation);
             if (count == 0)
             {
                 break;
@@ -238,7 +253,13 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         return filled;
     }
 
-    private async Task WritePieceAsync(DataPlace place, PageBuffer buffer, int taken, CancellationToken cancellation)
+    private async Task WritePieceAsync(
+        DataPlace place,
+        PageBuffer buffer,
+        int taken,
+        Task hashing,
+        CancellationToken cancellation
+    )
     {
         try
         {
@@ -247,6 +268,7 @@ internal sealed class ObjectWriter(ObjectData data, string bucketId)
         }
         finally
         {
+            await hashing.Ended(); // the body's end reports its failure
             Release(buffer, taken);
         }
     }
