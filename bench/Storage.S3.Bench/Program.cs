@@ -33,7 +33,14 @@ string run = load == "fill" ? "" : $"{Guid.NewGuid():N}";
 if (load == "fill")
 {
     using var first = new Connection(endpoint);
-    first.Run(signer.Head("PUT", "/" + bucket, "", 0), default);
+    try
+    {
+        first.Run(signer.Head("PUT", "/" + bucket, "", 0), default);
+    }
+    catch (InvalidOperationException error) when (error.Message.Contains("<Code>BucketAlreadyOwnedByYou<"))
+    {
+        // An earlier turn has made it. Some stores answer 200 then, and others this.
+    }
 }
 
 long next = -1;

@@ -110,6 +110,11 @@ def large_objects(system: System, _: int) -> Figures:
     }
 
 
+def one_upload(system: System, _: int) -> Figures:
+    result = s3.run(s3_program(), system.bucket, load="fill", bucket="one", bytes=256 << 20, objects=1)
+    return {"one S3 PUT of 256 MiB, MB/s": result["mb_s"]}
+
+
 def young(row: str, rate: Callable[[System, int], float], system: Ours, seconds: int) -> Figures:
     """The load begins as soon as the restarted cluster is healthy."""
     bucket_of(system)
@@ -163,7 +168,10 @@ QUESTIONS: dict[str, tuple[str, list[Load]]] = {
         "How fast are small S3 objects?",
         [Load(functools.partial(small_objects, verb), has_bucket) for verb in ("put", "get")],
     ),
-    "uploads": ("How fast and how fair are large S3 uploads?", [Load(large_objects, has_bucket, needs_warm_up=False)]),
+    "uploads": (
+        "How fast and how fair are large S3 uploads?",
+        [Load(turn, has_bucket, needs_warm_up=False) for turn in (large_objects, one_upload)],
+    ),
     "command": ("How long does a command take?", [Load(command, is_ours, needs_warm_up=False)]),
     "idle": (
         "What does an idle cluster cost?",
