@@ -39,6 +39,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         ["/backups"] = typeof(BackupList),
         ["/mirrors"] = typeof(MirrorList),
         ["/usage"] = typeof(UsagePage),
+        ["/rehearse"] = typeof(RehearsalPage),
         ["/api"] = typeof(ApiPage),
         ["/buckets"] = typeof(Buckets),
         ["/bucket"] = typeof(BucketPage),
@@ -61,7 +62,12 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         Protect(call.Response);
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(call.RequestAborted);
         patience.CancelAfter(s_patience);
-        var visit = new Visit(call, view, null) { Patience = patience.Token, Readings = _readings };
+        var visit = new Visit(call, view, null)
+        {
+            Patience = patience.Token,
+            Readings = _readings,
+            Limits = _runner.Limits,
+        };
         try
         {
             visit = visit with { User = _logins.Find(call) };
@@ -172,6 +178,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
             ),
             ("POST", "/logout") => LogOutAsync(visit),
             ("POST", "/change") => ChangeAsync(visit),
+            ("POST", "/rehearse") => RehearseAsync(visit),
             ("GET", "/object") => new Transfers(visit, _runner).SendObjectAsync(),
             ("PUT", "/object") => new Transfers(visit, _runner).TakeObjectAsync(),
             ("GET", "/image") => new Transfers(visit, _runner).SendImageAsync(),
@@ -206,6 +213,13 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         _logins.End(visit.Call);
         visit.Call.Response.Redirect("/");
         return Task.CompletedTask;
+    }
+
+    private async Task RehearseAsync(Visit visit)
+    {
+        IFormCollection form = await visit.Call.Request.ReadFormAsync();
+        var change = Change.Of(form, view.TakesFaults);
+        await RenderAsync(visit with { Planned = (change, BackOf(form)) }, typeof(RehearsalPage));
     }
 
     private async Task ChangeAsync(Visit visit)

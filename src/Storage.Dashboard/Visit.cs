@@ -18,6 +18,12 @@ internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? Us
     /// <summary>The reads that all requests share.</summary>
     public required ClusterReadings Readings { get; init; }
 
+    /// <summary>Limits the work that users start.</summary>
+    public required WorkLimits Limits { get; init; }
+
+    /// <summary>The change that the user wants to rehearse, and the page that its form was on.</summary>
+    public (Change Change, string Back)? Planned { get; init; }
+
     /// <summary>The cluster's state. It is read before a page is rendered for a user who has logged in.</summary>
     public ClusterState State { get; init; } = new(null, HasQuorum: true, null);
 

@@ -103,6 +103,20 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
     }
 
     [Fact]
+    public async Task ARehearsalOffersItsChangeAndDoesNotMakeIt()
+    {
+        await LogInAsync();
+        (_, string page) = await PostAsync("/rehearse", "verb=pool rm&pool=volumes&confirmed=1&insist=1");
+        Assert.Contains("This is a forecast", page);
+        Assert.Contains("storage pool rm volumes", page);
+        (await cluster.StorageAsync("pool", "get", "volumes")).Expect();
+
+        Assert.Contains("formaction=\"/rehearse\"", await _browser.GetStringAsync("/osds"));
+        Assert.Contains("Data would be lost.", await _browser.GetStringAsync("/rehearse?change=lose osd 0 1 2"));
+        Assert.DoesNotContain("<i>", await _browser.GetStringAsync("/rehearse?change=lose host <i>"));
+    }
+
+    [Fact]
     public async Task ALinkGivesOneObjectToAnybody()
     {
         const string Key = "a b/ü+%41&?.txt";

@@ -34,6 +34,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         ("/backups", "backup target"),
         ("/mirrors", "This report is of"),
         ("/usage", "Added up at"),
+        ("/rehearse?change=lose osd 0", "This is a forecast"),
         ("/api", "/v1/volumes/list"),
         ("/buckets", "found"),
         ("/users", "user.admin"),

@@ -34,6 +34,10 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
     /// <summary>The command takes all values of <c>{*name}</c> at once; otherwise it runs once for each.</summary>
     public bool TakesList { get; init; }
 
+    /// <summary>Whether <c>storage rehearse</c> takes the command of a button.</summary>
+    public static bool CanBeRehearsed(string verb) =>
+        verb is "osd out" or "pool set redundancy" or "pool tier add" or "pool tier drain" or "pool rm";
+
     /// <summary>Whether a button is one that the user has to confirm.</summary>
     public static bool IsDangerous(string verb) => s_all.GetValueOrDefault(verb)?.Pattern.StartsWith('!') == true;
 

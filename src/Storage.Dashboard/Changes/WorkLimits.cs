@@ -15,6 +15,9 @@ internal enum WorkKind
     /// <summary>Uploads and downloads of objects and images, which hold buffers.</summary>
     Transfer,
 
+    /// <summary>Rehearsals, which place every PG of the cluster anew.</summary>
+    Rehearsal,
+
     /// <summary>Simulations and fault scenarios, which take a core each.</summary>
     Experiment,
 }
@@ -33,6 +36,7 @@ internal sealed class WorkLimits
             WorkKind.Admin => (8, "8 commands are running; wait for one of them."),
             WorkKind.Data => (8, "8 commands on volumes and buckets are running; wait for one of them."),
             WorkKind.Transfer => (4, "4 uploads or downloads are running; wait for one, or use another monitor."),
+            WorkKind.Rehearsal => (2, "2 rehearsals are running; wait for one, or use another monitor."),
             _ => (1, "a simulation or a scenario is running; wait for its end."),
         };
         lock (_running)

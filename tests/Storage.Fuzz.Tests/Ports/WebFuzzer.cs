@@ -12,14 +12,14 @@ internal sealed class WebFuzzer(FuzzedCluster cluster, string invitation) : IFuz
 {
     private const string Pages =
         "/ /machines /osd /pgs /pg /volumes /volume /buckets /bucket /users /s3-users /settings /log /alerts /faults "
-        + "/pool /pools /osds /backups /mirrors /usage "
+        + "/pool /pools /osds /backups /mirrors /usage /rehearse "
         + "/targets /target /jobs /schedules /api "
         + "/site.css /site.js /icon.svg /login /object";
 
     // Names, each with its usual values.
     private const string Parameters =
         "id=0,1.0 name=bystander,object bucket=bystander after=a from=1 by=name prefix=o q=o span=1h,60 job=1 "
-        + "sort=Name,-Used month=2027-01";
+        + "sort=Name,-Used month=2027-01 change=upgrade";
     private const string Fields =
         "id=1-none node=host1 "
         + "user=admin password=a back=/ osd=100 name=own volume=own "
