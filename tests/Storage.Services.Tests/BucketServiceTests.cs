@@ -6,6 +6,7 @@ using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Messaging;
+using Storage.S3.Authentication;
 using Storage.S3.Users;
 using Storage.Tests.Kit.Client;
 using Storage.Volumes;
@@ -57,6 +58,8 @@ public sealed class BucketServiceTests
         Caller stranger = Identity(rights);
         List<Func<Task>> calls = [.. AllCalls(stranger, _ => { })];
         Assert.Equal(27, calls.Count);
+        var link = new ObjectLink(new Uri("http://s3.test"), "us-east-1", "photos", "k", TimeSpan.FromHours(1));
+        calls.Add(() => Buckets.ShareAsync(link, stranger, default));
         foreach (Func<Task> call in calls)
         {
             Assert.Equal(ErrorCode.NotPermitted, await CodeAsync(call));
@@ -345,6 +348,7 @@ public sealed class BucketServiceTests
             (object service, MethodInfo method) in services
                 .SelectMany(service => service.GetType().GetMethods().Select(method => (service, method)))
                 .Where(one => one.method.Name.EndsWith("Async", StringComparison.Ordinal))
+                .Where(one => one.method.GetParameters()[0].ParameterType.IsAssignableTo(typeof(IMessage)))
                 .OrderBy(one => one.method.Name == "RemoveAsync")
         )
         {
