@@ -27,6 +27,7 @@ public sealed class IdentityFolder
     private volatile Credentials? _current;
     private volatile bool _isMixed;
     private (string Identity, string Trust)? _read;
+    private (string Text, string[] Fingerprints)? _held;
 
     /// <summary>Reads a folder, which may have no identity.</summary>
     /// <param name="path">The folder.</param>
@@ -153,6 +154,12 @@ public sealed class IdentityFolder
     /// <returns>The oldest first; none if they are not here.</returns>
     public Authority[] ReadAuthorities() => HoldsAuthority ? Read(AuthorityName, Authority.AllFromPem) : [];
 
+    /// <summary>Whether the key of an authority is here. A monitor asks every second, so the file is parsed only when
+    /// its text has changed.</summary>
+    /// <exception cref="IOException">The file is damaged, or not for this user to read.</exception>
+    public bool HoldsKeyOf(string fingerprint) =>
+        HoldsAuthority && Read(AuthorityName, FingerprintsIn).Contains(fingerprint);
+
     /// <summary>Reads one authority's key.</summary>
     /// <returns>Null if it is not here.</returns>
     public Authority? FindAuthority(string? fingerprint) =>
@@ -166,6 +173,19 @@ public sealed class IdentityFolder
         using IDisposable alone = WholeFile.Hold(Folder);
         Reload();
         KeepKeys(authorities);
+    }
+
+    private string[] FingerprintsIn(string text)
+    {
+        lock (_lock)
+        {
+            if (_held?.Text != text)
+            {
+                _held = (text, [.. Authority.AllFromPem(text).Select(authority => authority.Fingerprint)]);
+            }
+
+            return _held.Value.Fingerprints;
+        }
     }
 
     private void KeepKeys(Authority[] more)

@@ -27,7 +27,7 @@ public static class AuthoritySteps
             return;
         }
 
-        foreach (string lacking in own.Trust.Fingerprints.Where(one => identity.FindAuthority(one) is null))
+        foreach (string lacking in own.Trust.Fingerprints.Where(one => !identity.HoldsKeyOf(one)))
         {
             // Monitors of release 1.3 would refuse the field.
             var request = new AuthorityGetRequest { Fingerprint = own.Trust.Step > 0 ? lacking : "" };
