@@ -32,7 +32,7 @@ internal sealed class RehearsedRun
     public RehearsedRun(Forecast forecast, ulong seed)
     {
         Seed = seed;
-        _random = new Random(unchecked((int)(seed ^ (seed >> 32)) * 7919));
+        _random = SimulationRun.RandomOf(seed);
         _sample = new GroupSample(forecast, _random);
         PoolInfo pool = _sample.Pool;
         int osds = _sample.Osds.Length + _sample.AbsentOsds;

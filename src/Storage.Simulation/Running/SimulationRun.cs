@@ -39,11 +39,14 @@ public sealed class SimulationRun
         _watched = watched;
     }
 
+    /// <summary>The source of all chance in the run of a seed.</summary>
+    internal static Random RandomOf(ulong seed) => new(unchecked((int)(seed ^ (seed >> 32)) * 7919));
+
     /// <summary>Runs to the end.</summary>
     /// <returns>What was found; never throws for what the cluster did.</returns>
     public SimulationResult Execute()
     {
-        var random = new Random(unchecked((int)(_seed ^ (_seed >> 32)) * 7919));
+        Random random = RandomOf(_seed);
         var draws = new Random(random.Next());
         FaultPlan drawn = _scenario.DrawPlan?.Invoke(draws) ?? FaultPlan.Draw(_scenario, draws);
         FaultPlan plan = _scenario.Plan ?? drawn;
