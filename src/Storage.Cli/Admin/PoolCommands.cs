@@ -431,11 +431,7 @@ internal static class PoolCommands
                     await MovePreview.ShowAsync(run, change, cancellation);
                 }
 
-                // Monitors take bytes.
-                string given =
-                    run.Get(key) == "quota_bytes"
-                        ? Amount.ParseBytes(run.Get(value)).ToString(CultureInfo.InvariantCulture)
-                        : run.Get(value);
+                string given = Services.PoolSettings.ToMonitors(run.Get(key), run.Get(value));
                 ChangeReply reply = await run
                     .Admin.PoolSetAsync(
                         new PoolSetRequest

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Storage.Coding;
 using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
@@ -62,7 +61,7 @@ internal static class PoolButtons
         {
             Name = run.Subject,
             Key = key,
-            Value = key == "quota_bytes" ? Amount.ParseBytes(value).ToString(CultureInfo.InvariantCulture) : value,
+            Value = Services.PoolSettings.ToMonitors(key, value),
             Confirmed = run.Change.Insists,
         };
         return ChangeText.Of(await admin.PoolSetAsync(request), $"pool {request.Name}: {key} = {value}");

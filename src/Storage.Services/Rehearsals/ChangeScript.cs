@@ -164,8 +164,7 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
         switch (words)
         {
             case ["set", var pool, var key, var value]:
-                string given =
-                    key == "quota_bytes" ? Amount.ParseBytes(value).ToString(CultureInfo.InvariantCulture) : value;
+                string given = PoolSettings.ToMonitors(key, value);
                 change.Ask("PoolSet", sure => new PoolSetRequest
                 {
                     Name = pool,
