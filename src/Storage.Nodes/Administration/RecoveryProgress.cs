@@ -5,6 +5,15 @@ namespace Storage.Nodes.Administration;
 /// <summary>Tells whether all PGs have all their copies, and else what is left to do.</summary>
 internal static class RecoveryProgress
 {
+    private static readonly string[] s_lastingChecks =
+    [
+        "PG_AVAILABILITY",
+        "PG_BACKFILL_FULL",
+        "PG_RECOVERY_FULL",
+        "OBJECT_UNFOUND",
+        "TOO_FEW_OSDS",
+    ];
+
     /// <summary>Tells what is left to do; null if nothing is. A report from before an OSD came or went says
     /// nothing.</summary>
     public static async Task<string?> FindUncleanAsync(AdminClient admin, CancellationToken cancellation)
@@ -20,10 +29,32 @@ internal static class RecoveryProgress
             return null;
         }
 
-        RecoverySummary? left = (
-            await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation)
-        ).Recovery;
+        StatusReply status = await admin.StatusAsync(new StatusRequest(), cancellationToken: cancellation);
+        RecoverySummary? left = status.Recovery;
         return $"{unclean} of {groups.Pgs.Count} pgs are not clean, "
-            + $"{left?.DegradedObjects + left?.MisplacedObjects ?? 0} objects to copy";
+            + $"{left?.DegradedObjects + left?.MisplacedObjects ?? 0} objects to copy"
+            + string.Concat(Obstacles(osds, status).Select(obstacle => "; " + obstacle));
+    }
+
+    /// <summary>What keeps PGs from getting clean until somebody acts, each with what to do.</summary>
+    internal static IEnumerable<string> Obstacles(OsdDumpReply osds, StatusReply status)
+    {
+        int[] down = [.. osds.Osds.Where(osd => osd is { Up: false, In: true }).Select(osd => osd.Id)];
+        if (down.Length > 0)
+        {
+            yield return $"pgs wait for {string.Join(", ", down.Select(osd => $"osd.{osd}"))} to come up (for a "
+                + $"disk or host that is lost, run 'storage osd out {string.Join(' ', down)}')";
+        }
+
+        foreach (string flag in osds.Flags.Where(flag => flag is "norecover" or "nobackfill" or "norebalance"))
+        {
+            yield return $"a flag holds copies back ('storage osd unset {flag}')";
+        }
+
+        string[] codes = [.. status.Checks.Select(check => check.Code).Intersect(s_lastingChecks)];
+        if (codes.Length > 0)
+        {
+            yield return $"health has {string.Join(", ", codes)} ('storage health --detail')";
+        }
     }
 }
