@@ -19,6 +19,17 @@ public sealed class NodeUpgrade(
     CancellationToken cancellation
 )
 {
+    // Restarts may delay a mirror. The others tell how the cluster is set up, and are new only because older monitors
+    // did not look.
+    private static readonly string[] s_noHarmOfUpgrade =
+    [
+        "MIRROR_LATE",
+        "NETWORK_INSECURE",
+        "HOST_LOSS_NO_ROOM",
+        "MON_TOO_FEW",
+        "POOL_UNPROTECTED",
+    ];
+
     private readonly NodeDaemons _daemons = new(cluster.Folder, report);
 
     // Kept until the node is done, so that a second try does not take the damage for the usual state.
@@ -100,15 +111,11 @@ public sealed class NodeUpgrade(
             return unclean;
         }
 
-        // Releases before 1.2 did not tell of an insecure network, nor those before 1.4 of a lack of room for healing.
         if (
             (await ChecksAsync()).FirstOrDefault(check =>
                 check.Severity == HealthStatus.Err
                 || check.Code is "MON_DOWN" or "OSD_DOWN"
-                || (
-                    usual?.Contains(check.Code) == false
-                    && check.Code is not ("NETWORK_INSECURE" or "MIRROR_LATE" or "HOST_LOSS_NO_ROOM")
-                )
+                || (usual?.Contains(check.Code) == false && !s_noHarmOfUpgrade.Contains(check.Code))
             ) is
             { } worse
         )
