@@ -195,14 +195,19 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
         }
     }
 
+    // On an installed node, a daemon may read only the folders of daemons that have its user.
     private Source? FindNeighbour(Source source) =>
-        _sources.Find(other =>
-            other.Answer is { } answer
-            && (
-                answer.Evidence.Host == source.Daemon.Machine
-                || (NodeAddress.TryParse(other.Daemon.Web, out NodeAddress web) && web.Host == source.Daemon.Machine)
-            )
-        );
+        _sources
+            .OrderBy(other => other.User != source.User)
+            .FirstOrDefault(other =>
+                other.Answer is { } answer
+                && (
+                    answer.Evidence.Host == source.Daemon.Machine
+                    || (
+                        NodeAddress.TryParse(other.Daemon.Web, out NodeAddress web) && web.Host == source.Daemon.Machine
+                    )
+                )
+            );
 
     private void Keep(Source source, DaemonEvidence? evidence)
     {
@@ -268,6 +273,9 @@ public sealed class IncidentCollector(ClusterFile cluster, TimeSpan period, bool
     private sealed class Source(KnownDaemon daemon, DaemonProcess? process)
     {
         public KnownDaemon Daemon => daemon;
+
+        /// <summary>Equal for daemons that run as one user.</summary>
+        public string User => daemon.Name.Split('.')[0] is var role and ("mon" or "osd") ? role : "gateway";
 
         /// <summary>Null unless the daemon belongs to this machine.</summary>
         public DaemonProcess? Process => process;
