@@ -1,4 +1,4 @@
-"""A disk carries its whole OSD. $RELEASE_1_3 is the program of that release."""
+"""A disk carries its whole OSD. $PACKAGE is a .deb file, and $RELEASE_1_3 is the program of that release."""
 import json
 import os
 import random
@@ -24,6 +24,10 @@ CHANGING_OBJECTS = 12
 
 
 class Disks(HostsCase):
+    def boot(self, *options: str) -> None:
+        """Only with the package's users do OSDs run without root."""
+        super().boot("--package", os.environ["PACKAGE"], *options)
+
     def fill(self, megabytes: int = 200) -> None:
         self.on(1, self.qemu(1, self.data, "demo", f"write -P 5 0 {megabytes}M"))
 
@@ -124,7 +128,7 @@ class Disks(HostsCase):
         self.healthy()
 
         def reinstall() -> None:
-            self.hosts("reinstall", "host2")
+            self.hosts("reinstall", "--package", os.environ["PACKAGE"], "host2")
             join = self.on(1, "storage token create").strip() + " --location rack=rack1 2>&1"
             self.refused(2, join, "'storage mon rm host2' and 'storage auth rm node.host2'")
             self.on(1, "storage mon rm host2; storage auth rm node.host2")
