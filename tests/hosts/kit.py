@@ -28,7 +28,7 @@ def until(what, condition, seconds=90):
     end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, f"waited in vain for {what}"
-        time.sleep(0.2)
+        time.sleep(0.5)
 
 
 def figure(what, seconds):
@@ -101,7 +101,10 @@ class HostsCase(unittest.TestCase):
                 and all(state["state"].startswith("active+clean") for state in status["pg_states"])
             )
 
-        until("a healthy cluster", is_well)
+        try:
+            until("a healthy cluster", is_well)
+        except AssertionError as failure:
+            raise AssertionError(f"{failure}:\n{self.on(host, 'storage status 2>&1 || true')}") from None
 
     def qemu(self, host, identity, export, command):
         """A line for qemu-io under TLS."""
