@@ -7,6 +7,7 @@ using Storage.Monitor.Status;
 using Storage.Monitor.Trials;
 using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Rehearsals;
+using Storage.Volumes;
 using Xunit;
 using Xunit.Abstractions;
 using Admin = Storage.Rpc.Admin;
@@ -91,6 +92,78 @@ public sealed class RehearsalTests(ITestOutputHelper output)
         Rehearsal result = cluster.Rehearse("lose host h0 h1").Result;
         Assert.Equal(("unavailable", 0L), (result.Verdict, result.BytesMoved));
         Assert.Contains(result.BrokenGuarantees, text => text.Contains("no quorum without h0, h1"));
+    }
+
+    [Theory]
+    [InlineData("stop node h0")]
+    [InlineData("lose host judge")]
+    [InlineData("stop mon h0")]
+    [InlineData("daemon kill mon.judge osd.3")]
+    public void AMonitorThatIsMissingAlreadyCountsAgainstTheQuorum(string change)
+    {
+        ModelCluster cluster = new ModelCluster(1, 4, 1, "h0", "h1", "judge").WithPool("p", "3");
+        Assert.Empty(cluster.Rehearse(change).Result.BrokenGuarantees);
+        Admin.ClusterFiguresReply figures = ModelCluster.FiguresOf(cluster.Map, cluster.PgBytes);
+        Rehearsal result = Forecast.Make(figures, new() { Change = change }, ["h0", "judge"]).Result;
+        Assert.Equal("unavailable", result.Verdict);
+        Assert.Contains("h1 (which is missing already)", Assert.Single(result.BrokenGuarantees));
+    }
+
+    [Fact]
+    public void ALostOsdCanBePurgedInTheSameRehearsal()
+    {
+        Rehearsal result = new ModelCluster(1, 4, 1).WithPool("p", "3").Rehearse("lose osd 3; osd purge 3").Result;
+        Assert.Equal(("degraded", result.Degraded.Bytes, 0d), (result.Verdict, result.BytesMoved, result.WaitSeconds));
+    }
+
+    [Theory]
+    [InlineData(8u)]
+    [InlineData(64u)]
+    public void DataInAnotherTierIsLostWithItsNames(uint groups)
+    {
+        ModelCluster cluster = new ModelCluster(1, 8, 1).WithPool("p", "1");
+        int hit = cluster.CountGroupsOn(0);
+        var tier = new Admin.PoolTierSpec
+        {
+            DeviceClass = "any",
+            Redundancy = "4+2",
+            PgNum = groups,
+        };
+        cluster.Run(
+            "PoolTierAdd",
+            new Admin.PoolTierAddRequest
+            {
+                Pool = "p",
+                Tier = tier,
+                Confirmed = true,
+            }
+        );
+        long bytes = (32 + groups) * cluster.PgBytes * hit / 32;
+        Assert.NotEqual(0, bytes);
+        Assert.Equal(bytes, cluster.Rehearse("lose osd 0").Result.Lost.Bytes);
+        Assert.Equal(bytes, cluster.Rehearse("stop osd 0").Result.Unavailable.Bytes);
+    }
+
+    [Fact]
+    public void GuaranteesSurviveTheLossOfOneFailureDomainAndNotOfTwo()
+    {
+        var world = new VolumeWorld();
+        world.Run(async () =>
+        {
+            await world.CreateAsync("fast/db", 7);
+            var guarantees = new Guarantees(world.Store, 2);
+            await guarantees.SetCapacityAsync(900);
+            await guarantees.PromiseAsync(VolumeWorld.Name("fast/db"), 900);
+            ModelCluster cluster = new ModelCluster(1, 4, 2).WithPool("pool", "3").WithPool("fast", "3");
+            Assert.Empty(await JudgeAsync("lose host h0"));
+            Assert.EndsWith("could do about 600.", Assert.Single(await JudgeAsync("lose host h0 h1")));
+
+            cluster.Edit(draft => draft.MarkDown(draft.FindOsd(new OsdId(7))!));
+            Assert.EndsWith("could do about 750.", Assert.Single(await JudgeAsync("lose host h0")));
+
+            Task<List<string>> JudgeAsync(string change) =>
+                new HarmedVolumes(world.Store, cluster.Rehearse(change)).JudgeGuaranteesAsync(default);
+        });
     }
 
     [Fact]
@@ -216,6 +289,8 @@ public sealed class RehearsalTests(ITestOutputHelper output)
     [InlineData("osd reweight 1 7", "from 0 to 1")]
     [InlineData("osd purge 1", "is up")]
     [InlineData("lose rack h0", "there is no rack 'h0'")]
+    [InlineData("stop mon x", "there is no monitor 'x'")]
+    [InlineData("daemon stop nbd.0", "neither an OSD nor a monitor")]
     [InlineData("osd add count=999", "add 1 to 256")]
     [InlineData("osd add shelf=s1", "shelf")]
     [InlineData("crush import", "needs a file")]

@@ -135,7 +135,8 @@ internal static class RehearseCommand
 
         static string Bytes(long bytes) => bytes == 0 ? "-" : Amount.Bytes(bytes);
 
-        static string Harmed(HarmedData data) => data.Pgs == 0 ? "-" : $"{Amount.Bytes(data.Bytes)} ({data.Pgs} PGs)";
+        static string Harmed(HarmedData data) =>
+            data.Pgs == 0 ? "-" : $"{Amount.Bytes(data.Bytes)} ({data.Pgs} {(data.Pgs == 1 ? "PG" : "PGs")})";
     }
 
     private static string[] Describe(SimulatedRuns runs, string change) =>

@@ -16,7 +16,7 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
     private const string Forms =
         "lose|stop|drain osd|host|rack|site NAME, osd out|in|remove|reweight OSD, osd add host=NAME count=N size=SIZE, "
         + "osd crush move|reweight|remove|set-device-class, crush import FILE, pool set POOL KEY VALUE, "
-        + "pool tier add|drain POOL TIER, pool rm POOL, balancer run, upgrade";
+        + "pool tier add|drain POOL TIER, pool rm POOL, daemon stop NAME, balancer run, upgrade";
 
     private ClusterMap Map => change.Trial.Map;
 
@@ -37,6 +37,12 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
     {
         switch (words)
         {
+            case ["daemon", "stop" or "kill" or "restart", _, ..]:
+                Array.ForEach(words[2..], StopDaemon);
+                break;
+            case ["lose" or "stop", "mon", _, ..]:
+                Array.ForEach(words[2..], StopMonitor);
+                break;
             case ["lose" or "stop", _, ..]:
                 Fail(words[1..], isLost: words[0] == "lose");
                 break;
@@ -102,6 +108,11 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
                 break;
             case ("purge", [var name]):
                 OsdId purged = OsdOf(name);
+                if (change.Stopped.Contains(purged))
+                {
+                    change.Trial.MarkDown([purged]); // the monitors purge only what is down
+                }
+
                 change.Ask("OsdPurge", sure => new OsdPurgeRequest { Osd = purged.Value, Confirmed = sure });
                 change.Destroyed.Add(purged);
                 break;
@@ -198,6 +209,30 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
         }
     }
 
+    private void StopDaemon(string name)
+    {
+        switch (name.Split('.', 2))
+        {
+            case ["osd", _]:
+                change.Stopped.Add(OsdOf(name));
+                break;
+            case ["mon", _]:
+                StopMonitor(name);
+                break;
+            default:
+                throw Invalid($"'{name}' is neither an OSD nor a monitor; write osd.3 or mon.a");
+        }
+    }
+
+    private void StopMonitor(string name) =>
+        change.StoppedMonitors.Add(
+            Map.Monitors.Select(monitor => monitor.Name).FirstOrDefault(own => name == own || name == $"mon.{own}")
+                ?? throw new ServiceException(
+                    ErrorCode.NotFound,
+                    $"there is no monitor '{name}'; 'storage mon status' shows the names"
+                )
+        );
+
     private void Fail(string[] words, bool isLost)
     {
         foreach ((string? bucket, List<OsdId> osds) in Select(words))
@@ -218,7 +253,12 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
     // The words are a type and names, or one name. A site is a bucket of any type.
     private IEnumerable<(string? Bucket, List<OsdId> Osds)> Select(string[] words)
     {
-        string? type = words.Length > 1 ? words[0] : null;
+        string? type = words switch
+        {
+            [_] => null,
+            ["node", ..] => "host",
+            _ => words[0],
+        };
         foreach (string name in words.Skip(type is null ? 0 : 1))
         {
             if (type == "osd" || (type is null && name.StartsWith("osd.", StringComparison.Ordinal)))
@@ -228,6 +268,12 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
             }
 
             CrushMap crush = Map.Crush;
+            if (type is null or "host" && !crush.TryGetItemId(name, out _) && Map.Monitors.Any(one => one.Name == name))
+            {
+                yield return (name, []); // a node with a monitor and no OSDs
+                continue;
+            }
+
             bool Fits(CrushBucket bucket) =>
                 !crush.IsShadow(bucket.Id) && (type is null or "site" || bucket.Type == crush.FindType(type));
             if (!crush.TryGetItemId(name, out int id) || id >= 0 || !Fits(crush.GetBucket(id)!))

@@ -39,17 +39,24 @@ public sealed class Forecast
     /// <summary>The map in which the cluster would come to rest.</summary>
     public ClusterMap After => _change.After;
 
+    internal bool HasQuorum => _change.HasQuorum;
+
     /// <summary>Rehearses a change.</summary>
     /// <param name="figures">From <see cref="ClusterFigureReader"/>.</param>
     /// <param name="request">The change.</param>
+    /// <param name="quorum">The names of the monitors that are in the quorum now; null stands for all.</param>
     /// <exception cref="ServiceException">The text is no change, or the monitors would refuse the change also when it
     /// is confirmed.</exception>
     /// <exception cref="Coding.OperatorException">A number or a size cannot be read.</exception>
-    public static Forecast Make(ClusterFiguresReply figures, RehearseRequest request)
+    public static Forecast Make(
+        ClusterFiguresReply figures,
+        RehearseRequest request,
+        IEnumerable<string>? quorum = null
+    )
     {
         ArgumentNullException.ThrowIfNull(request);
         string[][] steps = ChangeScript.Split(request.Change);
-        var change = new TrialChange(figures);
+        var change = new TrialChange(figures, quorum);
         var forecast = new Forecast(change, string.Join("; ", steps.Select(words => string.Join(' ', words))));
         bool isUpgrade = steps is [["upgrade"]];
         if (!isUpgrade)
@@ -65,7 +72,7 @@ public sealed class Forecast
             UpgradeForecast.Judge(change, forecast.Result);
         }
 
-        RehearsalText.Summarize(forecast.Result);
+        RehearsalText.Summarize(forecast);
         return forecast;
     }
 
@@ -93,6 +100,11 @@ public sealed class Forecast
             }
 
             promises.JudgePool(row, pool, fates);
+        }
+
+        foreach (GroupFate fate in Groups.Where(fate => fate.Names.Length > 0))
+        {
+            CountNameless(fate, rows[fate.Pool.DirectoryId]);
         }
 
         foreach (PoolInfo pool in After.Pools)
@@ -139,9 +151,23 @@ public sealed class Forecast
             if (harmed is not null)
             {
                 harmed.Pgs++;
-                harmed.Bytes += fate.Bytes;
+                harmed.Bytes += (long)(fate.Bytes * fate.ShareOf(fate.Worst));
                 harmed.LastingPgs += fate.Lasting == fate.Worst ? 1 : 0;
             }
+        }
+    }
+
+    // Data that cannot be found without its names counts with the PGs that keep those.
+    private void CountNameless(GroupFate fate, RehearsedPool directory)
+    {
+        Add(Harm.Lost, directory.Lost, Result.Lost);
+        Add(Harm.Unavailable, directory.Unavailable, Result.Unavailable);
+
+        void Add(Harm harm, HarmedData ofPool, HarmedData ofAll)
+        {
+            long bytes = harm > fate.Worst ? (long)(fate.Bytes * fate.ShareOf(harm)) : 0;
+            ofPool.Bytes += bytes;
+            ofAll.Bytes += bytes;
         }
     }
 
@@ -180,9 +206,14 @@ public sealed class Forecast
             $"{unclean} PGs are not clean now. The figures include their present state and moves, and count copies on "
                 + "OSDs that are down as missing."
         );
+        Note(
+            Groups.Any(fate => fate.Bytes > 0 && fate.ShareOf(fate.Worst) < 1),
+            "A tier that keeps the names of its pool's objects is hit. Its figures include the data in other tiers "
+                + "that could not be found without these names."
+        );
         Note(silent > 0, $"{silent} PGs have not reported their size, and count as empty. Try again in a few seconds.");
         Note(
-            _change.Stopped.Except(_change.Destroyed).Any(),
+            _change.Stopped.Except(_change.Destroyed).Any() && HasQuorum,
             "The monitors mark an OSD out after mon_osd_down_out_interval, and its data then moves. For a longer stop, "
                 + "run 'storage osd set noout' first."
         );

@@ -49,8 +49,51 @@ public sealed record GroupFate(PoolInfo Pool, uint Seed, PgId? Source, OsdId[] H
     /// <summary>The OSDs that receive its data.</summary>
     public OsdId[] Receivers => ReferenceEquals(Places, Holders) ? [] : [.. Places.Except(Holders)];
 
+    /// <summary>What happens to the names of its objects, if another tier keeps them: one entry for each of some equal
+    /// parts of its hashes. Empty if that tier goes on serving.</summary>
+    internal Harm[] Names { get; init; } = [];
+
+    /// <summary>The share of its data that meets a harm, here or through the tier that keeps the names.</summary>
+    internal double ShareOf(Harm harm) =>
+        Names.Length > 0 ? Names.Count(name => (name > Worst ? name : Worst) == harm) / (double)Names.Length
+        : harm == Worst ? 1
+        : 0;
+
+    internal double LostShare => ShareOf(Harm.Lost);
+
+    internal double WaitingShare => ShareOf(Harm.Unavailable) + ShareOf(Harm.ReadOnly);
+
     /// <summary>Judges every PG of a finished trial.</summary>
     internal static IEnumerable<GroupFate> AllOf(TrialChange change)
+    {
+        GroupFate[] fates = [.. JudgeEach(change)];
+        Dictionary<long, GroupFate[]> halted = fates
+            .GroupBy(fate => fate.Pool.Id)
+            .Where(pool => pool.Any(fate => fate.Worst >= Harm.Unavailable))
+            .ToDictionary(pool => pool.Key, pool => pool.ToArray());
+        return fates.Select(fate =>
+            fate.Pool.DirectoryId != fate.Pool.Id && halted.TryGetValue(fate.Pool.DirectoryId, out GroupFate[]? names)
+                ? fate with
+                {
+                    Names = [.. fate.FindNamesIn(names)],
+                }
+                : fate
+        );
+    }
+
+    // All tiers place an object by the same hash, so the PGs that have its name and its data share their lowest bits.
+    private IEnumerable<Harm> FindNamesIn(GroupFate[] directory)
+    {
+        PoolInfo tier = directory[0].Pool;
+        uint step = 1u << PgSplit.BitsOf(Seed, Pool.PgCount);
+        for (uint hash = Seed; hash <= Math.Max(Seed, tier.PgMask); hash += step)
+        {
+            Harm harm = directory[ClusterMap.GroupOf(tier, hash).Seed].Worst;
+            yield return harm >= Harm.Unavailable ? harm : Harm.None;
+        }
+    }
+
+    private static IEnumerable<GroupFate> JudgeEach(TrialChange change)
     {
         Dictionary<long, PoolFigures> figures = change.Figures.Pools.ToDictionary(pool => pool.Id);
         foreach (PoolInfo pool in change.After.Pools.UnionBy(change.Before.Pools, pool => pool.Id))

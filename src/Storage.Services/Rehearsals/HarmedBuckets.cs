@@ -50,8 +50,8 @@ internal static class HarmedBuckets
     {
         double all = Math.Max(1, fates.Sum(fate => fate.Bytes));
         return (
-            fates.Where(fate => fate.Worst == Harm.Lost).Sum(fate => fate.Bytes) / all,
-            fates.Where(fate => fate.Worst is Harm.Unavailable or Harm.ReadOnly).Sum(fate => fate.Bytes) / all,
+            fates.Sum(fate => fate.Bytes * fate.LostShare) / all,
+            fates.Sum(fate => fate.Bytes * fate.WaitingShare) / all,
             fates.Max(fate => fate.Worst)
         );
     }

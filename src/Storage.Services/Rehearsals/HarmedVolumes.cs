@@ -35,8 +35,8 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
         var all = new Dictionary<string, (VolumeInfo Info, HarmedVolume Row, Harm Worst)>();
         foreach (PoolInfo pool in _harmed.Count == 0 ? [] : Pools)
         {
-            Dictionary<string, long> lost = await MeasureAsync(pool, isLost: true, cancellation);
-            Dictionary<string, long> waiting = await MeasureAsync(pool, isLost: false, cancellation);
+            Dictionary<string, long> lost = await MeasureAsync(pool, fate => fate.LostShare, cancellation);
+            Dictionary<string, long> waiting = await MeasureAsync(pool, fate => fate.WaitingShare, cancellation);
             IReadOnlyList<ListedVolume> listed = await store.Listing.ReadAsync(pool.Name, "", cancellation);
             foreach (VolumeInfo volume in listed.Select(one => one.Info).OfType<VolumeInfo>())
             {
@@ -80,17 +80,23 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
         var domains = new FailureDomains(Map.Crush);
         foreach (PoolInfo pool in Pools)
         {
-            long fastest = Map.TiersOf(pool)[0].Id;
-            GroupFate[] fates = [.. forecast.Groups.Where(fate => fate.Pool.Id == fastest)];
-            double before = WeightOf(fates.SelectMany(fate => fate.Holders));
+            PoolInfo fastest = Map.TiersOf(pool)[0];
+            GroupFate[] fates = [.. forecast.Groups.Where(fate => fate.Pool.Id == fastest.Id)];
+            HashSet<OsdId> holders = [.. fates.SelectMany(fate => fate.Holders)];
             double after = WeightOf(fates.SelectMany(fate => fate.Places));
-            if (after >= before)
+            if (after >= WeightOf(holders))
             {
                 continue;
             }
 
             (long capacity, long promised) = await new Guarantees(store, pool.Id).GetBalanceAsync(cancellation);
-            long left = (long)(capacity * after / before);
+
+            // OSDs that are down hold no PG now, but the pool was measured with them.
+            IEnumerable<OsdId> down = UpmapBalancer.DevicesOf(Map, fastest).Where(osd => !Map.IsUp(osd));
+
+            // The noted capacity is that without the largest failure domain, which must not be taken off twice.
+            double assumed = WeightOf(holders.Concat(down)) * UpmapBalancer.ShareWithoutLargestDomain(Map, fastest);
+            long left = assumed > 0 ? (long)Math.Round(capacity * after / assumed) : 0;
             if (promised > left)
             {
                 broken.Add(
@@ -118,20 +124,23 @@ internal sealed class HarmedVolumes(VolumeStore store, Forecast forecast)
 
     private async Task<Dictionary<string, long>> MeasureAsync(
         PoolInfo pool,
-        bool isLost,
+        Func<GroupFate, double> shareOf,
         CancellationToken cancellation
     )
     {
         var sums = new Dictionary<string, long>();
         foreach (PoolInfo tier in Map.TiersOf(pool))
         {
-            IEnumerable<uint> seeds =
-                from entry in _harmed
-                where entry.Key.Pool == tier.Id && (entry.Value == Harm.Lost) == isLost
-                select entry.Key.Seed;
-            foreach ((string volume, long bytes) in await store.Usage.MeasureGroupsAsync(tier, seeds, cancellation))
+            ILookup<double, uint> byShare = forecast
+                .Groups.Where(fate => fate.Source?.Pool == tier.Id)
+                .GroupBy(fate => fate.Source!.Value.Seed)
+                .ToLookup(parts => parts.Average(shareOf), parts => parts.Key);
+            foreach (IGrouping<double, uint> seeds in byShare.Where(seeds => seeds.Key > 0))
             {
-                sums[volume] = sums.GetValueOrDefault(volume) + bytes;
+                foreach ((string volume, long bytes) in await store.Usage.MeasureGroupsAsync(tier, seeds, cancellation))
+                {
+                    sums[volume] = sums.GetValueOrDefault(volume) + (long)Math.Ceiling(bytes * seeds.Key);
+                }
             }
         }
 

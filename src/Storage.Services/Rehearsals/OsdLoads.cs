@@ -33,7 +33,8 @@ internal sealed class OsdLoads
     {
         _change = change;
         _storedShares = change.Figures.Pools.ToDictionary(pool => pool.Id, pool => pool.StoredShare);
-        _loads = [.. Enumerable.Range(0, change.After.MaxOsd).Select(osd => new Load(new OsdId(osd)))];
+        int count = Math.Max(change.Before.MaxOsd, change.After.MaxOsd);
+        _loads = [.. Enumerable.Range(0, count).Select(osd => new Load(new OsdId(osd)))];
         foreach (OsdFigures osd in change.Figures.Osds.Concat(change.AddedOsds).Where(osd => osd.Id < _loads.Length))
         {
             _loads[osd.Id].Figures = osd;

@@ -57,9 +57,12 @@ internal sealed class PromiseCheck(TrialChange change, Rehearsal result)
     {
         if (!change.HasQuorum)
         {
+            IEnumerable<string> missing = change
+                .StoppedMonitors.Except(change.AbsentMonitors)
+                .Concat(change.AbsentMonitors.Select(name => $"{name} (which is missing already)"));
             result.BrokenGuarantees.Add(
-                $"The monitors would have no quorum without {string.Join(", ", change.StoppedMonitors)}. Nothing "
-                    + "would heal, and no client could connect."
+                $"The monitors would have no quorum without {string.Join(", ", missing)}. Nothing would heal, and no "
+                    + "client could connect."
             );
         }
 

@@ -35,11 +35,14 @@ public sealed class RehearsalService
         );
         _ = ChangeScript.Split(request.Change); // refuses a hopeless text before the monitors are asked
         Rpc.Admin.ClusterFiguresReply figures = await ClusterFigureReader.ReadAsync(_context.Admin(), cancellation);
-        Forecast forecast = await _context.Cpu.RunAsync(() => Forecast.Make(figures, request));
+        Rpc.Admin.MonStatusReply monitors = await _context
+            .Admin()
+            .MonStatusAsync(new(), cancellationToken: cancellation);
+        Forecast forecast = await _context.Cpu.RunAsync(() => Forecast.Make(figures, request, monitors.Quorum));
         if (caller.Principal.RightsIn(forecast.Before) is { IsOperator: true })
         {
             await NameVictimsAsync(forecast, caller, cancellation);
-            RehearsalText.Summarize(forecast.Result);
+            RehearsalText.Summarize(forecast);
         }
         else
         {

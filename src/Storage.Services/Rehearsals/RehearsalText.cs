@@ -7,11 +7,12 @@ namespace Storage.Services;
 internal static class RehearsalText
 {
     /// <summary>May be called again after more was found.</summary>
-    public static void Summarize(Rehearsal result)
+    public static void Summarize(Forecast forecast)
     {
+        Rehearsal result = forecast.Result;
         result.Verdict =
             result.Lost.Pgs > 0 ? "data_loss"
-            : result.Unavailable.Pgs + result.ReadOnly.Pgs > 0 ? "unavailable"
+            : result.Unavailable.Pgs + result.ReadOnly.Pgs > 0 || !forecast.HasQuorum ? "unavailable"
             : result.Degraded.Pgs > 0 ? "degraded"
             : "safe";
         result.Summary.Clear();

@@ -11,11 +11,12 @@ namespace Storage.Services;
 /// failures among them happen together, and lets the monitors react.</summary>
 internal sealed class TrialChange
 {
-    public TrialChange(ClusterFiguresReply figures)
+    public TrialChange(ClusterFiguresReply figures, IEnumerable<string>? quorum)
     {
         Figures = figures;
         Trial = new MapTrial(figures);
         Before = Failed = After = Trial.Map;
+        AbsentMonitors = quorum is null ? [] : [.. Before.Monitors.Select(monitor => monitor.Name).Except(quorum)];
     }
 
     public ClusterFiguresReply Figures { get; }
@@ -43,8 +44,14 @@ internal sealed class TrialChange
     /// <summary>The names of the monitors that stop.</summary>
     public SortedSet<string> StoppedMonitors { get; } = new(StringComparer.Ordinal);
 
+    /// <summary>The names of the monitors that are out of the quorum already.</summary>
+    public IReadOnlyList<string> AbsentMonitors { get; }
+
     /// <summary>Whether a majority of the monitors is left. Without one the map cannot change.</summary>
-    public bool HasQuorum => StoppedMonitors.Count == 0 || 2 * StoppedMonitors.Count < Before.Monitors.Count;
+    public bool HasQuorum =>
+        StoppedMonitors.Count == 0
+        || 2 * (StoppedMonitors.Count + AbsentMonitors.Count(name => !StoppedMonitors.Contains(name)))
+            < Before.Monitors.Count;
 
     /// <summary>How long the monitors wait before they mark lost OSDs out; zero if they mark none out.</summary>
     public TimeSpan Wait { get; private set; }

@@ -47,7 +47,7 @@ internal static class UpgradeForecast
             result.BrokenGuarantees.Add("The upgrade would wait until all OSDs are up and all PGs are clean.");
         }
 
-        if (map.Monitors.Count < 3)
+        if (2 * (change.AbsentMonitors.Count + 1) >= map.Monitors.Count)
         {
             result.BrokenGuarantees.Add("The monitors would have no quorum while one of them restarts.");
         }
