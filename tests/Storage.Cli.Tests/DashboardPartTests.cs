@@ -1,3 +1,4 @@
+using System.Globalization;
 using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Dashboard;
 using Xunit;
@@ -19,6 +20,24 @@ public sealed class DashboardPartTests
         (string Name, long? Size)[] rows = [("B", 9), ("c", 10), ("a", null)];
         var sorting = new Sorting<(string Name, long? Size)>().Text("Name", row => row.Name);
         Assert.Equal(names.Split(','), sorting.Figure("Size", row => row.Size).Apply(sort, rows).Select(r => r.Name));
+    }
+
+    [Theory]
+    [InlineData(2500, "", "", 0, "at100", false)]
+    [InlineData(2500, "-N", "", 2499, "100", false)]
+    [InlineData(2500, "-N", "2400", 99, "", false)]
+    [InlineData(20_000, "-N", "nonsense", 9999, "100", true)]
+    public async Task AListIsSortedAcrossItsParts(int rows, string sort, string page, int top, string next, bool isCut)
+    {
+        ListPage<int> shown = await ListPage.ReadAsync(new Sorting<int>().Figure("N", n => n), sort, page, ReadAsync);
+        Assert.Equal((100, top, next, isCut), (shown.Rows.Count, shown.Rows[0], shown.Next, shown.IsCut));
+
+        Task<ListPage<int>> ReadAsync(string token, int size)
+        {
+            int first = token.Length == 0 ? 0 : int.Parse(token[2..], CultureInfo.InvariantCulture);
+            int[] part = [.. Enumerable.Range(0, rows).Skip(first).Take(size)];
+            return Task.FromResult(new ListPage<int>(part, first + size < rows ? $"at{first + size}" : ""));
+        }
     }
 
     [Theory]

@@ -55,7 +55,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         "QFI"u8.CopyTo(content); // A guest can write any header to its disk.
         content[3] = 0xfb;
         await browser.TickAsync("unconverted (raw)");
-        await browser.UploadAsync("disk.img", content, ("Or make", "tour"));
+        await browser.UploadAsync("disk.img", content, ("Or import as", "tour"));
         await browser.FollowAsync("tour");
         await browser.PressAsync("Take snapshot", "snapshot tour@one taken", ("Snapshot's name", "one"));
         await browser.PressAsync("Clone one", "Done: storage volume clone", ("Name of the clone", "tour2"));

@@ -36,7 +36,7 @@ internal sealed record Button(string Verb, Privilege Needs, string Pattern, Func
 
     /// <summary>Whether <c>storage rehearse</c> takes the command of a button.</summary>
     public static bool CanBeRehearsed(string verb) =>
-        verb is "osd out" or "pool set redundancy" or "pool tier add" or "pool tier drain" or "pool rm";
+        verb is "osd out" or "osd in" or "pool set redundancy" or "pool tier add" or "pool tier drain" or "pool rm";
 
     /// <summary>Whether a button is one that the user has to confirm.</summary>
     public static bool IsDangerous(string verb) => s_all.GetValueOrDefault(verb)?.Pattern.StartsWith('!') == true;

@@ -1,0 +1,51 @@
+using System.Globalization;
+
+namespace Storage.Dashboard;
+
+/// <summary>The rows that one page shows of a list which a service gives in parts.</summary>
+/// <param name="Rows">The rows, in their order.</param>
+/// <param name="Next">The parameter <c>page</c> of the next page; empty on the last one.</param>
+/// <param name="IsCut">The list is too long to be sorted whole, so only its beginning was sorted.</param>
+internal sealed record ListPage<T>(IReadOnlyList<T> Rows, string Next = "", bool IsCut = false);
+
+/// <summary>Reads such pages. Services list in an order of their own, so any other order needs all of the list.
+/// </summary>
+internal static class ListPage
+{
+    /// <summary>Limits what one request makes the monitor read and hold.</summary>
+    public const int MostSorted = 10_000;
+
+    private const int Shown = 100;
+
+    /// <param name="sorting">The list's columns.</param>
+    /// <param name="sort">The parameter <c>sort</c>.</param>
+    /// <param name="page">The parameter <c>page</c>: the service's token, or in a sorted list a row's number.</param>
+    /// <param name="read">Reads a part, given its token and its size.</param>
+    public static async Task<ListPage<T>> ReadAsync<T>(
+        Sorting<T> sorting,
+        string sort,
+        string page,
+        Func<string, int, Task<ListPage<T>>> read
+    )
+    {
+        if (!sorting.Columns.ContainsKey(sort.TrimStart('-')))
+        {
+            return await read(page, Shown);
+        }
+
+        List<T> all = [];
+        var part = new ListPage<T>([]);
+        do
+        {
+            part = await read(part.Next, Services.Pages.Largest);
+            all.AddRange(part.Rows);
+        } while (part.Next.Length > 0 && all.Count < MostSorted);
+
+        int first = int.TryParse(page, NumberStyles.None, CultureInfo.InvariantCulture, out int row) ? row : 0;
+        return new ListPage<T>(
+            [.. sorting.Apply(sort, all).Skip(first).Take(Shown)],
+            all.Count - first > Shown ? (first + Shown).ToString(CultureInfo.InvariantCulture) : "",
+            IsCut: part.Next.Length > 0
+        );
+    }
+}
