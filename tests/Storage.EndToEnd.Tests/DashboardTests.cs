@@ -54,7 +54,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
         await browser.PressAsync("Create", $"name '{Markup}'", ("Name", Markup));
         "QFI"u8.CopyTo(content); // A guest can write any header to its disk.
         content[3] = 0xfb;
-        await browser.TickAsync("unconverted (raw)");
+        await browser.TickAsync("Do not convert");
         await browser.UploadAsync("disk.img", content, ("Or import as", "tour"));
         await browser.FollowAsync("tour");
         await browser.PressAsync("Take snapshot", "snapshot tour@one taken", ("Snapshot's name", "one"));
