@@ -26,7 +26,7 @@ internal sealed class ObjectStack
     {
         Options = options;
         Time = time;
-        IndexPool = Pool.OfIndex(client, options);
+        IndexPool = Pool.OfIndex(client, options, time);
         Buckets = new BucketStore(IndexPool, options, time);
         Quotas = new QuotaKeeper(IndexPool, users, new OwnedBuckets(IndexPool), time);
         Index = new BucketIndex(IndexPool) { Quotas = Quotas };

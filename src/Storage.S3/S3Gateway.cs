@@ -58,7 +58,7 @@ public sealed partial class S3Gateway
 
         var iam = new IamService(client, options, time);
         var kms = new KeyService(client, options, time);
-        _sns = new SnsService(Pool.OfIndex(client, options), iam, options, time, logger);
+        _sns = new SnsService(Pool.OfIndex(client, options, time), iam, options, time, logger);
         _iam = new IamRequests(iam, new StsService(iam, options, time), _sns.Actions);
         _users = iam.Users;
         _callers = iam.Callers;
@@ -345,23 +345,42 @@ public sealed partial class S3Gateway
             _background.Garbage.Hurry();
         }
 
+        try
+        {
+            await WriteErrorAsync(context, error, answer, requestId);
+        }
+        catch (OperationCanceledException) when (context.RequestAborted.IsCancellationRequested)
+        {
+            context.Abort(); // the client has hung up, and its request is still metered and logged
+        }
+
+        return answer.Error.Code;
+    }
+
+    private static async Task WriteErrorAsync(
+        HttpContext context,
+        Exception error,
+        S3Exception answer,
+        string requestId
+    )
+    {
         if (LongAnswer.IsWaiting(context))
         {
             await S3Xml.WriteRestAsync(context, S3Xml.OfError(context, answer, requestId));
-            return answer.Error.Code;
+            return;
         }
 
         if (!context.Response.HasStarted && IamRequests.Is(context.Request))
         {
             await IamRequests.WriteErrorAsync(context, error as IamException ?? IamException.Of(answer));
-            return answer.Error.Code;
+            return;
         }
 
         if (context.Response.HasStarted)
         {
             // Part of the data is out: only a broken connection tells the client that the rest is missing.
             context.Abort();
-            return answer.Error.Code;
+            return;
         }
 
         // Nothing of what was prepared for the object holds for the error.
@@ -373,7 +392,6 @@ public sealed partial class S3Gateway
         }
 
         await S3Xml.WriteErrorAsync(context, answer, requestId);
-        return answer.Error.Code;
     }
 
     private static void Release()

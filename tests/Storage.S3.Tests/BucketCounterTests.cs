@@ -175,7 +175,7 @@ public sealed class BucketCounterTests : IAsyncLifetime
         };
 
         // On a busy machine those removals may take longer than a gateway waits for one operation.
-        var patient = Pool.OfIndex(watched, options with { WaitsForEver = true });
+        var patient = Pool.OfIndex(watched, options with { WaitsForEver = true }, TimeProvider.System);
         await new BucketRecount(patient, TimeProvider.System).RunAsync(bucket with { }, null, default);
         Assert.True((await _index.RecordAsync(Bucket)).Settings.IsCounted);
         Assert.InRange(pages, 3, 4);

@@ -52,7 +52,7 @@ public sealed class CertificateTests : IAsyncLifetime
     {
         const string Open = """{"Statement":{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}}""";
         var buckets = new BucketStore(
-            Pool.OfIndex(_gateway!.Cluster, _gateway.Options),
+            Pool.OfIndex(_gateway!.Cluster, _gateway.Options, TimeProvider.System),
             _gateway.Options,
             TimeProvider.System
         );

@@ -140,7 +140,7 @@ public sealed class IamIdentityTests(GatewayFixture gateway) : IClassFixture<Gat
             fill.Add(OperationCode.SetOmap, key: Encoding.UTF8.GetBytes(prefix + i), value: "{}"u8);
         }
 
-        Pool pool = Pool.OfIndex(gateway.Cluster, gateway.Options);
+        Pool pool = Pool.OfIndex(gateway.Cluster, gateway.Options, TimeProvider.System);
         Assert.True((await pool.ExecuteAsync(IdentityStore.Prefix + account.Account, fill, default)).IsOk);
         Assert.Equal("", await account.TryAsync(action, Named("last")));
         Assert.Equal(Limit, await account.TryAsync(action, Named("more")));

@@ -486,7 +486,7 @@ public sealed class ImportComparisonTests : IAsyncLifetime
     {
         await using var store = new FakeStore(s_history[..2]);
         await StopAfterListingAsync(store);
-        var pool = Pool.OfIndex(_world.Cluster, _world.Options);
+        var pool = Pool.OfIndex(_world.Cluster, _world.Options, TimeProvider.System);
         string id = _world.Cluster.Names(1).Single(name => name.StartsWith("import.", StringComparison.Ordinal))[7..];
         await new ImportSources(pool, TimeProvider.System).RemoveAsync(id, default);
         string record = $$"""

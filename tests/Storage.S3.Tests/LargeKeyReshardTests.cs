@@ -24,7 +24,7 @@ public sealed class LargeKeyReshardTests
             await client.WriteAsync("bucket", $"k{i}");
         }
 
-        var pool = Pool.OfIndex(world.Cluster, world.Options);
+        var pool = Pool.OfIndex(world.Cluster, world.Options, TimeProvider.System);
         var written = new Dictionary<string, byte[]> { ["m:k"] = BucketSteps.Bytes(2600 << 10) };
         foreach (string kind in (string[])["v:", "m:", "u:"])
         {

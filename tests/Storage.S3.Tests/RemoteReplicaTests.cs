@@ -334,8 +334,8 @@ public sealed class RemoteReplicaTests : IAsyncLifetime
     public async Task AKeyThatLeadsOutOfItsBucketIsNotSentToASharedStore()
     {
         // The SDK would resolve the dots itself.
-        var index = new Buckets.BucketIndex(Backend.Pool.OfIndex(_world.Cluster, _world.Options));
-        var names = new Buckets.BucketNames(Backend.Pool.OfIndex(_world.Cluster, _world.Options));
+        var index = new Buckets.BucketIndex(Backend.Pool.OfIndex(_world.Cluster, _world.Options, TimeProvider.System));
+        var names = new Buckets.BucketNames(Backend.Pool.OfIndex(_world.Cluster, _world.Options, TimeProvider.System));
         Backend.BucketRecord bucket = (await names.ReadAsync(Source, default)).Bucket!;
         foreach (string key in (string[])["a/../../theirs/k", "a/../b", "..b"])
         {

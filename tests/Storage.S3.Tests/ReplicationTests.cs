@@ -229,7 +229,7 @@ public sealed class ReplicationTests : IAsyncLifetime
 
     private ValueTask<bool> ReshardAsync(MortalClient client, string bucket) =>
         new Resharder(
-            Pool.OfIndex(client, _gateway.Options),
+            Pool.OfIndex(client, _gateway.Options, TimeProvider.System),
             _gateway.Options with
             {
                 MostShardEntries = 1,

@@ -24,7 +24,7 @@ public sealed class WorkListTests : IAsyncLifetime
     private S3World _world = null!;
     private AmazonS3Client _client = null!;
 
-    private Pool Index => Pool.OfIndex(_world.Cluster, _world.Options);
+    private Pool Index => Pool.OfIndex(_world.Cluster, _world.Options, TimeProvider.System);
 
     public async Task InitializeAsync()
     {
@@ -136,7 +136,7 @@ public sealed class WorkListTests : IAsyncLifetime
         S3Options options = _world.Options with { GarbageDelay = TimeSpan.Zero };
         var index = new BucketIndex(Index);
         var collector = new Objects.GarbageCollector(
-            Pool.OfIndex(watched, options),
+            Pool.OfIndex(watched, options, TimeProvider.System),
             Pool.OfData(watched, options),
             options,
             TimeProvider.System,
@@ -192,7 +192,7 @@ public sealed class WorkListTests : IAsyncLifetime
         Assert.Single(_world.Cluster.Names(data));
         var watched = new WatchedClient(_world.Cluster);
         var second = new Objects.GarbageCollector(
-            Pool.OfIndex(watched, _world.Options),
+            Pool.OfIndex(watched, _world.Options, TimeProvider.System),
             Pool.OfData(watched, _world.Options),
             _world.Options,
             new TestClock(TimeSpan.FromMinutes(isFull ? 15 : 60), 300),

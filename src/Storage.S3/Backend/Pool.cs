@@ -18,6 +18,9 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
     internal IObjectClient Client => client;
 
+    /// <summary>Measures how long a request has waited for another gateway.</summary>
+    internal TimeProvider Time { get; private init; } = TimeProvider.System;
+
     private bool WaitsForEver { get; init; }
 
     private DataUsage Use { get; init; }
@@ -38,20 +41,34 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
             ? map.TiersOf(pool).Where(tier => pool.Tiering?.IsOpen(tier.Id) != false)
             : [];
 
-    internal static Pool OfIndex(IObjectClient client, S3Options options) =>
-        new(client, options.IndexPool) { WaitsForEver = options.WaitsForEver };
+    internal static Pool OfIndex(IObjectClient client, S3Options options, TimeProvider time) =>
+        new(client, options.IndexPool) { WaitsForEver = options.WaitsForEver, Time = time };
 
     internal static Pool OfData(IObjectClient client, S3Options options) =>
         new(client, options.DataPool) { WaitsForEver = options.WaitsForEver };
 
     /// <summary>The pool that a segment names; 0 stands for this one.</summary>
     internal Pool At(long pool) =>
-        pool == 0 ? this : new Pool(client, $"with the id {pool}", pool) { WaitsForEver = WaitsForEver, Use = Use };
+        pool == 0
+            ? this
+            : new Pool(client, $"with the id {pool}", pool)
+            {
+                WaitsForEver = WaitsForEver,
+                Use = Use,
+                Time = Time,
+            };
 
     /// <summary>The same pool, for operations that say how they use their objects. With
     /// <see cref="DataUsage.Stream"/>, reads count as <see cref="DataUsage.Background"/>.</summary>
     internal Pool For(DataUsage use) =>
-        use == Use ? this : new Pool(client, name, id) { WaitsForEver = WaitsForEver, Use = use };
+        use == Use
+            ? this
+            : new Pool(client, name, id)
+            {
+                WaitsForEver = WaitsForEver,
+                Use = use,
+                Time = Time,
+            };
 
     internal async ValueTask<long> GetIdAsync(CancellationToken cancellation)
     {

@@ -33,6 +33,9 @@ internal sealed class BucketShards(Pool pool)
     private const int MostLooks = 5000;
     private const int ShardsAtOnce = 256;
 
+    // On a slow cluster the looks would take minutes, and no client waits that long.
+    private static readonly TimeSpan s_longestMove = TimeSpan.FromSeconds(20);
+
     private readonly BucketNames _names = new(pool);
 
     /// <summary>Begins an operation that is carried out only while a shard is open and the bucket's settings are those
@@ -129,6 +132,7 @@ internal sealed class BucketShards(Pool pool)
     )
     {
         int looks = 0;
+        long? waitingSince = null;
         while (true)
         {
             string shard = shardOf();
@@ -160,7 +164,8 @@ internal sealed class BucketShards(Pool pool)
 
             if (now.Next is { } next && state.AsSpan().SequenceEqual(Moving(next)))
             {
-                if (++looks > MostLooks)
+                waitingSince ??= pool.Time.GetTimestamp();
+                if (++looks > MostLooks || pool.Time.GetElapsedTime(waitingSince.Value) > s_longestMove)
                 {
                     await _names.StopReshardingAsync(name, cancellation);
                 }

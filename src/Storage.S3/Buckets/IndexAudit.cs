@@ -23,7 +23,7 @@ public sealed record CounterCorrection(bool WasCounted, S3Usage Added);
 /// <param name="time">The clock.</param>
 public sealed class IndexAudit(IObjectClient client, S3Options options, TimeProvider time)
 {
-    private readonly Pool _index = Pool.OfIndex(client, options);
+    private readonly Pool _index = Pool.OfIndex(client, options, time);
 
     /// <summary>The newest generation of a bucket's index; each resharding makes a higher one.</summary>
     /// <returns>Null if there is no such bucket.</returns>

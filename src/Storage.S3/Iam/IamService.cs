@@ -13,7 +13,7 @@ internal sealed class IamService : IIamActions
 
     internal IamService(IObjectClient client, S3Options options, TimeProvider time)
     {
-        var pool = Pool.OfIndex(client, options);
+        var pool = Pool.OfIndex(client, options, time);
         Users = new UserStore(client, options, time);
         Identities = new IdentityStore(pool, time);
         Providers = new IdentityProviders(pool, time);

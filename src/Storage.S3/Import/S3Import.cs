@@ -35,7 +35,7 @@ public sealed class S3Import
     public S3Import(IObjectClient client, S3Options options, TimeProvider time)
     {
         ArgumentNullException.ThrowIfNull(options);
-        _pool = Pool.OfIndex(client, options);
+        _pool = Pool.OfIndex(client, options, time);
         _options = options;
         _time = time;
         _buckets = new BucketStore(_pool, options, time);

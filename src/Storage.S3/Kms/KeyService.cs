@@ -44,7 +44,7 @@ public sealed class KeyService : IEncryptionKeys
     public KeyService(IObjectClient client, S3Options options, TimeProvider time)
     {
         ArgumentNullException.ThrowIfNull(options);
-        _pool = Pool.OfIndex(client, options);
+        _pool = Pool.OfIndex(client, options, time);
         _time = time;
     }
 

@@ -43,7 +43,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     private static readonly S3Options s_options = new() { MemoryBytes = 32 << 20 };
 
     private readonly OwnerRequests _requests = NewRequests(client, time, logger);
-    private readonly Pool _index = Pool.OfIndex(client, s_options).For(DataUsage.Background);
+    private readonly Pool _index = Pool.OfIndex(client, s_options, time).For(DataUsage.Background);
 
     /// <summary>The users of S3.</summary>
     public UserStore Users { get; } = new(client, s_options, time);
@@ -307,7 +307,7 @@ public sealed class OperatorBuckets(IObjectClient client, TimeProvider time, ILo
     private static OwnerRequests NewRequests(IObjectClient client, TimeProvider time, ILogger logger)
     {
         var iam = new IamService(client, s_options, time);
-        var sns = new SnsService(Pool.OfIndex(client, s_options), iam, s_options, time, logger);
+        var sns = new SnsService(Pool.OfIndex(client, s_options, time), iam, s_options, time, logger);
         var kms = new KeyService(client, s_options, time);
         return new OwnerRequests(new ObjectStack(client, iam.Users, kms, sns, s_options, time, logger));
     }

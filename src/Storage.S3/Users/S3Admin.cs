@@ -28,7 +28,7 @@ public sealed class S3Admin
     public S3Admin(IObjectClient client, S3Options options, TimeProvider time)
     {
         ArgumentNullException.ThrowIfNull(options);
-        Pool pool = _pool = Pool.OfIndex(client, options);
+        Pool pool = _pool = Pool.OfIndex(client, options, time);
         _users = new UserStore(client, options, time);
         _identities = new IdentityStore(pool, time);
         _buckets = new BucketStore(pool, options, time);

@@ -37,7 +37,7 @@ public sealed class UserStore : IUserNames
     /// <param name="time">The clock.</param>
     public UserStore(IObjectClient client, S3Options options, TimeProvider time)
     {
-        _pool = Pool.OfIndex(client, options);
+        _pool = Pool.OfIndex(client, options, time);
         _time = time;
         _owned = new OwnedBuckets(_pool);
         _identities = new IdentityStore(_pool, time);

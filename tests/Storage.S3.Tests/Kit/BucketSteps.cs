@@ -89,7 +89,11 @@ internal static class BucketSteps
         string content
     )
     {
-        var store = new BucketStore(Pool.OfIndex(world.Cluster, world.Options), world.Options, TimeProvider.System);
+        var store = new BucketStore(
+            Pool.OfIndex(world.Cluster, world.Options, TimeProvider.System),
+            world.Options,
+            TimeProvider.System
+        );
         string text = $"<{root} xmlns=\"{S3Xml.Namespace}\">{content}</{root}>";
         await store.ChangeAsync(
             await store.FindNowAsync(bucket, default),

@@ -21,7 +21,7 @@ internal static class IndexSteps
         cluster.Map = map.Apply(pools);
     }
 
-    internal static Pool IndexOf(IObjectClient client) => Pool.OfIndex(client, new S3Options());
+    internal static Pool IndexOf(IObjectClient client) => Pool.OfIndex(client, new S3Options(), TimeProvider.System);
 
     internal static async Task<BucketRecord> RecordAsync(this Pool index, string name) =>
         (await new BucketNames(index).ReadAsync(name, default)).Bucket!;
