@@ -60,7 +60,14 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
         }
     }
 
-    public void OnSessionOpened(NodeSession session) => parts.Sessions.Add(session);
+    public void OnSessionOpened(NodeSession session)
+    {
+        parts.Sessions.Add(session);
+        if (session.Peer.Kind == EntityKind.Monitor)
+        {
+            parts.Peers.Find(session.Peer.Id)?.OnDialledBy(session.Peer);
+        }
+    }
 
     public void OnSessionDrained(NodeSession session) => parts.Publisher.SendMap(session);
 

@@ -75,6 +75,21 @@ public sealed partial class MonitorClusterTests : IDisposable
     }
 
     [Fact]
+    public void AMonitorThatReturnsFromALossOfPowerIsReachedAtOnce()
+    {
+        Node follower = _nodes.Last(node => !node.Daemon!.IsLeader);
+        _network.Crash(follower.Transport!, machine: true);
+        follower.Daemon!.Stop();
+        follower.Daemon = null;
+        Change(1);
+        Epoch newest = Leader()!.Daemon!.Map!.Epoch;
+
+        Start(follower);
+
+        Assert.True(_loop.RunUntil(() => follower.Daemon!.Map?.Epoch >= newest, TimeSpan.FromSeconds(1)));
+    }
+
+    [Fact]
     public void AFollowerAnswersTheAdminApi()
     {
         Node follower = _nodes.First(node => !node.Daemon!.IsLeader);

@@ -56,6 +56,16 @@ internal sealed class MonitorPeer : IConnectionHandler
         _connection?.Close();
     }
 
+    /// <summary>The other monitor has dialled this one. If it has restarted, our connection leads to its former
+    /// process and is dialled again: after a loss of power, nothing else would end it before a timeout.</summary>
+    public void OnDialledBy(PeerIdentity other)
+    {
+        if (IsOpen && _connection!.Peer.Instance != other.Instance)
+        {
+            _connection.Close();
+        }
+    }
+
     /// <summary>Sends if the connection is open; Raft and the protocols above it repeat what is lost.</summary>
     public bool TrySend(MessageType type, ReadOnlySpan<byte> body)
     {
