@@ -97,6 +97,20 @@ public sealed class TierDrainTests
     }
 
     [Fact]
+    public void TheGraceBeginsAnewAfterAPgHasNotServed()
+    {
+        _cluster.Drain("hdd");
+        _cluster.Pass(1);
+        _cluster.Group = report => report.Group == s_group ? report with { State = "peering" } : report;
+        _cluster.Pass(5);
+        _cluster.Group = report => report;
+        _cluster.Pass(2.5);
+        Assert.NotNull(_cluster.Map.FindPool(Slow));
+        _cluster.Pass(1.5);
+        Assert.Null(_cluster.Map.FindPool(Slow));
+    }
+
+    [Fact]
     public void ANewLeaderWaitsForTheWholeGraceAgain()
     {
         _cluster.Drain("hdd");

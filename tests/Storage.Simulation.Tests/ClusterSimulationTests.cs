@@ -96,6 +96,14 @@ public sealed class ClusterSimulationTests
         Assert.True(exit == 0, output.ToString());
     }
 
+    [Theory]
+    [InlineData("s3", 700102)] // a client hangs up before its error is written
+    [InlineData("s3", 700287)] // a gateway dies while it moves an index, and the cluster is slow
+    [InlineData("beacons", 700273)] // the leading monitor returns from a loss of power
+    [InlineData("tiering", 702457)] // a write's answer is lost just before its tier is empty
+    public void RareCoincidencesDoNoHarm(string scenario, ulong seed) =>
+        Assert.Null(new SimulationRun(seed, Scenario.Load(scenario)).Execute().Failure);
+
     // In these seeds a copy's submitter is cut off between the copy's header and its name.
     [Theory]
     [InlineData(5347)]

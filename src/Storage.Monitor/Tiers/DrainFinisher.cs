@@ -40,14 +40,13 @@ internal sealed class DrainFinisher(MapLeader leader, string name)
         foreach (PoolInfo store in map.Pools.Where(store => DrainSpace.IsDraining(store) && !store.Tiering!.IsPaused))
         {
             (long, Epoch) drain = (store.Id, store.Tiering!.Changed);
-            bool isEmpty = IsDrained(map, store, now);
-            if (!isEmpty && !before.ContainsKey(drain))
+            if (!IsDrained(map, store, now))
             {
-                continue;
+                continue; // the grace begins anew, because a PG that does not serve answers no repeated request
             }
 
             TimeSpan since = _firstSeenEmpty[drain] = before.GetValueOrDefault(drain, now);
-            if (isEmpty && now - since >= GraceIn(map))
+            if (now - since >= GraceIn(map) && leader.Policy.KeepsEmptyTier?.Invoke(store.Id) != true)
             {
                 leader.Request(new MapChange((draft, _) => Remove(draft, store)), ("drained", drain));
             }

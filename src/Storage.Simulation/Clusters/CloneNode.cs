@@ -29,5 +29,5 @@ internal sealed class CloneNode(SimulatedCluster cluster, int number, Action<Exc
         Workload.Start(failed);
     }
 
-    protected override void OnDead() { }
+    protected override void OnDead() => Cluster.ObjectClients.Remove(this);
 }

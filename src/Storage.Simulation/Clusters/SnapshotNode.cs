@@ -40,5 +40,5 @@ internal sealed class SnapshotNode(SimulatedCluster cluster, History history, Ac
         }
     }
 
-    protected override void OnDead() { }
+    protected override void OnDead() => Cluster.ObjectClients.Remove(this);
 }
