@@ -14,6 +14,7 @@ public sealed unsafe partial class ReactorLoop
     private int _freeSlot = -1;
     private int _usedSlots;
     private int _inFlight;
+    private int _onDisks;
     private readonly Sqe* _refused = (Sqe*)NativeMemory.AllocZeroed((nuint)sizeof(Sqe));
 
     /// <summary>Operations the kernel has not finished, the loop's own wake-up included.</summary>
@@ -197,6 +198,12 @@ public sealed unsafe partial class ReactorLoop
         slot.Buffer = buffer?.Retain();
         slot.Fd = fd;
         _inFlight++;
+
+        // The read of the loop's wake-up has no buffer.
+        slot.IsOnDisk =
+            opcode is IoRing.OpWritev or IoRing.OpFsync or IoRing.OpFallocate
+            || (opcode is IoRing.OpRead or IoRing.OpWrite && buffer is not null);
+        _onDisks += slot.IsOnDisk ? 1 : 0;
         sqe->Opcode = opcode;
         sqe->Fd = fd;
         sqe->UserData = (uint)index;
@@ -257,6 +264,7 @@ public sealed unsafe partial class ReactorLoop
             slot.NextFree = _freeSlot;
             _freeSlot = index;
             _inFlight--;
+            _onDisks -= slot.IsOnDisk ? 1 : 0;
         }
 
         if (callbacks)
@@ -273,5 +281,6 @@ public sealed unsafe partial class ReactorLoop
         public PageBuffer? Buffer;
         public int NextFree;
         public int Fd;
+        public bool IsOnDisk;
     }
 }

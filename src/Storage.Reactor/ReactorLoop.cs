@@ -463,6 +463,7 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
     private void Enter(bool wait, TimeSpan? timeout)
     {
         Statistics.SystemCalls++;
+        _ring.WaitsForDisk = _onDisks > 0;
         int error = _ring.Enter(wait, timeout);
         if (error is not (0 or IoError.TimerExpired or IoError.Interrupted or IoError.TryAgain or IoError.Busy))
         {

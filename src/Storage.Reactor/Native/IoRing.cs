@@ -46,6 +46,9 @@ internal abstract unsafe class IoRing : IDisposable
     /// pays.</summary>
     public abstract bool CanSpin { get; }
 
+    /// <summary>Whether a sleep in <see cref="Enter"/> is a wait for a disk, which Linux counts as iowait.</summary>
+    public bool WaitsForDisk { get; set; }
+
     /// <summary>Entries written and not yet handed over.</summary>
     public abstract uint Unsubmitted { get; }
 

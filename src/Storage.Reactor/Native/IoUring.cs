@@ -137,9 +137,11 @@ internal sealed unsafe class IoUring : IoRing
 
     private const uint FeatureSingleMmap = 1,
         FeatureNoDrop = 2,
-        FeatureExtArg = 1 << 8;
+        FeatureExtArg = 1 << 8,
+        FeatureNoIowait = 1 << 17;
     private const uint EnterGetEvents = 1,
-        EnterExtArg = 8;
+        EnterExtArg = 8,
+        EnterNoIowait = 1 << 7;
     private const uint SqOverflow = 2,
         SqTaskrun = 4;
     private const uint RegisterEnableRings = 12;
@@ -160,6 +162,7 @@ internal sealed unsafe class IoUring : IoRing
     private readonly uint* _cqTail;
     private readonly uint _cqMask;
     private readonly Cqe* _cqes;
+    private readonly uint _noIowait; // 0 before Linux 6.15
     private bool _isRecent; // Linux 5.19 or later
     private uint _tail;
     private int _fd;
@@ -182,6 +185,7 @@ internal sealed unsafe class IoUring : IoRing
             );
         }
 
+        _noIowait = (parameters.Features & FeatureNoIowait) != 0 ? EnterNoIowait : 0;
         nuint sqSize = parameters.Sq.Array + (parameters.SqEntries * sizeof(uint));
         nuint cqSize = parameters.Cq.Cqes + (parameters.CqEntries * (uint)sizeof(Cqe));
         _ringSize = Math.Max(sqSize, cqSize);
@@ -271,7 +275,7 @@ internal sealed unsafe class IoUring : IoRing
             _fd,
             Unsubmitted,
             wait ? 1u : 0u,
-            EnterGetEvents | EnterExtArg,
+            EnterGetEvents | EnterExtArg | (WaitsForDisk ? 0 : _noIowait),
             &argument,
             (nuint)sizeof(GetEventsArgument)
         );
