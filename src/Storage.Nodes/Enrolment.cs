@@ -117,6 +117,16 @@ public static class Enrolment
             $"{cluster.Folder} holds no identity; 'storage cluster secure' gives a cluster its first."
         );
 
+    /// <summary>The full path of a recovery file that is to be written.</summary>
+    /// <exception cref="OperatorException">No file can be made there.</exception>
+    internal static string RecoveryPath(string file) =>
+        file.Length > 0
+        && Path.GetFullPath(file) is var path
+        && Directory.Exists(Path.GetDirectoryName(path))
+        && !Directory.Exists(path)
+            ? path
+            : throw new OperatorException($"--recovery-file '{file}' must name a file in a folder that exists.");
+
     /// <summary>The authority of a folder, made now if it has none; and a copy of it to be kept offline.</summary>
     /// <returns>The authority, and where the copy is.</returns>
     internal static (Authority Authority, string RecoveryFile) BeginAuthority(
@@ -126,7 +136,7 @@ public static class Enrolment
     )
     {
         Authority authority = identity.ReadAuthorities().LastOrDefault() ?? Authority.Create(fsid);
-        string path = Path.GetFullPath(
+        string path = RecoveryPath(
             recoveryFile ?? $"storage-recovery-{Authority.ClusterOf(authority.Certificate).ToString()[..8]}.pem"
         );
         if (File.Exists(path) && File.ReadAllText(path) != authority.ToPem())

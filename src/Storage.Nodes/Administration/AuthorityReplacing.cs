@@ -27,7 +27,9 @@ public sealed class AuthorityReplacing(ClusterFile cluster, AdminClient admin, C
         AuthorityReplacement now = map.Security.Replacement;
         bool isUnderWay = now.Phase != AuthorityPhase.Settled;
         uint number = AuthorityReplacement.NewestNumberAt(now.Step) + (isUnderWay ? 0u : 1u);
-        string path = Path.GetFullPath(recoveryFile ?? $"storage-recovery-{map.Fsid.ToString()[..8]}-{number}.pem");
+        string path = Enrolment.RecoveryPath(
+            recoveryFile ?? $"storage-recovery-{map.Fsid.ToString()[..8]}-{number}.pem"
+        );
         bool isNew = !File.Exists(path);
 
         // The monitors check all this too, but monitors of an older release could not say what is wrong.
