@@ -12,6 +12,7 @@ from .systems import BareDisk, Ours, System, finish_fio, fio, start_fio
 
 Figures = dict[str, float]
 WRITE_BACK = 2  # seconds after a turn of writes in which a system's CPU still counts, and no other system is loaded
+UPLOADED_GIB = 1.25  # in one turn of the question "uploads"
 YOUNG = 5  # seconds
 WARM = 25  # seconds
 

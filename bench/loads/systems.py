@@ -70,10 +70,11 @@ class Ours(System):
         self.root = root
         self.network = network
         self.cluster: clusters.Cluster | None = None
-        size = OSD_GIB if layout == "copies" else OSD_GIB - 1
-        self.settings = argparse.Namespace(port_base=port_base, osd_size=f"{size}GiB", single_process=single_process)
+        self.osd_gib = OSD_GIB if layout == "copies" else OSD_GIB - 1
+        self.settings = argparse.Namespace(port_base=port_base, single_process=single_process)
 
     def start(self) -> None:
+        self.settings.osd_size = f"{self.osd_gib}GiB"
         self.cluster = clusters.Cluster(
             self.settings,
             osds=None if self.layout == "tiers" else 6 if self.layout == "erasure" else 3,
