@@ -116,6 +116,23 @@ public sealed class LargeWriteTests
         }
     }
 
+    [Theory]
+    [InlineData(250, 80, true)] // a guest at depth 1 on three busy OSDs
+    [InlineData(250, 1, false)]
+    [InlineData(1000, 80, false)] // signs of life
+    public void FewSmallWritesCountOnlyIfTheirLatencyExplainsIt(int everyMs, int tookMs, bool limits)
+    {
+        var window = new LargeWriteWindow(1000);
+        TimeSpan took = TimeSpan.FromMilliseconds(tookMs);
+        for (int i = 0; i < 10; i++)
+        {
+            TimeSpan now = TimeSpan.FromMilliseconds(i * everyMs);
+            window.OnSmallArrived(now);
+            window.OnSmallWritten(now + took, took, isWindowFull: false);
+            Assert.Equal(limits && i >= 3, window.BytesAt(now + took) < long.MaxValue);
+        }
+    }
+
     private byte[] Bytes(int length)
     {
         var bytes = new byte[length];

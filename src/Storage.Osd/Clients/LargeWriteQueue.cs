@@ -15,8 +15,9 @@ internal sealed class LargeWriteQueue
     private const int LargeWritesInLeastWindow = 16;
 
     // A write whose PG does not serve must not keep the window shut. It counts only for as long as it would take at
-    // this rate, which is therefore the least that large writes get of each primary.
-    private const double LeastBytesPerSecond = 50 << 20;
+    // this rate, which is therefore the least that large writes get of each primary. A disk also takes the
+    // copies of other primaries, so the rate has to be well below a third of what a hard disk writes.
+    private const double LeastBytesPerSecond = 10 << 20;
     private static readonly TimeSpan s_leastTurn = TimeSpan.FromMilliseconds(10);
 
     private readonly OsdState _state;

@@ -19,18 +19,26 @@ internal sealed class LargeWriteWindow(long leastBytes)
     private const int LeastArrivals = 4;
     private static readonly TimeSpan s_arrivalsWithin = TimeSpan.FromMilliseconds(500);
 
+    // A guest that waits for each answer sends fewer writes the more it suffers, so slow ones count for longer.
+    private const int LongerPerLatency = 30;
+    private static readonly TimeSpan s_mostLonger = TimeSpan.FromSeconds(2);
+
     // The best latency is that of this period and the one before, so it follows a disk or a network that changes.
     private static readonly TimeSpan s_period = TimeSpan.FromSeconds(10);
 
     private readonly TimeSpan[] _countsUntil = new TimeSpan[LeastArrivals]; // of the last arrivals, in a ring
     private int _oldest;
+    private TimeSpan _longer;
     private double _overLeast = 1;
     private TimeSpan _best = TimeSpan.MaxValue;
     private TimeSpan _bestBefore = TimeSpan.MaxValue;
     private TimeSpan _periodEnd;
 
     /// <summary>The window in bytes; <see cref="long.MaxValue"/> while there is no limit.</summary>
-    public long BytesAt(TimeSpan now) => now < _countsUntil[_oldest] ? (long)(leastBytes * _overLeast) : long.MaxValue;
+    public long BytesAt(TimeSpan now) =>
+        _countsUntil[_oldest] is { Ticks: > 0 } until && now < until + _longer
+            ? (long)(leastBytes * _overLeast)
+            : long.MaxValue;
 
     /// <summary>A small write has arrived.</summary>
     public void OnSmallArrived(TimeSpan now)
@@ -50,6 +58,7 @@ internal sealed class LargeWriteWindow(long leastBytes)
             (_bestBefore, _best, _periodEnd) = (_best, took, now + s_period);
         }
 
+        _longer = TimeSpan.FromTicks(Math.Min(took.Ticks * LongerPerLatency, s_mostLonger.Ticks));
         _best = took < _best ? took : _best;
         bool isSlow = took.Ticks > ToleratedSlowdown * Math.Min(_best.Ticks, _bestBefore.Ticks);
         double change =
