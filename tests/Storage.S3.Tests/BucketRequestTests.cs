@@ -18,6 +18,11 @@ public sealed class BucketRequestTests(GatewayFixture gateway) : IClassFixture<G
         "<CreateBucketConfiguration><LocationConstraint>eu-west-1</LocationConstraint></CreateBucketConfiguration>",
         400
     )]
+    [InlineData(
+        "",
+        "<CreateBucketConfiguration><LocationConstraint>aws-global</LocationConstraint></CreateBucketConfiguration>",
+        200
+    )]
     [InlineData("", "this is no XML", 400)]
     [InlineData("?x-id=PutObject", "", 400)]
     public async Task ABucketIsMadeAsAskedFor(string query, string body, int status)

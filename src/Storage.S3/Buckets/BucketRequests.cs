@@ -173,7 +173,8 @@ internal sealed class BucketRequests(BucketStore buckets, QuotaKeeper quotas, S3
                 };
             }
 
-            if (setting.Value != options.Region)
+            // The AWS CLI sends "aws-global" when its user has chosen no region.
+            if (setting.Value != options.Region && setting.Value != "aws-global")
             {
                 throw new S3Exception(
                     S3Error.IllegalLocationConstraint,
