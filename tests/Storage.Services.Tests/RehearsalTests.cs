@@ -213,6 +213,16 @@ public sealed class RehearsalTests(ITestOutputHelper output)
         Assert.Contains("no longer survive the loss of any one host", Assert.Single(result.BrokenGuarantees));
     }
 
+    [Fact]
+    public void ADegradedPoolOnOneHostIsNotSaidToHaveSurvivedThatHostsLoss()
+    {
+        ModelCluster cluster = new ModelCluster(1, 1, 5).WithPool("p", "3", domain: "osd");
+        cluster.Edit(draft => draft.Set(cluster.Map.Osds.First() with { IsUp = false }));
+        Rehearsal result = cluster.Rehearse("osd out 0").Result;
+        Assert.True(result.BytesMoved > 0);
+        Assert.Empty(result.BrokenGuarantees);
+    }
+
     [Theory]
     [InlineData("redundancy 4+2", 1.5)]
     [InlineData("size 4", 1)]

@@ -97,7 +97,8 @@ internal sealed class PromiseCheck(TrialChange change, Rehearsal result)
                 together += hosts[other.Value] == hosts[member.Value] ? 1 : 0;
             }
 
-            if (together > pool.SurvivedLosses)
+            // A PG that lacks members now may have all of them on one host, however few they are.
+            if (together > pool.SurvivedLosses || together == members.Length)
             {
                 return false;
             }
