@@ -59,7 +59,8 @@ public sealed class FaultRun(
         {
             throw new OperatorException(
                 $"the cluster is not healthy before the start ({trouble}); 'storage fault heal' or "
-                    + $"'{OperatorCommands.Up}' brings back what is down."
+                    + $"'{OperatorCommands.Up}' brings back what is down. 'storage health --detail' has the remedy for "
+                    + "the rest, such as bits that an earlier run has flipped."
             );
         }
 
