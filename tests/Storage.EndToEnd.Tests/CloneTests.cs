@@ -8,6 +8,7 @@ namespace Storage.EndToEnd.Tests;
 [Collection(ClusterCollection.Name)]
 public sealed class CloneTests(ClusterFixture cluster)
 {
+    [Trait("Length", "long")]
     [FactWith("qemu-img")]
     public async Task ClonesOfAnImageOutliveItAndTravelAsStreams()
     {

@@ -137,6 +137,7 @@ public sealed class NbdTests(ClusterFixture cluster)
         });
     }
 
+    [Trait("Length", "long")]
     [FactWith("nbdcopy")]
     public async Task AnImageIsWholeThoughTheLeadingMonitorIsKilledDuringTheCopy()
     {
@@ -223,6 +224,7 @@ public sealed class NbdTests(ClusterFixture cluster)
         }
     }
 
+    [Trait("Length", "long")]
     [FactWith("nbdcopy", "qemu-img", "qemu-io")]
     public async Task ASnapshotIsExportedAsItWasThoughAnOsdIsKilledWhileTheVolumeIsOverwritten()
     {

@@ -143,6 +143,7 @@ public sealed class LuksHeaderTests : IDisposable
 
     /// <summary>Each value of the JSON in turn is left out or replaced, and then single bytes are; the checksum is
     /// right.</summary>
+    [Trait("Length", "long")]
     [FactWith("cryptsetup")]
     public void AHeaderWithAnyContentIsUsedOrRefusedAndNeverLeadsToAWriteIntoTheData()
     {

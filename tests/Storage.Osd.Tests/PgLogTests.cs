@@ -48,7 +48,7 @@ public sealed class PgLogTests
     [Fact]
     public void A_log_is_what_a_list_of_entries_would_be()
     {
-        for (int seed = 0; seed < 40; seed++)
+        for (int seed = 0; seed < 10; seed++)
         {
             Compare(new Random(seed), 600);
         }

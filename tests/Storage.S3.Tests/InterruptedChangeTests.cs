@@ -221,6 +221,7 @@ public sealed class InterruptedChangeTests
         }
     }
 
+    [Trait("Length", "long")]
     [Theory]
     [MemberData(nameof(Names))]
     public async Task AStepThatIsCarriedOutTwiceDoesNotStandInItsOwnWay(string name)

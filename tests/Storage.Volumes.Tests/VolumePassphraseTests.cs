@@ -101,6 +101,7 @@ public sealed class VolumePassphraseTests
             Assert.Equal(next, await OpeningAsync("a", "b"));
         });
 
+    [Trait("Length", "long")]
     [Fact]
     public void ACommandThatIsSuspendedAnywhereHarmsNoPassphraseThatAnotherOneAdds() =>
         _world.Run(async () =>

@@ -197,6 +197,7 @@ public sealed class BackupServiceTests : IDisposable
             Assert.Empty((await _world.ListAsync()).Backups);
         });
 
+    [Trait("Length", "long")]
     [Fact]
     public void ABackupThatIsKilledAtAnyStepIsFinishedByTheNextRunnerWithOneSnapshot() =>
         _world.Run(async () =>
