@@ -252,6 +252,33 @@ public sealed class ScrubTests
     }
 
     [Fact]
+    public void AWriteThatWaitsForAScrubDoesNotWaitForItsThrottle()
+    {
+        OsdCluster cluster = Filled();
+        var content = new byte[4 << 20];
+        new Random(1).NextBytes(content);
+        cluster.Loop.Run(() => OsdCluster.WriteAsync(cluster.Client, "hot", content, 0), TimeSpan.FromSeconds(10));
+        bool stop = false;
+        Task<TimeSpan> writer = cluster.Loop.Invoke(async () =>
+        {
+            TimeSpan longest = TimeSpan.Zero;
+            while (!stop)
+            {
+                TimeSpan began = cluster.Loop.Now;
+                Assert.Equal(ResultCode.Ok, await OsdCluster.WriteAsync(cluster.Client, "hot", content[..100], 0));
+                longest = TimeSpan.FromTicks(Math.Max(longest.Ticks, (cluster.Loop.Now - began).Ticks));
+            }
+
+            return longest;
+        });
+        Scrub(cluster, deep: true);
+        stop = true;
+        Assert.InRange(cluster.Loop.Run(() => writer, TimeSpan.FromSeconds(10)).TotalMilliseconds, 0, 50);
+        Assert.True(cluster.Daemon(cluster.Primary(cluster.Group)).RarePaths[(int)RarePath.ScrubPreempted] >= 4);
+        Assert.Equal(0, Status(cluster).Errors);
+    }
+
+    [Fact]
     public void AScrubThatLosesAMemberBeginsAnew()
     {
         OsdCluster cluster = Filled();

@@ -98,7 +98,7 @@ public static class OsdMessageType
     public const MessageType ScrubReserveReply = (MessageType)0x391;
 
     /// <summary>Primary → member: what are your copies of this range; body: number u64, deep (bool), from (exclusive,
-    /// optional id), to (inclusive, optional id).</summary>
+    /// optional id), to (inclusive, optional id), writes wait for it (bool, may be absent).</summary>
     public const MessageType ScrubMapRequest = (MessageType)0x392;
 
     /// <summary>Answer: number u64, <see cref="ScrubMap"/>.</summary>

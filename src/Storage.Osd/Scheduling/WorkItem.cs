@@ -39,6 +39,10 @@ internal abstract class WorkItem : ILinked<WorkItem>
     /// <summary>Another OSD's work waits for it, and it waits for nobody's turn elsewhere.</summary>
     public virtual bool IsForOthers => false;
 
+    /// <summary>Clients wait for it, so it goes before all rates and windows; its class is still charged. The value
+    /// must not change while the item is queued.</summary>
+    public bool HoldsClients { get; set; }
+
     /// <summary>It keeps the loop busy for about a millisecond, so the loop serves others before the next item
     /// runs.</summary>
     public virtual bool IsLong => false;

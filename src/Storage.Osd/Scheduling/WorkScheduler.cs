@@ -45,6 +45,7 @@ internal sealed class WorkScheduler
     // OSDs could wait for each other.
     private readonly LinkedItems<WorkItem>[] _own = [new(), new(), new(), new(), new()];
     private readonly LinkedItems<WorkItem>[] _forOthers = [new(), new(), new(), new(), new()];
+    private readonly LinkedItems<WorkItem> _urgent = new();
     private readonly LinkedItems<WorkItem> _running = new();
     private readonly double[] _reservationAt = new double[Classes];
     private readonly double[] _limitAt = new double[Classes];
@@ -168,7 +169,13 @@ internal sealed class WorkScheduler
         double seconds = now.TotalSeconds;
         Refill(seconds);
         DropOverdue(seconds);
-        item = null;
+        item = _urgent.First;
+        if (item is not null)
+        {
+            Dispatch(item, (int)item.Class, reserved: false, seconds);
+            return true;
+        }
+
         IsHeldBack = false;
         _isFull = false;
         bool active = seconds < _clientUntil;
@@ -267,7 +274,8 @@ internal sealed class WorkScheduler
     private long Window(bool active) =>
         Math.Min(MostWindow, active ? Math.Min(_profile.BusyWindow, IdleWindow) : IdleWindow);
 
-    private LinkedItems<WorkItem> QueueOf(WorkItem item) => (item.IsForOthers ? _forOthers : _own)[(int)item.Class];
+    private LinkedItems<WorkItem> QueueOf(WorkItem item) =>
+        item.HoldsClients ? _urgent : (item.IsForOthers ? _forOthers : _own)[(int)item.Class];
 
     private int Waiting(int index) => _own[index].Count + _forOthers[index].Count;
 

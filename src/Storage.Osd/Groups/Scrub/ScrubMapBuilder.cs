@@ -32,6 +32,7 @@ internal sealed class ScrubMapBuilder(
 
     private ScrubBuild? _build;
     private ScrubTurn? _turn;
+    private bool _isUrgent;
 
     /// <summary>A map is being made.</summary>
     public bool IsBuilding => _build is not null;
@@ -88,12 +89,15 @@ internal sealed class ScrubMapBuilder(
     // A piece of a build waits for its turn among the OSD's background work; there is one build, so one item does.
     private sealed class ScrubTurn(ScrubMapBuilder builder) : WorkItem
     {
+        public override bool IsLong => HoldsClients; // no rate keeps such pieces apart
+
         protected internal override bool Run() => builder._build is not { } build || builder.Continue(build);
     }
 
     private void QueueTurn(int bytes)
     {
         _turn ??= new ScrubTurn(this);
+        _turn.HoldsClients = _isUrgent;
         host.Schedule(state.Work, _turn, WorkClass.Scrub, bytes);
     }
 
@@ -165,7 +169,8 @@ internal sealed class ScrubMapBuilder(
     /// <param name="deep">Read all data as well.</param>
     /// <param name="after">The range begins after it, or with the first object.</param>
     /// <param name="end">The range's last object, or null for all.</param>
-    public void Start(ulong sequence, bool deep, ObjectId? after, ObjectId? end)
+    /// <param name="urgent">Clients' writes wait for the map, so it is not throttled.</param>
+    public void Start(ulong sequence, bool deep, ObjectId? after, ObjectId? end, bool urgent)
     {
         // Copies that are not as they should be may hold more than the primary's; the primary then takes a shorter
         // range.
@@ -178,6 +183,7 @@ internal sealed class ScrubMapBuilder(
             out ObjectId? reached
         );
         _build = new ScrubBuild(this, sequence, deep, reached, objects);
+        _isUrgent = urgent;
         QueueTurn(0);
     }
 

@@ -73,6 +73,7 @@ internal sealed class ScrubMember(
         bool deep = reader.ReadBoolean();
         ObjectId? after = reader.ReadCursor();
         ObjectId? end = reader.ReadCursor();
+        bool urgent = reader.Remaining > 0 && reader.ReadBoolean(); // release 1.3 neither sends nor reads it
         if (from != state.Primary || !state.IsReplicaActive || (_builder?.IsFor(sequence) ?? false))
         {
             return; // or it is under way already
@@ -80,7 +81,7 @@ internal sealed class ScrubMember(
 
         _heardAt = host.Now;
         _builder ??= new ScrubMapBuilder(host, state, reads, SendMap);
-        _builder.Start(sequence, deep, after, end);
+        _builder.Start(sequence, deep, after, end, urgent);
     }
 
     private void SendMap(ulong sequence, ScrubMap map)

@@ -282,8 +282,11 @@ internal sealed class Scrubber
             SendMapRequest(scrub, osd);
         }
 
-        _builder.Start(scrub.Sequence, scrub.Deep, scrub.Cursor, scrub.End);
+        _builder.Start(scrub.Sequence, scrub.Deep, scrub.Cursor, scrub.End, urgent: HoldsWrites(scrub));
     }
+
+    // A range that has given way often enough makes writes wait, and must then not wait for its own turns.
+    private static bool HoldsWrites(Scrub scrub) => scrub.Preemptions >= MostPreemptions;
 
     private void SendMapRequest(Scrub scrub, OsdId osd)
     {
@@ -294,6 +297,7 @@ internal sealed class Scrubber
             body.WriteBoolean(scrub.Deep);
             body.WriteCursor(scrub.Cursor);
             body.WriteCursor(scrub.End);
+            body.WriteBoolean(HoldsWrites(scrub));
             _host.Send(osd, OsdMessageType.ScrubMapRequest, body);
         }
     }
@@ -307,7 +311,7 @@ internal sealed class Scrubber
         if (
             Current is not { Step: ScrubStep.Draining or ScrubStep.Gathering } scrub
             || !scrub.InRange(id)
-            || scrub.Preemptions >= MostPreemptions
+            || HoldsWrites(scrub)
         )
         {
             return;
