@@ -28,7 +28,8 @@ public class Space : IDisposable
         _database = new MetadataDatabase(_folder.FullName, create: true, 1 << 20);
         var options = new DiskStoreOptions { InlineCheckpoints = true };
         var threads = new FetchThreads(new VirtualLoop(), inline: true);
-        var parts = new SpaceParts(threads, _database, Units, options, () => 0, new StoreHealth(_ => { }));
+        var records = new RecordCache(new SlabSupply(SlabSupply.UsualBytes, inline: true)); // it keeps nothing
+        var parts = new SpaceParts(threads, _database, records, Units, options, () => 0, new StoreHealth(_ => { }));
         _map = parts.Map;
         _map.AddUnusable();
         _places = new long[Units * Full / 100];

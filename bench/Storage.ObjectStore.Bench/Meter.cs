@@ -73,17 +73,14 @@ internal sealed class Meter
         return _latencies.Count / seconds;
     }
 
-    // What the process gave to the block layer, direct and through the page cache.
-    private static long BytesWritten()
-    {
-        foreach (string line in File.ReadLines("/proc/self/io"))
-        {
-            if (line.StartsWith("write_bytes: ", StringComparison.Ordinal))
-            {
-                return long.Parse(line["write_bytes: ".Length..], CultureInfo.InvariantCulture);
-            }
-        }
+    /// <summary>What the process has read from the block layer; hits in the page cache do not count.</summary>
+    public static long BytesRead() => Counter("read_bytes: ");
 
-        return 0;
-    }
+    // What the process gave to the block layer, direct and through the page cache.
+    private static long BytesWritten() => Counter("write_bytes: ");
+
+    private static long Counter(string name) =>
+        File.ReadLines("/proc/self/io")
+            .Where(line => line.StartsWith(name, StringComparison.Ordinal))
+            .Sum(line => long.Parse(line[name.Length..], CultureInfo.InvariantCulture));
 }

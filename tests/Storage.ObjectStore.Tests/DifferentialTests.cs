@@ -44,6 +44,7 @@ public sealed class DifferentialTests
             DirectWriteBytes = 16 << 10,
             CheckpointBytes = 256 << 10,
             DataCacheBytes = seed % 2 * (8 << 20),
+            TableCacheBytes = seed / 2 % 2 * (8 << 10),
             Defragmentation = seed % 3 == 2 ? DefragmentationMode.Eager : DefragmentationMode.WhereItPays,
         };
         using var kit = new StoreKit(options, place: (WriteBackPlace)(seed % 3), inMemory: true)

@@ -59,6 +59,29 @@ public sealed class LargeDiskTests
         Assert.Equal(2, units.Count);
     }
 
+    [Fact]
+    public void ABlockMapWithAnyHolesIsReadAsItWasWritten()
+    {
+        var random = new Random(6);
+        var writer = new WireWriter();
+        for (int round = 0; round < 500; round++)
+        {
+            var chunk = new Chunk(new Onode(new DiskCollection(s_group), new ObjectId("a", 1)), 0);
+            long unit = 1 + ((round % 2L) << 32);
+            foreach (int block in Enumerable.Range(0, Chunk.Blocks).Where(_ => random.Next(10) >= round % 11))
+            {
+                unit += random.Next(8) == 0 ? 100 : 1;
+                (chunk.Units[block], chunk.Checksums[block]) = (unit, (uint)random.Next());
+            }
+
+            var read = new Chunk(chunk.Owner!, 0);
+            Assert.Equal(chunk.Units.Count > 0, ChunkFormat.Write(writer, chunk));
+            ChunkFormat.Read(writer.WrittenSpan, ref read.Units, read.Checksums, null, []);
+            Assert.Equal(chunk.Checksums, read.Checksums);
+            Assert.DoesNotContain(Enumerable.Range(0, Chunk.Blocks), block => chunk.Units[block] != read.Units[block]);
+        }
+    }
+
     /// <summary>Units on both sides of the last one that 32 bits can name, or beyond it: written small, large and
     /// compressed, cloned and written over, found by a replay, by a checkpoint, and given back.</summary>
     [Theory]

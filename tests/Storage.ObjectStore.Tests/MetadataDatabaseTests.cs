@@ -23,7 +23,7 @@ public sealed class MetadataDatabaseTests : IDisposable
                 "use_direct_io_for_flush_and_compaction=true",
                 "writable_file_max_buffer_size=131072",
                 "bytes_per_sync=1048576",
-                "max_open_files=512",
+                "max_open_files=4096",
                 "keep_log_file_num=4",
                 "stats_dump_period_sec=0",
                 "write_buffer_size=268435456",

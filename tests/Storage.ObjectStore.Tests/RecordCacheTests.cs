@@ -86,9 +86,9 @@ public sealed class RecordCacheTests
     }
 
     [Theory]
-    [InlineData(1, 64 << 10)]
-    [InlineData(2, 1 << 20)]
-    public void AStoreWithMoreObjectsThanItsCachesHoldReadsWhatWasWritten(int seed, long recordBytes)
+    [InlineData(1, 64 << 10, 16 << 10)]
+    [InlineData(2, 1 << 20, 0)]
+    public void AStoreWithMoreObjectsThanItsCachesHoldReadsWhatWasWritten(int seed, long recordBytes, long tableBytes)
     {
         const int Objects = 1500;
         var random = new Random(seed);
@@ -98,6 +98,7 @@ public sealed class RecordCacheTests
             {
                 MetadataCacheBytes = 1,
                 RecordCacheBytes = recordBytes,
+                TableCacheBytes = tableBytes,
             }
         );
         var model = new Dictionary<int, byte[]>(); // an attribute; every eighth object also has it as data
@@ -171,6 +172,44 @@ public sealed class RecordCacheTests
                 Assert.Equal(attribute.ToArray(), kit.Read(store, s_collection, Id(number), 0, 4096).Data);
             }
         }
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1 << 20)]
+    public void AnAttributeStaysAsItWasReadWhenItsEntryServesOtherObjects(long recordBytes)
+    {
+        using var kit = new StoreKit();
+        DiskObjectStore store = kit.Open(change: options =>
+            options with
+            {
+                MetadataCacheBytes = 1,
+                RecordCacheBytes = recordBytes,
+            }
+        );
+        int[] numbers = [.. Enumerable.Range(1000, 900)]; // values of one length
+        var transaction = new Transaction();
+        transaction.CreateCollection(s_collection);
+        Array.ForEach(numbers, number => transaction.SetAttribute(s_collection, Id(number), "v", Key(number)));
+        store.Submit(transaction, null, 0);
+        kit.Loop.Run(store.CheckpointAsync, TimeSpan.FromMinutes(1));
+        List<(int Number, ReadOnlyMemory<byte> Value)> read = [];
+        foreach (int number in numbers.Concat(numbers).Concat(numbers))
+        {
+            Assert.False(store.TryStat(s_collection, Id(-number), out _));
+            read.Add(
+                (
+                    number,
+                    number % 2 == 0
+                    && store.TryGetAttribute(s_collection, Id(number), "v", out ReadOnlyMemory<byte> value)
+                        ? value
+                        : Assert.Single(store.GetAttributes(s_collection, Id(number))).Value
+                )
+            );
+        }
+
+        Assert.All(read, one => Assert.Equal(Key(one.Number), one.Value.ToArray()));
+        kit.Close(store);
     }
 
     private static ObjectId Id(int number) => new($"object {number}", 7);

@@ -14,6 +14,7 @@ public sealed class SpaceMapTests : IDisposable
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("space-");
     private readonly VirtualLoop _loop = new();
     private readonly MetadataDatabase _database;
+    private readonly RecordCache _records = new(new SlabSupply(16 << 10, inline: true));
     private SpaceParts _parts = null!;
 
     public SpaceMapTests() => _database = new MetadataDatabase(_folder.FullName, create: true, 1 << 20);
@@ -22,6 +23,7 @@ public sealed class SpaceMapTests : IDisposable
 
     public void Dispose()
     {
+        _records.Dispose();
         _database.Dispose();
         _folder.Delete(recursive: true);
     }
@@ -248,11 +250,53 @@ public sealed class SpaceMapTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData(4 << 20, 0, 200)]
+    [InlineData(128 << 10, 2000, 40_000)]
+    public void PagesThatLeftTheHeapComeBackWithTheirLastCounts(long recordBytes, int leastReads, int mostReads)
+    {
+        var random = new Random(5);
+        int[] counts = new int[8000];
+        _records.SetBudget(recordBytes);
+        Open((counts.Length + 1) * SpacePage.Units);
+        for (int step = 1; step < 40_000; step++)
+        {
+            int page = random.Next(counts.Length);
+            long unit = ((long)page * SpacePage.Units) + 7;
+            Assert.Equal(counts[page], _parts.Pages.Get(page).CountOf(unit));
+            int change = counts[page] == 0 || random.Next(3) > 0 ? 1 : -1;
+            counts[page] += change;
+            if (change > 0)
+            {
+                Map.AddReferences(unit, 1);
+            }
+            else if (Map.DropReference(unit))
+            {
+                Map.Free(unit);
+            }
+
+            if (step % 2000 == 0)
+            {
+                Checkpoint();
+            }
+        }
+
+        Assert.InRange(_parts.Pages.BlockingReads, leastReads, mostReads);
+    }
+
     private void Open(long units)
     {
         var options = new DiskStoreOptions { InlineCheckpoints = true, SpaceCacheBytes = CacheBytes };
         var threads = new FetchThreads(_loop, inline: true);
-        _parts = new SpaceParts(threads, _database, units, options, () => 0, new StoreHealth(error => throw error));
+        _parts = new SpaceParts(
+            threads,
+            _database,
+            _records,
+            units,
+            options,
+            () => 0,
+            new StoreHealth(error => throw error)
+        );
         Map.AddUnusable();
     }
 

@@ -91,6 +91,7 @@ internal sealed class SoakedStore(
             {
                 MemoryTargetBytes = memory,
                 WriteBackPlace = place,
+                TableCacheBytes = place == WriteBackPlace.InPlace ? 0 : 64 << 10,
                 Defragmentation =
                     place == WriteBackPlace.Adaptive ? DefragmentationMode.WhereItPays : DefragmentationMode.Eager,
                 OpenJournal = () => BlockDevices.Open(loop, Path.Combine(folder, DiskObjectStore.JournalFileName)),

@@ -1,5 +1,4 @@
 using System.Globalization;
-using Storage.Cluster;
 using Storage.ObjectStore.Disk;
 using Storage.Reactor;
 
@@ -33,6 +32,7 @@ internal static class LargeBench
                 _ => throw new FormatException($"unknown step {step}"),
             };
             using var loop = new ReactorLoop();
+            HugePages.StartMerging(Console.Error.WriteLine); // as in an OSD
             LoopProbe.Start(loop);
             loop.Run(() => run(loop, settings));
             return 0;
@@ -106,7 +106,6 @@ internal static class LargeBench
             "Made up: the size of the disk. Data is read and written for real, but all of it lies in the same 512 MiB."
         );
         contents.Print(settings.Folder);
-        LargeStore.PreparePageCache(settings);
         Meter.PrintHead();
         DiskObjectStore store = await LargeStore.OpenAsync(loop, settings, isFilling: false);
         var memory = new MemoryProbe(loop, settings.MemoryBytes);
@@ -117,20 +116,24 @@ internal static class LargeBench
         {
             var load = new RandomBlockLoad(store, contents, objects, settings.Depth, writes);
             (long fetches, long blocking) = (store.Fetcher.Fetches, store.Fetcher.BlockingReads);
+            long read = Meter.BytesRead();
             idle.TakeLongest();
             LoopProbe.TakeCollections();
             await load.RunAsync(name, duration, 4096);
+            double kibibytes = (Meter.BytesRead() - read) / 1024.0 / (load.Rate * duration.TotalSeconds);
             Console.WriteLine(
                 string.Create(
                     CultureInfo.InvariantCulture,
                     $"  {store.Fetcher.Fetches - fetches} fetches, {store.Fetcher.BlockingReads - blocking} reads that "
-                        + $"blocked the loop; {LoopProbe.TakeCollections()}; an idle process woke up to "
+                        + $"blocked the loop; {kibibytes:F1} KiB read from the disk for each operation; "
+                        + $"{LoopProbe.TakeCollections()}; an idle process woke up to "
                         + $"{idle.TakeLongest().TotalMilliseconds:F1} ms late"
                 )
             );
             return load.Rate;
         }
 
+        await new TouchLoad(store, contents, few).RunAsync("warm-up: each object", s_unlimited, 4096);
         await RateAsync(
             "warm-up: reads",
             few,
@@ -145,7 +148,9 @@ internal static class LargeBench
         long all = contents.Objects;
         await RateAsync("warm-up: writes", all, writes: true, TimeSpan.FromSeconds(4));
         await store.CheckpointAsync();
-        await TouchObjectsAsync(loop, store);
+        await new TouchLoad(store, contents, all).RunAsync("warm-up: each object", s_unlimited, 4096);
+        await TouchSpacePagesAsync(loop, store);
+        await Task.Run(() => LargeStore.PreparePageCache(settings)); // late: a kernel may drop what lies idle
         await RateAsync("warm-up: reads", all, writes: false, settings.WarmUp);
         double reads = await RateAsync("4 KiB random read, everything", all, writes: false, settings.Duration);
         double writes = await RateAsync("4 KiB random write, everything", all, writes: true, settings.Duration);
@@ -160,25 +165,15 @@ internal static class LargeBench
         await store.CloseAsync();
     }
 
-    // Random reads would need many minutes to bring the caches to where they stay.
-    private static async Task TouchObjectsAsync(ReactorLoop loop, DiskObjectStore store)
+    // Random writes would need minutes to bring the cache of pages to where it stays.
+    private static async Task TouchSpacePagesAsync(ReactorLoop loop, DiskObjectStore store)
     {
-        const int MostObjects = 3_000_000; // more than the caches hold
-        var page = new List<ObjectId>();
-        int touched = 0;
-        for (uint group = 0; group < LargeStore.Groups && touched < MostObjects; group++)
+        for (int page = 0; page < SpaceMap.PagesOf(store.Space.Map.Units); page++)
         {
-            CollectionId collection = LargeStore.CollectionOf(group);
-            for (ObjectId? from = null; ; from = page[^1])
+            store.Space.Pages.Get(page);
+            if (page % 1024 == 0)
             {
-                page.Clear();
-                bool hasMore = store.ListObjects(collection, from, 1024, page);
-                touched += page.Count(id => id.Snapshot == ObjectId.NoSnapshot && store.TryStat(collection, id, out _));
                 await Task.Delay(TimeSpan.FromMilliseconds(1), loop.TimeProvider);
-                if (!hasMore)
-                {
-                    break;
-                }
             }
         }
     }

@@ -79,6 +79,20 @@ internal sealed class ShareLoad(DiskObjectStore store, LargeStore contents, long
     }
 }
 
+/// <summary>Reads a block of each of the first objects, up to about as many as the caches hold. Random reads would need
+/// many minutes to bring the caches to where they stay.</summary>
+internal sealed class TouchLoad(DiskObjectStore store, LargeStore contents, long objects)
+    : FetchingLoad(store, depth: 128)
+{
+    protected override long Limit => Math.Min(objects, 2_500_000);
+
+    protected override void Start(int slot)
+    {
+        ObjectId id = LargeStore.IdOf(Started - 1);
+        Read(slot, LargeStore.CollectionOf(id.Hash), id, Started * 4096 % contents.ObjectBytes);
+    }
+}
+
 /// <summary>Reads or writes random blocks of the first objects. A write has a version and a log entry beside it, as in
 /// an OSD.</summary>
 internal sealed class RandomBlockLoad(DiskObjectStore store, LargeStore contents, long objects, int depth, bool writes)

@@ -193,8 +193,9 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     /// <inheritdoc/>
     public bool TryGetAttribute(CollectionId collection, ObjectId id, string name, out ReadOnlyMemory<byte> value)
     {
-        byte[]? found = _parts.Objects.Find(collection, id)?.Attributes.Find(name);
-        value = found;
+        Onode? onode = _parts.Objects.Find(collection, id);
+        byte[]? found = onode?.Attributes.Find(name);
+        value = found is null ? default : onode!.Lend(found);
         return found is not null;
     }
 
@@ -206,7 +207,7 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
         _parts.Objects.Find(collection, id) is { } onode
             ? Array.ConvertAll(onode.Attributes.All.ToArray(), one => new KeyValuePair<string, ReadOnlyMemory<byte>>(
                 one.Name,
-                one.Value
+                onode.Lend(one.Value)
             ))
             : [];
 

@@ -75,6 +75,10 @@ public sealed record DiskStoreOptions
     /// <summary>Memory for the database's records where there is no target; 0 keeps none.</summary>
     internal long RecordCacheBytes { get; init; }
 
+    /// <summary>Above 0, even a small database is read by <see cref="Metadata.TableLookup"/>, with so many bytes of
+    /// cache; for tests.</summary>
+    internal long TableCacheBytes { get; init; }
+
     /// <summary>The pieces in which that memory is taken; a power of two.</summary>
     internal int RecordSlabBytes { get; init; } = SlabSupply.UsualBytes;
 

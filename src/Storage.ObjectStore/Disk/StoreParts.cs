@@ -55,7 +55,15 @@ internal sealed class StoreParts : IDisposable
         device = new MeteredBlockDevice(loop, Device, Speed); // background work takes Device, and is not counted
 
         // Space.
-        SpaceParts = new SpaceParts(fetchThreads, database, super.DataUnits, options, () => Memory.TargetBytes, Health);
+        SpaceParts = new SpaceParts(
+            fetchThreads,
+            database,
+            Records,
+            super.DataUnits,
+            options,
+            () => Memory.TargetBytes,
+            Health
+        );
         Freed = new FreedUnits(loop, device, super, SpaceParts, Cache, periods, Health, options.Discard);
         References = new UnitReferences(Space, Freed);
 

@@ -15,7 +15,6 @@ internal sealed unsafe class MetadataDatabase : IDisposable
     private const int BlockReadCount = 2; // of the counters that RocksDB keeps for each thread
     private const int LongestWalk = 2 << 20; // bytes: a longer one might push its own beginning out of the cache
 
-    private readonly string _path;
     private readonly nint _cache;
     private readonly nint _readOptions;
     private readonly nint _cachedReadOptions;
@@ -25,7 +24,6 @@ internal sealed unsafe class MetadataDatabase : IDisposable
 
     public MetadataDatabase(string path, bool create, long cacheBytes, bool compaction = true)
     {
-        _path = Path.GetFullPath(path);
         _cache = rocksdb_cache_create_lru((nuint)cacheBytes);
         nint options = RocksOptions.Create(create, compaction, _cache);
         nint error = 0;
@@ -43,7 +41,11 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         _writeOptions = rocksdb_writeoptions_create();
         rocksdb_writeoptions_disable_WAL(_writeOptions, 1);
         _flushOptions = rocksdb_flushoptions_create();
+        Tables = new TableLookup(_db, Path.GetFullPath(path));
     }
+
+    /// <summary>Answers for <see cref="Read"/> while it has a budget.</summary>
+    public TableLookup Tables { get; }
 
     /// <summary>Reads one value; null if there is none.</summary>
     public byte[]? Get(ReadOnlySpan<byte> key)
@@ -75,17 +77,22 @@ internal sealed unsafe class MetadataDatabase : IDisposable
             nint counters = rocksdb_perfcontext_create();
             ulong blocks = rocksdb_perfcontext_metric(counters, BlockReadCount);
             rocksdb_perfcontext_destroy(counters);
-            return (long)blocks;
+            return (long)blocks + TableBlockReader.BlocksReadByThisThread;
         }
     }
 
     /// <summary>Reads one value without allocating. Any thread.</summary>
     /// <param name="key">The key.</param>
-    /// <param name="value">The value is appended here, if there is one; null to drop it.</param>
+    /// <param name="value">The value is appended here, if there is one; null only fills the block cache.</param>
     /// <param name="cachedOnly">Never read a file.</param>
     /// <returns>False if the answer is not in the cache, and files may not be read.</returns>
     public bool Read(ReadOnlySpan<byte> key, WireWriter? value, bool cachedOnly)
     {
+        if (value is not null && Tables.Find(key, value, cachedOnly) is not TableAnswer.Unknown and var answer)
+        {
+            return answer != TableAnswer.NotCached;
+        }
+
         nint options = cachedOnly ? _cachedReadOptions : _readOptions;
         nint slice;
         nint error = 0;
@@ -181,12 +188,14 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         Check(error, "metadata write");
         rocksdb_flush(_db, _flushOptions, ref error);
         Check(error, "metadata flush");
+        Tables.Refresh(hasChanged: true);
     }
 
     public void Dispose()
     {
         if (_db != 0)
         {
+            Tables.Dispose();
             rocksdb_close(_db);
             _db = 0;
             rocksdb_readoptions_destroy(_readOptions);

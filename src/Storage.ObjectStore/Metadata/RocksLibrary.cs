@@ -185,4 +185,35 @@ internal static unsafe partial class RocksLibrary
 
     [LibraryImport(Name)]
     public static partial void rocksdb_flush(nint database, nint options, ref nint error);
+
+    [LibraryImport(Name, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int rocksdb_property_int(nint database, string name, out ulong value);
+
+    [LibraryImport(Name)]
+    public static partial nint rocksdb_livefiles(nint database);
+
+    [LibraryImport(Name)]
+    public static partial int rocksdb_livefiles_count(nint files);
+
+    [LibraryImport(Name)]
+    public static partial nint rocksdb_livefiles_name(nint files, int index);
+
+    [LibraryImport(Name)]
+    public static partial int rocksdb_livefiles_level(nint files, int index);
+
+    [LibraryImport(Name)]
+    public static partial byte* rocksdb_livefiles_smallestkey(nint files, int index, out nuint length);
+
+    [LibraryImport(Name)]
+    public static partial byte* rocksdb_livefiles_largestkey(nint files, int index, out nuint length);
+
+    [LibraryImport(Name)]
+    public static partial void rocksdb_livefiles_destroy(nint files);
+
+    // The C API lacks the two hashes of the table format. TableLookupTests fails if a new package does not export them.
+    [LibraryImport(Name, EntryPoint = "_ZN7rocksdb6Hash64EPKcm")]
+    public static partial ulong Hash64(byte* data, nuint length);
+
+    [LibraryImport(Name, EntryPoint = "_ZN7rocksdb22ComputeBuiltinChecksumENS_12ChecksumTypeEPKcm")]
+    public static partial uint ComputeBuiltinChecksum(byte kind, byte* data, nuint length);
 }

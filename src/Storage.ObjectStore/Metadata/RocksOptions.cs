@@ -14,11 +14,18 @@ internal static class RocksOptions
         "write_buffer_size=256M", // checkpoints flush; this only bounds a huge one
         "atomic_flush=true",
         "compression=kNoCompression",
-        "max_open_files=512",
-        "target_file_size_multiplier=2", // so that all files of 200 GiB stay open
+        "max_open_files=4096",
         "keep_log_file_num=4",
         "stats_dump_period_sec=0",
         "level0_file_num_compaction_trigger=8", // a file comes with every checkpoint
+        // Eight checkpoints bring about 32 MB, and all of level 1 is written again to take them in.
+        "max_bytes_for_level_base=48M",
+        "max_bytes_for_level_multiplier=7",
+        // Level 0 grows while any other compaction runs, so these must be short.
+        "target_file_size_base=16M",
+        "target_file_size_multiplier=2",
+        "max_background_compactions=2",
+        "max_background_flushes=1",
         "level_compaction_dynamic_level_bytes=false", // as in earlier releases
         // Commits share the disk and the cores: flushes and compactions write past the page cache, in small steps. A
         // disk that serves one request after the other, as those of virtual machines do, kept every commit waiting for
@@ -28,6 +35,7 @@ internal static class RocksOptions
         "bytes_per_sync=1M",
     ];
 
+    // TableFile reads files of just this layout.
     private static readonly string[] s_files =
     [
         "format_version=5", // the newest that RocksDB 7.8 reads, which earlier releases have

@@ -9,8 +9,16 @@ namespace Storage.ObjectStore.Disk;
 /// </summary>
 internal sealed class CollectorPace
 {
-    private const long CachedPerCollection = 512 << 10;
+    private const long CachedPerCollection = 192 << 10;
     private const int TargetPerGarbage = 16;
+
+    // The runtime's thread for full collections ends after 20 idle seconds. If its successor starts late, .NET 10
+    // collects with all threads stopped (dotnet/runtime#119383), for some hundred milliseconds on a large heap. So a
+    // store that keeps loading metadata keeps that thread alive.
+    private const int MostLooksWithoutFull = 16;
+    private const int ManyLoads = 1000; // in those looks
+    private const long LargeHeap = 48 << 20;
+    private (int Count, int Looks, int Loads) _sinceFull;
     private long _cachedSinceCollection;
     private (int Count, long Index) _ended; // of full collections
     private long _leastHeap = long.MaxValue; // since the last full collection began
@@ -25,9 +33,10 @@ internal sealed class CollectorPace
     /// <summary>Begins a full collection, which runs beside the loop.</summary>
     public static void CollectAll() => GC.Collect(2, GCCollectionMode.Forced, blocking: false, compacting: false);
 
-    /// <summary>Counts bytes that have come into a cache on the heap.</summary>
+    /// <summary>Counts a load into a cache on the heap, with the bytes that were allocated for it.</summary>
     public void OnCached(int bytes)
     {
+        _sinceFull.Loads++;
         _cachedSinceCollection += bytes;
         if (_cachedSinceCollection >= CachedPerCollection)
         {
@@ -47,7 +56,10 @@ internal sealed class CollectorPace
     {
         long heap = GC.GetTotalMemory(forceFullCollection: false);
         _leastHeap = Math.Min(_leastHeap, heap);
-        if (!IsCollectingAll() && heap - _leastHeap > target / TargetPerGarbage)
+        _sinceFull = _sinceFull.Count == GC.CollectionCount(2) ? _sinceFull : (GC.CollectionCount(2), 0, 0);
+        bool keepsAlive =
+            ++_sinceFull.Looks == MostLooksWithoutFull && _sinceFull.Loads > ManyLoads && heap > LargeHeap;
+        if (!IsCollectingAll() && (keepsAlive || heap - _leastHeap > target / TargetPerGarbage))
         {
             (_leastHeap, _ended.Index) = (heap, LastFullIndex);
             CollectAll();

@@ -67,6 +67,7 @@ internal sealed class MemoryBudget
         (_options, _ringLength, _objects) = (options, ringLength, objects);
         MetadataBudget = options.MetadataCacheBytes;
         _databaseCapacity = options.DatabaseCacheBytes;
+        database.Tables.Budget = options.TableCacheBytes;
         cache.Budget = options.DataCacheBytes;
         (_records, _room, _dirty) = (records, room, dirty);
         records.SetBudget(Math.Max(options.RecordCacheBytes, options.MemoryTargetBytes / 16));
@@ -142,12 +143,17 @@ internal sealed class MemoryBudget
         MemorySplit split = _memory!.Divide(
             _target,
             resident,
-            new MemorySplit(_objects().Bytes, _database.CacheUsage, _cache.Bytes, _records.Bytes),
+            new MemorySplit(
+                _objects().Bytes,
+                _database.CacheUsage + _database.Tables.CachedBytes,
+                _cache.Bytes,
+                _records.Bytes
+            ),
             new MemoryNeeds(_room.Figures.UsedBytes / FileBytesPerIndexByte, _pressure.Value)
         );
         MetadataBudget = split.Metadata;
         _records.SetBudget(split.Records);
-        _databaseBudget = split.Database;
+        DivideDatabaseShare(split.Database);
         _cache.Budget = Math.Min(split.Data, _cache.Bytes + GrowthPerLook);
         if (!_isShrinking)
         {
@@ -170,6 +176,19 @@ internal sealed class MemoryBudget
         }
 
         Arm();
+    }
+
+    // While the block cache can hold much of the database, it answers without another thread.
+    private void DivideDatabaseShare(long bytes)
+    {
+        TableLookup tables = _database.Tables;
+        bool isLarge = _room.Figures.UsedBytes > (tables.IsOn ? bytes : 2 * bytes);
+        tables.Budget = isLarge ? bytes / 4 * 3 : _options.TableCacheBytes;
+        _databaseBudget = Math.Max(bytes / 4, bytes - tables.CachedBytes);
+        if (isLarge || tables.IsOn)
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(static tables => tables.Refresh(), tables, preferLocal: false);
+        }
     }
 
     // In slices, between which the loop serves others.

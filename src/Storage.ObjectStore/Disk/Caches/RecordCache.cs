@@ -4,8 +4,8 @@ using Storage.Wire;
 namespace Storage.ObjectStore.Disk;
 
 /// <summary>
-/// The database's records of objects and of block maps, as bytes. Here they take a sixth of the memory that they take
-/// in the <see cref="OnodeCache"/>, the garbage collector never sees them, and a lookup costs a tenth of one in the
+/// The database's records of objects, block maps and pages of the space map, as bytes. Here they take a sixth of the
+/// memory that they take on the heap, the garbage collector never sees them, and a lookup costs a tenth of one in the
 /// database. An empty value says that the database has no such key. Loop only.
 /// </summary>
 /// <remarks>
@@ -16,7 +16,8 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class RecordCache(SlabSupply supply) : IDisposable
 {
     // Every operation needs its object's record, but only one of the object's many chunks. Under a load that is spread
-    // over more than fits, the chunks of one ring would push all objects out.
+    // over more than fits, the chunks of one ring would push all objects out. Pages are as few as objects, and
+    // share their ring.
     private const double ObjectsShare = 0.8;
 
     private readonly RecordRing _objects = new(supply);
@@ -45,6 +46,9 @@ internal sealed class RecordCache(SlabSupply supply) : IDisposable
         Misses += isCached ? 0 : 1;
         return isCached;
     }
+
+    /// <inheritdoc cref="RecordRing.Contains"/>
+    public bool Contains(ReadOnlySpan<byte> key) => RingOf(key).Contains(key);
 
     /// <inheritdoc cref="RecordRing.Put"/>
     public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => RingOf(key).Put(key, value);

@@ -40,6 +40,9 @@ internal sealed unsafe class RecordRing(SlabSupply supply) : IDisposable
 
     private bool HasRoom => Bytes + supply.SlabBytes <= Budget;
 
+    /// <summary>Whether a key is cached.</summary>
+    public bool Contains(ReadOnlySpan<byte> key) => _slabs.Count > 0 && Find(key, HashOf(key)) is not null;
+
     /// <summary>Appends the value of a key to a writer.</summary>
     /// <returns>False if the key is not cached.</returns>
     public bool TryRead(ReadOnlySpan<byte> key, WireWriter value)

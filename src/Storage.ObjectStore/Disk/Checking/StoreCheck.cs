@@ -114,7 +114,10 @@ internal sealed class StoreCheck(
         var onode = new Onode(found, id);
         try
         {
-            OnodeFormat.Read(value, onode);
+            if (OnodeFormat.Read(value, onode) is { IsEmpty: false } copy && !IsFirstChunk(onode, copy))
+            {
+                Error($"{collection}/{id}: its block map differs from the copy in its record");
+            }
         }
         catch (MalformedDataException error)
         {
@@ -135,6 +138,13 @@ internal sealed class StoreCheck(
         {
             Error($"{collection}/{id}: omap {onode.OmapNumber} is not its own");
         }
+    }
+
+    private bool IsFirstChunk(Onode onode, ReadOnlySpan<byte> value)
+    {
+        var key = new WireWriter(16);
+        MetadataKeys.WriteChunk(key, onode.Number, 0);
+        return value.SequenceEqual(database.Get(key.WrittenSpan));
     }
 
     private async Task CheckChunksAsync(MetadataIterator at, DataCheck? data)

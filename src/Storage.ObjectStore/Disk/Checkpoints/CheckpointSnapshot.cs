@@ -34,6 +34,7 @@ internal sealed class CheckpointSnapshot(
     private const int ChunkWork = 2;
     private readonly WireWriter _key = new();
     private readonly WireWriter _value = new(4096);
+    private readonly WireWriter _chunk = new(1024);
     private readonly List<DiskCollection> _collections = [];
     private readonly List<(ulong Log, long First)> _trimmedSegments = [];
     private readonly List<CapturedSegment> _captured = [];
@@ -300,6 +301,7 @@ internal sealed class CheckpointSnapshot(
         }
 
         int work = 2;
+        Chunk? copied = OnodeFormat.FindChunkToCopy(onode);
         for (int i = 0; i < onode.Chunks.Length; i++)
         {
             if (onode.Chunks[i] is { OverlayMask: not 0 } overlaid)
@@ -307,36 +309,49 @@ internal sealed class CheckpointSnapshot(
                 space.AddOverlaid(onode, overlaid);
             }
 
-            if (onode.Chunks[i] is not { Dirty: true } chunk)
+            // A chunk and its copy are always written together, so that they are the same bytes.
+            if (onode.Chunks[i] is { } chunk && (chunk.Dirty || chunk == copied))
             {
-                continue;
-            }
-
-            work += ChunkWork;
-            chunk.Dirty = false;
-            bool any = ChunkFormat.Write(_value, chunk);
-            MetadataKeys.WriteChunk(_key, onode.Number, i);
-            if (any)
-            {
-                PutRecord();
-                onode.PersistedChunks = Math.Max(onode.PersistedChunks, i + 1);
-            }
-            else if (i < onode.PersistedChunks)
-            {
-                DeleteRecord();
+                work += ChunkWork;
+                copied = WriteChunk(onode, chunk, isCopied: chunk == copied) ? copied : null;
             }
         }
 
         OnodeFormat.Write(_value, onode);
+        _value.WriteRaw(copied is null ? default : _chunk.WrittenSpan);
         MetadataKeys.WriteObject(_key, onode.Collection.Id, onode.Id);
-        PutRecord();
+        _changes!.Put(_key.WrittenSpan, _value.WrittenSpan);
+        records.Put(_key.WrittenSpan, _value.WrittenSpan);
         return work;
     }
 
-    private void PutRecord()
+    /// <returns>False if the chunk holds nothing.</returns>
+    private bool WriteChunk(Onode onode, Chunk chunk, bool isCopied)
     {
-        _changes!.Put(_key.WrittenSpan, _value.WrittenSpan);
-        records.Put(_key.WrittenSpan, _value.WrittenSpan);
+        chunk.Dirty = false;
+        MetadataKeys.WriteChunk(_key, onode.Number, chunk.Index);
+        if (!ChunkFormat.Write(_chunk, chunk))
+        {
+            if (chunk.Index < onode.PersistedChunks)
+            {
+                DeleteRecord();
+            }
+
+            return false;
+        }
+
+        onode.PersistedChunks = Math.Max(onode.PersistedChunks, chunk.Index + 1);
+        _changes!.Put(_key.WrittenSpan, _chunk.WrittenSpan);
+        if (isCopied)
+        {
+            records.Remove(_key.WrittenSpan);
+        }
+        else
+        {
+            records.Put(_key.WrittenSpan, _chunk.WrittenSpan);
+        }
+
+        return true;
     }
 
     private void DeleteRecord()

@@ -80,7 +80,7 @@ internal sealed class SpaceChanges(SpaceRecordWriter records)
         records.AddOverlaid(onode.Collection.Id, onode.Id, chunk.Index);
         for (ulong left = chunk.OverlayMask; left != 0; left &= left - 1)
         {
-            if (chunk.Overlay![BitOperations.TrailingZeroCount(left)]!.Home is not 0 and long home)
+            if (chunk.OverlayAt(BitOperations.TrailingZeroCount(left))!.Home is not 0 and long home)
             {
                 records.AddUnreferenced(new UnitRun(home, 1));
             }

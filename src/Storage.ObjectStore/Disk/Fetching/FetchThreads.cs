@@ -15,18 +15,17 @@ internal interface IFetchJob
 }
 
 /// <summary>
-/// The threads that read one store's metadata database for its loop. They start when they are first needed. While the
-/// kernel's page cache answers, few threads take many jobs in a row, since waking a thread costs as much as a read.
-/// While the disk answers, every job gets a thread, so that the reads overlap.
+/// The threads that read one store's metadata database for its loop. They start when they are first needed, and
+/// <see cref="FetchConcurrency"/> says how many of them work.
 /// </summary>
 /// <param name="loop">The store's loop.</param>
 /// <param name="inline">Read on the loop at once, and finish after <see cref="InlineDelay"/>; for tests.</param>
 internal sealed class FetchThreads(IEventLoop loop, bool inline)
 {
-    private const int MostThreads = 16;
-    private const int FastJobsPerThread = 16;
-    private static readonly long s_slowTicks = Stopwatch.Frequency / 10_000; // 100 microseconds
+    private const int FinishedTogether = 8; // while more jobs wait: each call may have to wake the loop
+    private static readonly TimeSpan s_stuck = TimeSpan.FromMilliseconds(1);
 
+    private readonly FetchConcurrency _concurrency = new(Environment.ProcessorCount);
     private readonly object _lock = new();
     private readonly Queue<IFetchJob> _jobs = new();
     private readonly List<Thread> _threads = [];
@@ -34,7 +33,10 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     private List<IFetchJob> _done = [];
     private List<IFetchJob> _finishing = []; // the loop's alone
     private int _awake; // threads that work, or have been woken
-    private long _meanTicks;
+    private long _progressAt; // when a thread last took a job, or was woken
+    private bool _isPosted; // the loop will come for what is done
+    private int _unfinished; // jobs that were given to the threads; the loop's alone
+    private bool _isWatched;
     private bool _isStopped;
 
     /// <summary>Jobs that were started.</summary>
@@ -64,6 +66,9 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
             _jobs.Enqueue(job);
             WakeIfNeeded();
         }
+
+        _unfinished++;
+        Watch();
     }
 
     /// <summary>Blocks until a job has been read, and finishes those that have. One must be under way.</summary>
@@ -108,14 +113,46 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
         }
     }
 
+    // A read that hangs tells nobody, so the loop looks after the jobs before and behind it.
+    private void Watch()
+    {
+        if (!_isWatched && _unfinished > 1 && !_isStopped)
+        {
+            _isWatched = true;
+            loop.Schedule(2 * s_stuck, static state => ((FetchThreads)state!).Look(), this);
+        }
+    }
+
+    private void Look()
+    {
+        lock (_lock)
+        {
+            WakeIfNeeded();
+        }
+
+        FinishDone();
+        _isWatched = false;
+        Watch();
+    }
+
     private void WakeIfNeeded()
     {
-        int takenInTime = _meanTicks > s_slowTicks ? 0 : _awake * FastJobsPerThread;
-        if (_jobs.Count <= takenInTime || _awake == MostThreads || _isStopped)
+        if (_jobs.Count == 0 || _awake == FetchConcurrency.MostThreads || _isStopped)
         {
             return;
         }
 
+        if (_awake >= _concurrency.ThreadsFor(_jobs.Count + _awake))
+        {
+            if (Stopwatch.GetElapsedTime(_progressAt) < s_stuck)
+            {
+                return;
+            }
+
+            _concurrency.Count(s_stuck); // the first slow read after many fast ones has not ended yet
+        }
+
+        _progressAt = Stopwatch.GetTimestamp();
         if (_awake++ < _threads.Count)
         {
             Monitor.Pulse(_lock);
@@ -130,46 +167,75 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     private void Work()
     {
         NativeThread.YieldToLoops();
-        long ticks = 0;
-        while (Take(ticks) is { } job)
+        long diskReads = 0;
+        IFetchJob? job = Take();
+        while (job is not null)
         {
             long started = Stopwatch.GetTimestamp();
             job.Read();
-            ticks = Stopwatch.GetTimestamp() - started;
-            bool isFirst;
-            lock (_doneLock)
+
+            // A read that only the scheduler has held up is no reason for more threads.
+            TimeSpan took = Stopwatch.GetElapsedTime(started);
+            long before = diskReads;
+            diskReads = took > FetchConcurrency.CachedRead ? NativeThread.SectorsRead : diskReads;
+            IFetchJob? next;
+            int together;
+            lock (_lock)
             {
-                isFirst = _done.Count == 0;
-                _done.Add(job);
-                Monitor.Pulse(_doneLock);
+                _concurrency.Count(diskReads > before ? took : TimeSpan.Zero);
+                next = TryTake();
+                together = next is not null && _concurrency.IsCached ? Math.Min(FinishedTogether, _jobs.Count) : 1;
             }
 
-            if (isFirst)
-            {
-                loop.Post(static state => ((FetchThreads)state!).FinishDone(), this);
-            }
+            HandOver(job, together);
+            job = next ?? Take();
         }
     }
 
-    private IFetchJob? Take(long ticksOfLastJob)
+    /// <summary>Adds a job to those that are done, and calls the loop once they are so many.</summary>
+    private void HandOver(IFetchJob job, int together)
+    {
+        bool posts;
+        lock (_doneLock)
+        {
+            _done.Add(job);
+            posts = !_isPosted && _done.Count >= together;
+            _isPosted |= posts;
+            Monitor.Pulse(_doneLock);
+        }
+
+        if (posts)
+        {
+            loop.Post(static state => ((FetchThreads)state!).FinishDone(), this);
+        }
+    }
+
+    /// <returns>Null if there is no job, or if the calling thread is one too many.</returns>
+    private IFetchJob? TryTake() =>
+        _jobs.Count > 0 && _awake <= _concurrency.ThreadsFor(_jobs.Count + _awake) ? Dequeue() : null;
+
+    private IFetchJob Dequeue()
+    {
+        IFetchJob job = _jobs.Dequeue();
+        _progressAt = Stopwatch.GetTimestamp();
+        WakeIfNeeded();
+        return job;
+    }
+
+    /// <summary>Sleeps until there is a job for the calling thread; null once the threads are stopped.</summary>
+    private IFetchJob? Take()
     {
         lock (_lock)
         {
-            // One read that the scheduler has interrupted must not count as much as many slow ones.
-            _meanTicks += (Math.Min(ticksOfLastJob, 4 * s_slowTicks) - _meanTicks) / 4;
-            while (!_isStopped)
+            IFetchJob? job = TryTake();
+            while (job is null && !_isStopped)
             {
-                if (_jobs.TryDequeue(out IFetchJob? job))
-                {
-                    WakeIfNeeded();
-                    return job;
-                }
-
                 _awake--;
                 Monitor.Wait(_lock);
+                job = _jobs.Count > 0 ? Dequeue() : null;
             }
 
-            return null;
+            return job;
         }
     }
 
@@ -177,9 +243,10 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     {
         lock (_doneLock)
         {
-            (_done, _finishing) = (_finishing, _done);
+            (_done, _finishing, _isPosted) = (_finishing, _done, false);
         }
 
+        _unfinished -= _finishing.Count;
         foreach (IFetchJob job in _finishing)
         {
             Finish(job);

@@ -101,7 +101,7 @@ internal sealed class MetadataFetcher(
             return;
         }
 
-        FetchChunks(onode, first, Math.Min(end, onode.PersistedChunks), wait);
+        FetchChunks(onode, id, first, Math.Min(end, onode.PersistedChunks), wait);
         if (use != DataUse.Read && length > 0)
         {
             long endBlock = ((offset + length - 1) / StoreLimits.BlockSize) + 1;
@@ -180,7 +180,7 @@ internal sealed class MetadataFetcher(
         return null;
     }
 
-    private void FetchChunks(Onode onode, int first, int end, FetchWait wait)
+    private void FetchChunks(Onode onode, ObjectId id, int first, int end, FetchWait wait)
     {
         for (int index = first; index < end; index++)
         {
@@ -189,7 +189,7 @@ internal sealed class MetadataFetcher(
                 continue;
             }
 
-            if (_newest?.Covers(onode.Collection, onode.Id, index, end, wait) == true)
+            if (_newest?.Covers(onode.Collection, id, index, end, wait) == true)
             {
                 return;
             }
@@ -197,7 +197,7 @@ internal sealed class MetadataFetcher(
             MetadataKeys.WriteChunk(_key, onode.Number, index);
             if (!TryReadCached())
             {
-                StartObjectFetch(onode.Collection, onode.Id, onode, index, end, wait);
+                StartObjectFetch(onode.Collection, id, onode, index, end, wait);
                 return;
             }
 

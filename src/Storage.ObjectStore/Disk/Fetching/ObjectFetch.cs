@@ -33,7 +33,7 @@ internal sealed class ObjectFetch(
     private WireWriter _values = new(512);
     private DiskCollection _collection = null!;
     private ObjectId _id = null!;
-    private Onode? _cached;
+    private long? _cachedAt; // tells the entry that was cached at the beginning from later ones
     private FetchWait? _wait;
     private long _generation;
     private int _firstChunk;
@@ -58,7 +58,7 @@ internal sealed class ObjectFetch(
         FetchWait wait
     )
     {
-        (_collection, _id, _cached, _number, _wait) = (collection, id, cached, cached?.Number ?? 0, wait);
+        (_collection, _id, _cachedAt, _number, _wait) = (collection, id, cached?.LoadedAt, cached?.Number ?? 0, wait);
         (_firstChunk, _endChunk) = (firstChunk, Math.Min(endChunk, firstChunk + MostChunks));
         (_generation, _recordLength, _hasFailed) = (dirty.Generation, -1, false);
     }
@@ -144,7 +144,7 @@ internal sealed class ObjectFetch(
         }
 
         FetchWait wait = _wait!;
-        (_collection, _id, _cached, _wait) = (null!, null!, null, null);
+        (_collection, _id, _wait) = (null!, null!, null);
         _ends.Clear();
         _values = _values.Length <= LargestKept ? _values : new WireWriter(512);
         _values.Clear();
@@ -170,7 +170,7 @@ internal sealed class ObjectFetch(
 
         // A checkpoint that was under way may have had a newer chunk than was read. Only the entry of that time is sure
         // to have it still.
-        if (_cached is not null && _cached != onode)
+        if (_cachedAt is not null && _cachedAt != onode.LoadedAt)
         {
             return;
         }

@@ -25,7 +25,7 @@ internal sealed class BlockInstaller(
         {
             Invariant.Holds(!item.InPlace, "a block that is in memory is damaged");
             space.Free(item.Unit);
-            if (chunk.Owner is not null && ReferenceEquals(chunk.Overlay![item.Block], item.Overlay))
+            if (chunk.Owner is not null && ReferenceEquals(chunk.OverlayAt(item.Block), item.Overlay))
             {
                 KeepApart(item.Overlay);
                 dirty.Mark(chunk);
@@ -33,7 +33,7 @@ internal sealed class BlockInstaller(
         }
         else if (
             chunk.Owner is not null
-            && ReferenceEquals(chunk.Overlay![item.Block], item.Overlay)
+            && ReferenceEquals(chunk.OverlayAt(item.Block), item.Overlay)
             && item.Overlay.Version == item.Version
         )
         {

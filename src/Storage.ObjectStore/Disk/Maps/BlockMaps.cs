@@ -38,7 +38,7 @@ internal sealed class BlockMaps(
 
     /// <summary>False for a hole.</summary>
     public static bool HasBlock(Chunk chunk, int block) =>
-        chunk.Units.Has(block) || chunk.Overlay?[block] is not null || chunk.IsInBlob(block);
+        chunk.Units.Has(block) || chunk.OverlayAt(block) is not null || chunk.IsInBlob(block);
 
     /// <summary>Lays a piece over a block; takes its own reference.</summary>
     public void SetPiece(Onode onode, long block, in Piece piece)
@@ -57,7 +57,7 @@ internal sealed class BlockMaps(
         }
         else
         {
-            OverlayBlock? overlay = chunk.Overlay?[index];
+            OverlayBlock? overlay = chunk.OverlayAt(index);
             if (overlay is null)
             {
                 overlay = overlays.Rent();
@@ -84,7 +84,7 @@ internal sealed class BlockMaps(
     /// from now on.</summary>
     private long TakeHome(Chunk chunk, int block)
     {
-        if (chunk.Overlay?[block] is { } overlay)
+        if (chunk.OverlayAt(block) is { } overlay)
         {
             return overlays.TakeHome(overlay);
         }
@@ -166,7 +166,7 @@ internal sealed class BlockMaps(
         }
 
         OverlayBlock copy = overlays.Rent();
-        if (chunk.Overlay?[index] is { } overlay)
+        if (chunk.OverlayAt(index) is { } overlay)
         {
             foreach (ref readonly Piece piece in overlay.Pieces)
             {

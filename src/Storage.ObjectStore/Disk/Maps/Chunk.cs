@@ -1,3 +1,4 @@
+using System.Numerics;
 using Storage.Invariants;
 
 namespace Storage.ObjectStore.Disk;
@@ -10,6 +11,10 @@ internal sealed class Chunk(Onode owner, int index)
     private UnitMap _units;
     private PerBlock _checksums;
 
+    // Writes that are spread over a large disk leave one overlay in a chunk; a table for it would double the chunk.
+    private OverlayBlock? _onlyOverlay;
+    private OverlayBlock?[]? _overlays; // once it had two at a time
+
     /// <summary>The object it belongs to; null once it was dropped.</summary>
     public Onode? Owner { get; set; } = owner;
 
@@ -20,16 +25,38 @@ internal sealed class Chunk(Onode owner, int index)
 
     public Span<uint> Checksums => _checksums;
 
-    public OverlayBlock?[]? Overlay { get; set; }
-
     /// <summary>A bit for each block that is in the overlay.</summary>
-    public ulong OverlayMask { get; set; }
+    public ulong OverlayMask { get; private set; }
 
     /// <summary>The compressed data that blocks are read from; null if there is none.</summary>
     public List<ChunkBlob>? Blobs { get; set; }
 
     /// <summary>A bit for each block that lies in one of <see cref="Blobs"/>.</summary>
     public ulong BlobMask { get; set; }
+
+    /// <summary>What lies over a block in memory; null for nothing.</summary>
+    public OverlayBlock? OverlayAt(int block) =>
+        (OverlayMask >> block & 1) == 0 ? null : _onlyOverlay ?? _overlays![block];
+
+    /// <summary>Lays an overlay over a block, or takes it off with null.</summary>
+    public void SetOverlay(int block, OverlayBlock? overlay)
+    {
+        ulong others = OverlayMask & ~(1UL << block);
+        OverlayMask = overlay is null ? others : others | (1UL << block);
+        if (_overlays is null && others == 0)
+        {
+            _onlyOverlay = overlay;
+            return;
+        }
+
+        if (_overlays is null)
+        {
+            _overlays = new OverlayBlock?[Blocks];
+            (_overlays[BitOperations.TrailingZeroCount(others)], _onlyOverlay) = (_onlyOverlay, null);
+        }
+
+        _overlays[block] = overlay;
+    }
 
     public bool IsInBlob(int block) => (BlobMask >> block & 1) != 0;
 
@@ -61,7 +88,7 @@ internal sealed class Chunk(Onode owner, int index)
         return false;
     }
 
-    public int OverlayCount => System.Numerics.BitOperations.PopCount(OverlayMask);
+    public int OverlayCount => BitOperations.PopCount(OverlayMask);
 
     public bool InOverlayList { get; set; }
 

@@ -1,4 +1,5 @@
 using System.Numerics;
+using System.Runtime.InteropServices;
 using Storage.Wire;
 
 namespace Storage.ObjectStore.Disk;
@@ -23,54 +24,35 @@ internal static class ChunkFormat
         bool isWide = IsWide(chunk);
         writer.WriteByte(isWide ? WithWideUnits : (byte)1);
         bool blobs = isWide || chunk.Blobs is { Count: > 0 };
-        ulong mapped = 0;
-        for (int i = 0; i < Chunk.Blocks; i++)
-        {
-            mapped |= chunk.Units.Has(i) ? 1UL << i : 0;
-        }
-
+        ulong mapped = chunk.Units.Mask;
         writer.WriteUInt64(mapped);
         int runsAt = writer.Length;
         writer.WriteByte(0);
         byte runs = 0;
-        for (int i = 0; i < Chunk.Blocks; )
+        for (ulong left = mapped; left != 0; runs++)
         {
-            long unit = chunk.Units[i];
-            if (unit == 0)
-            {
-                i++;
-                continue;
-            }
-
             // Runs may span holes of the map: units go to mapped blocks one after the other.
+            long unit = chunk.Units[BitOperations.TrailingZeroCount(left)];
             byte count = 0;
-            long next = unit;
-            while (i < Chunk.Blocks && (!chunk.Units.Has(i) || chunk.Units[i] == next))
+            for (; left != 0 && chunk.Units[BitOperations.TrailingZeroCount(left)] == unit + count; left &= left - 1)
             {
-                if (chunk.Units[i] == next)
-                {
-                    next++;
-                    count++;
-                }
-
-                i++;
+                count++;
             }
 
             UnitFormat.Write(writer, unit, isWide);
             writer.WriteByte(count);
-            runs++;
         }
 
         writer.PatchByte(runsAt, runs);
-        for (ulong left = mapped; left != 0; left &= left - 1)
+        for (ulong left = mapped; left != 0; )
         {
-            writer.WriteUInt32(chunk.Checksums[BitOperations.TrailingZeroCount(left)]);
+            writer.WriteRaw(MemoryMarshal.AsBytes(chunk.Checksums[TakeNeighbours(ref left)]));
         }
 
         writer.WriteByte((byte)chunk.OverlayCount);
         for (int i = 0; chunk.OverlayCount > 0 && i < Chunk.Blocks; i++)
         {
-            if (chunk.Overlay![i] is { } overlay)
+            if (chunk.OverlayAt(i) is { } overlay)
             {
                 writer.WriteByte((byte)i);
                 writer.WriteUInt16((ushort)overlay.Count);
@@ -115,7 +97,7 @@ internal static class ChunkFormat
 
         for (ulong left = chunk.OverlayMask; left != 0; left &= left - 1)
         {
-            foreach (ref readonly Piece piece in chunk.Overlay![BitOperations.TrailingZeroCount(left)]!.Pieces)
+            foreach (ref readonly Piece piece in chunk.OverlayAt(BitOperations.TrailingZeroCount(left))!.Pieces)
             {
                 if ((piece.Blob?.Unit ?? piece.Unit) > uint.MaxValue)
                 {
@@ -186,9 +168,10 @@ internal static class ChunkFormat
             }
         }
 
-        for (left = mapped; left != 0; left &= left - 1)
+        for (left = mapped; left != 0; )
         {
-            checksums[BitOperations.TrailingZeroCount(left)] = reader.ReadUInt32();
+            Span<byte> neighbours = MemoryMarshal.AsBytes(checksums[TakeNeighbours(ref left)]);
+            reader.ReadRaw(neighbours.Length).CopyTo(neighbours);
         }
 
         int overlays = reader.ReadByte();
@@ -252,6 +235,15 @@ internal static class ChunkFormat
         }
 
         reader.ExpectEnd();
+    }
+
+    /// <summary>Takes the lowest bits in a row out of a mask that is not 0, and gives their blocks.</summary>
+    private static Range TakeNeighbours(ref ulong mask)
+    {
+        int first = BitOperations.TrailingZeroCount(mask);
+        ulong carried = mask + (1UL << first);
+        mask &= carried;
+        return first..BitOperations.TrailingZeroCount(carried);
     }
 
     /// <summary>The bits of a chunk's blocks from one on, which may lie before it.</summary>

@@ -44,10 +44,8 @@ internal sealed class Overlays(UnitReferences references, WriteBack writeBack)
     /// <summary>Lays one over a hole.</summary>
     public void Install(Chunk chunk, int block, OverlayBlock overlay)
     {
-        chunk.Overlay ??= new OverlayBlock?[Chunk.Blocks];
-        Invariant.Holds(chunk.Overlay[block] is null && !chunk.Units.Has(block) && !chunk.IsInBlob(block));
-        chunk.Overlay[block] = overlay;
-        chunk.OverlayMask |= 1UL << block;
+        Invariant.Holds(chunk.OverlayAt(block) is null && !chunk.Units.Has(block) && !chunk.IsInBlob(block));
+        chunk.SetOverlay(block, overlay);
         chunk.Owner!.OverlayBlocks++;
         Count++;
         PlacesKept += overlay.Home != 0 ? 1 : 0;
@@ -58,13 +56,12 @@ internal sealed class Overlays(UnitReferences references, WriteBack writeBack)
     /// <summary>Takes that of a block off; null if it has none.</summary>
     public OverlayBlock? Detach(Chunk chunk, int block)
     {
-        if (chunk.Overlay?[block] is not { } overlay)
+        if (chunk.OverlayAt(block) is not { } overlay)
         {
             return null;
         }
 
-        chunk.Overlay[block] = null;
-        chunk.OverlayMask &= ~(1UL << block);
+        chunk.SetOverlay(block, null);
         chunk.Owner!.OverlayBlocks--;
         Count--;
         PlacesKept -= overlay.Home != 0 ? 1 : 0;

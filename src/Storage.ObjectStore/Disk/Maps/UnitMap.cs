@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.Intrinsics;
 
 namespace Storage.ObjectStore.Disk;
 
@@ -29,6 +30,22 @@ internal struct UnitMap
 
     /// <summary>Blocks that have a unit.</summary>
     public readonly int Count => Chunk.Blocks - ((ReadOnlySpan<uint>)_low).Count(0u);
+
+    /// <summary>A bit for each block that has a unit.</summary>
+    public readonly ulong Mask
+    {
+        get
+        {
+            ReadOnlySpan<uint> low = _low;
+            ulong holes = 0;
+            for (int at = 0; at < Chunk.Blocks; at += Vector128<uint>.Count)
+            {
+                holes |= (ulong)Vector128.IsZero(Vector128.Create(low[at..])).ExtractMostSignificantBits() << at;
+            }
+
+            return ~holes;
+        }
+    }
 
     /// <summary>True if a block has a unit.</summary>
     public readonly bool Has(int block) => _low[block] != 0;

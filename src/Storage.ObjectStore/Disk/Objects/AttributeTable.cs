@@ -4,8 +4,13 @@ namespace Storage.ObjectStore.Disk;
 /// one of them, and each step on the way there is a cache miss. Changed in place; a copy shares the array.</summary>
 internal struct AttributeTable
 {
-    private (string Name, byte[] Value)[]? _entries;
+    private const int LargestReused = 512; // bytes of all entries, which no budget counts until they are used
+    private const int EntryBytes = 40;
+    private (string Name, byte[] Value)[]? _entries; // behind the count: values of before Clear, to be used again
     private int _count;
+
+    /// <summary>Somebody else may hold a value, whose memory must then never serve another object.</summary>
+    public bool IsLent { get; set; }
 
     public readonly ReadOnlySpan<(string Name, byte[] Value)> All => _entries.AsSpan(0, _count);
 
@@ -22,6 +27,7 @@ internal struct AttributeTable
             return;
         }
 
+        byte[]? spare = null;
         if (at < 0)
         {
             at = ~at;
@@ -30,10 +36,24 @@ internal struct AttributeTable
                 Array.Resize(ref _entries, Math.Max(1, 2 * _count));
             }
 
+            spare = _entries![_count].Value;
             Array.Copy(_entries!, at, _entries!, at + 1, _count++ - at);
         }
 
-        _entries![at] = (name, value.ToArray());
+        _entries![at] = (name, spare?.Length == value.Length ? spare : new byte[value.Length]);
+        value.CopyTo(_entries[at].Value);
+    }
+
+    /// <summary>Removes all attributes.</summary>
+    public void Clear()
+    {
+        long bytes = 0;
+        foreach ((_, byte[]? value) in _entries.AsSpan())
+        {
+            bytes += EntryBytes + (value?.Length ?? 0);
+        }
+
+        (_entries, _count, IsLent) = (IsLent || bytes > LargestReused ? null : _entries, 0, false);
     }
 
     /// <returns>False if there was none.</returns>

@@ -11,7 +11,7 @@ internal sealed class DiskCollection(CollectionId id)
     /// checkpoint.</summary>
     public bool Exists { get; set; }
 
-    public ShardedMap<ObjectId, Onode> Onodes { get; } = new();
+    public OnodeTable Onodes { get; } = new();
 
     /// <summary>Its log.</summary>
     public CollectionLog Log { get; set; } = new();

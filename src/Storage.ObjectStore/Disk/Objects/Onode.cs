@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
@@ -10,10 +11,18 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class Onode(DiskCollection collection, ObjectId id) : ILinked<Onode>
 {
     private AttributeTable _attributes;
+    private OnodeName _name = new(id);
+    private Onode? _nextOfHash;
 
-    public DiskCollection Collection { get; } = collection;
+    public DiskCollection Collection { get; private set; } = collection;
 
-    public ObjectId Id { get; } = id;
+    public ref readonly OnodeName Name => ref _name;
+
+    /// <inheritdoc cref="OnodeName.ToId"/>
+    public ObjectId Id => _name.ToId();
+
+    /// <summary>Its neighbour in the <see cref="OnodeTable"/>.</summary>
+    public ref Onode? NextOfHash => ref _nextOfHash;
 
     public bool Exists { get; set; }
 
@@ -51,14 +60,14 @@ internal sealed class Onode(DiskCollection collection, ObjectId id) : ILinked<On
     /// <summary>Looked up again since it came into the cache, or since it came by for eviction.</summary>
     public bool WasUsed { get; set; }
 
-    /// <summary>The bytes that the cache had loaded before it.</summary>
-    public long LoadedAt { get; init; }
+    /// <summary>The bytes that the cache had loaded before it; never the same for two uses of an entry.</summary>
+    public long LoadedAt { get; set; }
 
     /// <summary>It came into a full cache, which has not decided yet whether to keep it.</summary>
     public bool IsOnTrial { get; set; }
 
     /// <summary>Bytes of its record when it was read from the database; they count against the cache.</summary>
-    public int RecordBytes { get; init; }
+    public int RecordBytes { get; set; }
 
     // Order in which the cache's entries come by for eviction.
     public Onode? Previous { get; set; }
@@ -67,4 +76,24 @@ internal sealed class Onode(DiskCollection collection, ObjectId id) : ILinked<On
 
     public bool IsEvictable =>
         DirtyGeneration == 0 && Flushing == 0 && OverlayBlocks == 0 && (Omap is null || Omap.IsEmpty);
+
+    /// <summary>Makes an evicted entry another name without an object. It keeps its empty table of chunks.</summary>
+    public Onode Reuse(DiskCollection newCollection, ObjectId newId)
+    {
+        Invariant.Holds(IsEvictable && UnsettledGeneration == 0 && !IsOnTrial && !WasUsed);
+        Collection = newCollection;
+        _name.Copy(newId);
+        _attributes.Clear();
+        (Exists, Number, Size, PersistedChunks) = (false, 0, 0, 0);
+        (Omap, OmapNumber, OmapPersisted) = (null, 0, false);
+        return this;
+    }
+
+    /// <summary>Hands one of its attributes' values to a caller, who may keep it beyond the entry's eviction. An entry
+    /// on trial is likely to be reused soon, and gives a copy.</summary>
+    public byte[] Lend(byte[] value)
+    {
+        _attributes.IsLent |= !IsOnTrial;
+        return IsOnTrial ? [.. value] : value;
+    }
 }

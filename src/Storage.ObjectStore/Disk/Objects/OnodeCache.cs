@@ -9,8 +9,9 @@ namespace Storage.ObjectStore.Disk;
 /// <summary>Collections, and what is known in memory of their objects; the rest is read from the database when it is
 /// asked for. Loop only.</summary>
 /// <remarks>
-/// Every entry that stays for long costs the garbage collector a pause. So once the cache is full, a new entry is on
-/// trial: it stays only if it is changed or used again soon, and else is garbage before the collector has met it.
+/// Once the cache is full, a new entry is on trial: it stays only if it is changed or used again soon. Every new object
+/// that stays for long costs the garbage collector a pause, so evicted entries and chunks serve the next names. Nobody
+/// may keep an entry beyond a step, unless it cannot be evicted.
 /// </remarks>
 /// <param name="database">Has all that is not here.</param>
 /// <param name="records">Is asked before the database.</param>
@@ -32,12 +33,16 @@ internal sealed class OnodeCache(
     private const int LargestOnTrial = TrialBytes / 16; // bytes of a record, so that no single load ends a young trial
     private const int LeastOnTrial = 16;
     private const int RememberedNames = 1 << 12;
+    private const int SparesKept = 4096; // the budget goes up and down by some megabytes
     private const int LooksPerShrink = 512;
     private const long LeastForCheckpoint = 16 << 20; // a smaller cache is not worth a checkpoint of its own
     private readonly Dictionary<CollectionId, DiskCollection> _collections = [];
     private readonly LinkedItems<Onode> _recent = new(); // in the order in which they come by for eviction
     private readonly LinkedItems<Onode> _onTrial = new();
-    private readonly Spares<Chunk> _oldChunks = new();
+    private readonly Spares<Onode> _spares = new(SparesKept);
+
+    // A read that still knows a reused chunk compares units and checksums before it trusts it.
+    private readonly Spares<Chunk> _spareChunks = new(SparesKept);
     private readonly int[] _dismissed = new int[RememberedNames]; // hashes of names that did not pass their trial
     private readonly WireWriter _key = new();
     private readonly WireWriter _value = new(512);
@@ -124,7 +129,8 @@ internal sealed class OnodeCache(
     /// <summary>The name's entry if it is in the cache.</summary>
     public Onode? FindCached(DiskCollection collection, ObjectId id)
     {
-        if (collection.Onodes.TryGetValue(id, out Onode? onode))
+        Onode? onode = collection.Onodes.Find(id);
+        if (onode is not null)
         {
             onode.WasUsed = !onode.IsOnTrial || _loadedBytes - onode.LoadedAt > TrialBytes / 2;
         }
@@ -138,24 +144,29 @@ internal sealed class OnodeCache(
     /// <param name="record">What the database has under it now; empty for nothing.</param>
     public Onode Add(DiskCollection collection, ObjectId id, ReadOnlySpan<byte> record)
     {
-        var onode = new Onode(collection, id) { RecordBytes = record.Length, LoadedAt = _loadedBytes };
+        long allocated = GC.GetAllocatedBytesForCurrentThread();
+        Onode onode = _spares.Take()?.Reuse(collection, id) ?? new Onode(collection, id);
+        (onode.RecordBytes, onode.LoadedAt) = (record.Length, _loadedBytes);
+        ReadOnlySpan<byte> onlyChunk = default;
         if (record.IsEmpty)
         {
             pressure.Add(OnodeBytes); // as a rule, the object is about to be made
         }
         else
         {
-            OnodeFormat.Read(record, onode);
+            onlyChunk = OnodeFormat.Read(record, onode);
         }
 
-        collection.Onodes.Add(id, onode);
+        onode.Chunks = onode.Chunks.Length == onode.PersistedChunks ? onode.Chunks : [];
+        memory.OnCached((int)(GC.GetAllocatedBytesForCurrentThread() - allocated));
+        collection.Onodes.Add(onode);
         _recordBytes += record.Length;
         _loadedBytes += OnodeBytes + Math.Min(record.Length, LargestOnTrial);
         if (
             !records.IsOn
             || record.Length > LargestOnTrial
             || Bytes < memory.MetadataBudget / 16 * 15
-            || DismissedAt(id) == id.GetHashCode()
+            || DismissedAt(onode) == onode.Name.HashCode
         )
         {
             Keep(onode);
@@ -164,6 +175,11 @@ internal sealed class OnodeCache(
         {
             onode.IsOnTrial = true;
             _onTrial.Add(onode);
+        }
+
+        if (!onlyChunk.IsEmpty)
+        {
+            AddChunk(onode, 0, onlyChunk);
         }
 
         while (_onTrial.Count > LeastOnTrial && _loadedBytes - _onTrial.First!.LoadedAt > TrialBytes)
@@ -175,8 +191,8 @@ internal sealed class OnodeCache(
         return onode;
     }
 
-    private ref int DismissedAt(ObjectId id) =>
-        ref _dismissed[(uint)id.GetHashCode() * (ulong)0x9E3779B1 >> 20 & (RememberedNames - 1)];
+    private ref int DismissedAt(Onode onode) =>
+        ref _dismissed[(uint)onode.Name.HashCode * (ulong)0x9E3779B1 >> 20 & (RememberedNames - 1)];
 
     // The uses in the first half of a trial are those of the operation that loaded the entry, and do not count. An
     // entry that the running step holds was used just now: either that has counted, or its trial is far from over.
@@ -190,7 +206,7 @@ internal sealed class OnodeCache(
         }
         else
         {
-            DismissedAt(onode.Id) = onode.Id.GetHashCode();
+            DismissedAt(onode) = onode.Name.HashCode;
             Forget(onode);
         }
     }
@@ -198,7 +214,7 @@ internal sealed class OnodeCache(
     private void Keep(Onode onode)
     {
         _recent.Add(onode);
-        memory.OnCached(OnodeBytes + onode.RecordBytes + (onode.Chunks.Length > 0 ? ChunkBytes : 0));
+        memory.OnCached(onode.RecordBytes == 0 ? OnodeBytes / 4 : 0); // what a new object is about to get
     }
 
     /// <summary>Evicts some entries if the cache is above its budget. Not while a transaction is applied.</summary>
@@ -238,7 +254,7 @@ internal sealed class OnodeCache(
 
     private void Forget(Onode onode)
     {
-        onode.Collection.Onodes.Remove(onode.Id);
+        onode.Collection.Onodes.Remove(onode);
         _recordBytes -= onode.RecordBytes;
         foreach (Chunk? chunk in onode.Chunks)
         {
@@ -248,16 +264,18 @@ internal sealed class OnodeCache(
             }
 
             Drop(chunk); // a read under way must not take it for the object's present map
-            if (IsOld(onode) && !chunk.InOverlayList)
+            if (!chunk.InOverlayList)
             {
-                _oldChunks.Return(chunk);
+                _spareChunks.Return(chunk);
             }
         }
-    }
 
-    // The collector has to search for every reference from an old object to a young one, for microseconds each. So old
-    // entries get old chunks. A read that still knows a reused chunk compares units and checksums before it trusts it.
-    private bool IsOld(Onode onode) => _loadedBytes - onode.LoadedAt > 2 * TrialBytes;
+        Array.Clear(onode.Chunks);
+        if (onode.RecordBytes <= LargestOnTrial)
+        {
+            _spares.Return(onode);
+        }
+    }
 
     /// <summary>A chunk of an object's block map; null if it has none there and none is to be made.</summary>
     public Chunk? GetChunk(Onode onode, int index, bool create)
@@ -301,7 +319,8 @@ internal sealed class OnodeCache(
             onode.Chunks = chunks;
         }
 
-        Chunk chunk = (IsOld(onode) ? _oldChunks.Take()?.Reuse(onode, index) : null) ?? new Chunk(onode, index);
+        Chunk? spare = _spareChunks.Take();
+        Chunk chunk = spare?.Reuse(onode, index) ?? new Chunk(onode, index);
         if (!record.IsEmpty)
         {
             loader.Load(chunk, record); // first: a damaged record must not leave a chunk that reads as holes
@@ -310,7 +329,7 @@ internal sealed class OnodeCache(
         chunks[index] = chunk;
         _chunks++;
         _loadedBytes += ChunkBytes;
-        memory.OnCached(onode.IsOnTrial ? 0 : ChunkBytes);
+        memory.OnCached(spare is null ? ChunkBytes : 0);
         return chunk;
     }
 

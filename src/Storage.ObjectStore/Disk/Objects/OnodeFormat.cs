@@ -1,15 +1,23 @@
+using System.Buffers.Binary;
+using System.Text;
 using Storage.Wire;
 
 namespace Storage.ObjectStore.Disk;
 
 /// <summary>
 /// Database value of an object: <c>version(1) number(8) omap number(8) omap persisted(1) size(8) chunks(4)
-/// attributes(4) { name, value }</c>.
+/// attributes(4) { name, value }</c>. A small object's value ends with a copy of its only chunk's
+/// (<see cref="ChunkFormat"/>), which saves a second lookup.
 /// </summary>
+/// <remarks>
+/// Releases 1.0 and 1.3 ignore the copy. It cannot go stale under them, because they write an object's value anew,
+/// without a copy, whenever one of its chunks changes.
+/// </remarks>
 internal static class OnodeFormat
 {
     private const byte Version = 1;
     private const int ChunksAt = 26;
+    private const int LargestWithCopy = 64 << 10; // bytes of the object; the copy then takes 20 to 160
     private static readonly string[] s_letters = [.. Enumerable.Range(0, 128).Select(static code => $"{(char)code}")];
 
     public static void Write(WireWriter writer, Onode onode)
@@ -29,16 +37,41 @@ internal static class OnodeFormat
         }
     }
 
-    public static ulong ReadNumber(ReadOnlySpan<byte> value) =>
-        System.Buffers.Binary.BinaryPrimitives.ReadUInt64LittleEndian(value[1..]);
+    /// <summary>The chunk of which a copy should follow the object's value; null for none.</summary>
+    public static Chunk? FindChunkToCopy(Onode onode) =>
+        onode is { Size: <= LargestWithCopy, PersistedChunks: <= 1, Chunks: [{ OverlayMask: 0 } only] } ? only : null;
 
-    /// <summary>Where a record says that the object's block map is; zeroes if it is empty, or no such record.</summary>
-    public static (ulong Number, int Chunks) PeekBlockMap(ReadOnlySpan<byte> value) =>
-        value.Length >= ChunksAt + sizeof(int) && value[0] == Version
-            ? (ReadNumber(value), System.Buffers.Binary.BinaryPrimitives.ReadInt32LittleEndian(value[ChunksAt..]))
-            : default;
+    public static ulong ReadNumber(ReadOnlySpan<byte> value) => BinaryPrimitives.ReadUInt64LittleEndian(value[1..]);
 
-    public static void Read(ReadOnlySpan<byte> value, Onode onode)
+    /// <summary>The number that an object's chunks are stored under, and how many have to be looked up there. Zeroes
+    /// for a value that is empty or of another version.</summary>
+    public static (ulong Number, int Chunks) PeekBlockMap(ReadOnlySpan<byte> value)
+    {
+        if (value.Length < ChunksAt + (2 * sizeof(int)) || value[0] != Version)
+        {
+            return default;
+        }
+
+        int chunks = BinaryPrimitives.ReadInt32LittleEndian(value[ChunksAt..]);
+        return (ReadNumber(value), chunks == 1 && HasCopy(value[(ChunksAt + sizeof(int))..]) ? 0 : chunks);
+    }
+
+    private static bool HasCopy(ReadOnlySpan<byte> attributes)
+    {
+        long fields = 2L * BinaryPrimitives.ReadUInt32LittleEndian(attributes);
+        long at = sizeof(int);
+        for (; fields > 0 && at + sizeof(int) <= attributes.Length; fields--)
+        {
+            at += sizeof(int) + (long)BinaryPrimitives.ReadUInt32LittleEndian(attributes[(int)at..]);
+        }
+
+        return fields == 0 && at < attributes.Length;
+    }
+
+    /// <summary>Fills an empty entry, but for its chunks.</summary>
+    /// <returns>The copy of its only chunk's value; empty if there is none.</returns>
+    /// <exception cref="MalformedDataException">The value is damaged.</exception>
+    public static ReadOnlySpan<byte> Read(ReadOnlySpan<byte> value, Onode onode)
     {
         var reader = new WireReader(value);
         reader.ReadVersion(Version, "object metadata");
@@ -50,7 +83,7 @@ internal static class OnodeFormat
         onode.PersistedChunks = reader.ReadInt32();
         for (int left = reader.ReadCount(8); left > 0; left--)
         {
-            string name = Share(reader.ReadString());
+            string name = NameOf(reader.ReadBytes());
             if (onode.Attributes.Find(name) is not null)
             {
                 throw new MalformedDataException($"object metadata names the attribute '{name}' twice");
@@ -58,8 +91,13 @@ internal static class OnodeFormat
 
             onode.Attributes.Set(name, reader.ReadBytes());
         }
+
+        return reader.Remaining == 0 || onode.PersistedChunks == 1
+            ? value[^reader.Remaining..]
+            : throw new MalformedDataException($"object metadata has {reader.Remaining} bytes too many");
     }
 
     // The attributes of nearly all objects have the same few names, each of one letter.
-    private static string Share(string name) => name is [< (char)128] ? s_letters[name[0]] : name;
+    private static string NameOf(ReadOnlySpan<byte> name) =>
+        name is [< 128] ? s_letters[name[0]] : Encoding.UTF8.GetString(name);
 }

@@ -29,7 +29,7 @@ internal sealed class BlockMending(OnodeCache objects)
 
         uint checksum = Crc32C.Compute(content.Span);
         bool fits = false;
-        if (chunk.Overlay?[index] is { } overlay)
+        if (chunk.OverlayAt(index) is { } overlay)
         {
             foreach (ref readonly Piece piece in overlay.Pieces)
             {

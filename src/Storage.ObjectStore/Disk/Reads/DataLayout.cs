@@ -161,8 +161,8 @@ internal sealed class DataLayout(OnodeCache objects)
 
     // What was written a moment ago may not have its place yet; it counts for both then.
     private static bool LiesInSamePlace(Chunk chunk, Chunk other, int block) =>
-        chunk.Overlay?[block] is null
-        && other.Overlay?[block] is null
+        chunk.OverlayAt(block) is null
+        && other.OverlayAt(block) is null
         && (
             chunk.Units.Has(block)
                 ? chunk.Units[block] == other.Units[block]

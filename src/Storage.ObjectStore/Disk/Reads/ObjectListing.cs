@@ -66,7 +66,7 @@ internal sealed class ObjectListing(OnodeCache objects, MetadataDatabase databas
                 : !hasUnsettled ? -1
                 : next.CompareTo(unsettled.Current);
             ObjectId id = order < 0 ? next! : unsettled.Current;
-            if (order < 0 || found.Onodes[id].Exists)
+            if (order < 0 || found.Onodes.Find(id)!.Exists)
             {
                 if (added++ == limit)
                 {

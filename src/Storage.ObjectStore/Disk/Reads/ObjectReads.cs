@@ -66,7 +66,7 @@ internal sealed class ObjectReads(
                 onLongRead(chunk);
             }
 
-            if (chunk?.Overlay?[index] is { } overlay)
+            if (chunk?.OverlayAt(index) is { } overlay)
             {
                 operation.AddPieces(i, overlay);
             }
@@ -104,7 +104,7 @@ internal sealed class ObjectReads(
             if (
                 chunk.Units.Has(index) ? inFlight.Contains(chunk.Units[index])
                 : chunk.IsInBlob(index) ? inFlight.Contains(chunk.Blobs![chunk.FindBlob(index)].Blob.Unit)
-                : chunk.Overlay?[index] is { } overlay && inFlight.Contains(overlay)
+                : chunk.OverlayAt(index) is { } overlay && inFlight.Contains(overlay)
             )
             {
                 return true;

@@ -23,7 +23,8 @@ internal sealed class SpaceLedger(
         (UnitsInUse - before.Units, references.SavedUnits - before.Saved);
 
     /// <summary>Enters what changed since a measurement.</summary>
-    public void Charge(Onode owner, (long Units, long Saved) before) => Charge(owner.Collection, owner.Id.Hash, before);
+    public void Charge(Onode owner, (long Units, long Saved) before) =>
+        Charge(owner.Collection, owner.Name.Hash, before);
 
     /// <summary>Enters what changed since a measurement.</summary>
     public void Charge(DiskCollection collection, uint hash, (long Units, long Saved) before)

@@ -6,12 +6,15 @@ namespace Storage.ObjectStore.Disk;
 /// <summary>The pages of the space map that are in memory; the others are read from the database when they are asked
 /// for. A page that has changed stays until a checkpoint has made it durable. Loop only.</summary>
 /// <param name="database">Has all that is not here.</param>
-/// <param name="summary">Says which pages have a record there.</param>
+/// <param name="records">Gets each page that goes, which takes a tenth of the memory there. What it has of a page
+/// that is here may be old.</param>
+/// <param name="summary">Says which pages have a record.</param>
 /// <param name="changes">Says which pages may go.</param>
 /// <param name="budget">Tells the bytes that pages may take.</param>
 /// <param name="health">Learns of a damaged page.</param>
 internal sealed class SpacePages(
     MetadataDatabase database,
+    RecordCache records,
     SpaceSummary summary,
     SpaceChanges changes,
     Func<long> budget,
@@ -24,6 +27,8 @@ internal sealed class SpacePages(
     private readonly HashSet<int> _fetching = [];
     private readonly HashSet<int> _overtaken = []; // of those: read meanwhile, so what the fetch brings may be old
     private readonly WireWriter _key = new();
+    private readonly WireWriter _value = new();
+    private readonly WireWriter _evicted = new();
     private SpacePage? _last;
 
     /// <summary>What the pages take in memory, as estimated.</summary>
@@ -33,7 +38,8 @@ internal sealed class SpacePages(
     public long BlockingReads { get; private set; }
 
     /// <summary>True if <see cref="Get"/> would not have to wait for the database.</summary>
-    public bool IsAtHand(int index) => !SpaceSummary.NeedsRecord(summary.Pages[index]) || _pages.ContainsKey(index);
+    public bool IsAtHand(int index) =>
+        !SpaceSummary.NeedsRecord(summary.Pages[index]) || _pages.ContainsKey(index) || records.Contains(KeyOf(index));
 
     /// <summary>A page; valid until another one is asked for. Blocks unless it <see cref="IsAtHand"/>.</summary>
     /// <exception cref="MalformedDataException">Its record is damaged.</exception>
@@ -55,15 +61,14 @@ internal sealed class SpacePages(
             _overtaken.Add(index);
         }
 
-        byte[]? value = null;
-        if (SpaceSummary.NeedsRecord(summary.Pages[index]))
+        _value.Clear();
+        if (SpaceSummary.NeedsRecord(summary.Pages[index]) && !records.TryRead(KeyOf(index), _value))
         {
             BlockingReads++;
-            MetadataKeys.WriteSpace(_key, SpaceRecord.Page, index);
-            value = database.Get(_key.WrittenSpan);
+            database.Read(KeyOf(index), _value, cachedOnly: false);
         }
 
-        return _last = Add(index, value);
+        return _last = Add(index, _value.WrittenSpan);
     }
 
     /// <summary>A page takes so many bytes more than before.</summary>
@@ -116,11 +121,23 @@ internal sealed class SpacePages(
                 continue;
             }
 
+            if (SpaceSummary.NeedsRecord(summary.Pages[victim.Index]))
+            {
+                SpacePageFormat.Write(_evicted, victim);
+                records.Put(KeyOf(victim.Index), _evicted.WrittenSpan);
+            }
+
             _pages.Remove(victim.Index);
             Bytes -= victim.Bytes;
             spare = victim;
         }
 
         return spare;
+    }
+
+    private ReadOnlySpan<byte> KeyOf(int index)
+    {
+        MetadataKeys.WriteSpace(_key, SpaceRecord.Page, index);
+        return _key.WrittenSpan;
     }
 }

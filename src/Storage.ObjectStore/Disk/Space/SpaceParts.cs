@@ -12,13 +12,15 @@ internal sealed class SpaceParts
     /// <summary>Makes the parts; <see cref="Resume"/> has to follow.</summary>
     /// <param name="threads">Read pages.</param>
     /// <param name="database">Has the pages.</param>
+    /// <param name="records">Caches them as bytes.</param>
     /// <param name="units">Of the disk.</param>
     /// <param name="options">The store's.</param>
-    /// <param name="memoryTarget">Tells that of the process in bytes, or 0. Pages get a sixteenth.</param>
+    /// <param name="memoryTarget">Tells that of the process in bytes, or 0. Pages get 1/32 of it.</param>
     /// <param name="health">Learns of reads that fail.</param>
     public SpaceParts(
         FetchThreads threads,
         MetadataDatabase database,
+        RecordCache records,
         long units,
         DiskStoreOptions options,
         Func<long> memoryTarget,
@@ -27,9 +29,9 @@ internal sealed class SpaceParts
     {
         _summary = new SpaceSummary(SpaceMap.PagesOf(units));
         _records = new SpaceRecordWriter(SpaceMap.PagesOf(units));
-        _budget = () => memoryTarget() is > 0 and long target ? target / 16 : options.SpaceCacheBytes;
+        _budget = () => memoryTarget() is > 0 and long target ? target / 32 : options.SpaceCacheBytes;
         Changes = new SpaceChanges(_records);
-        Pages = new SpacePages(database, _summary, Changes, _budget, health);
+        Pages = new SpacePages(database, records, _summary, Changes, _budget, health);
         Fetcher = new SpacePageFetcher(database, threads, Pages, health);
         Map = new SpaceMap(units, options.FirstUnit, _summary, Pages, Fetcher, Changes);
     }

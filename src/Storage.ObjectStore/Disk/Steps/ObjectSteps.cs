@@ -103,6 +103,6 @@ internal sealed class ObjectSteps(
         }
 
         ledger.BookOf(from).Add(hash, -units, -saved);
-        ledger.BookOf(moved.Collection).Add(moved.Id.Hash, units, saved);
+        ledger.BookOf(moved.Collection).Add(moved.Name.Hash, units, saved);
     }
 }

@@ -285,7 +285,7 @@ internal sealed class WriteBack
                 }
 
                 _nextBlock += BitOperations.TrailingZeroCount(rest);
-                OverlayBlock overlay = chunk.Overlay![_nextBlock]!;
+                OverlayBlock overlay = chunk.OverlayAt(_nextBlock)!;
                 bool isDue = overlay.Version <= _version && IsSettled(overlay);
                 if (isDue && sorts && overlay.Home != 0 && overlay.IsInMemory)
                 {
@@ -320,7 +320,7 @@ internal sealed class WriteBack
         )
         {
             // A block that was written over or dropped since it was set aside waits for the next time.
-            if (next.Chunk.Owner is not null && next.Chunk.Overlay![next.Block]?.Version <= _version)
+            if (next.Chunk.Owner is not null && next.Chunk.OverlayAt(next.Block)?.Version <= _version)
             {
                 _candidates.Add(next);
                 work += returnWork;
@@ -333,7 +333,7 @@ internal sealed class WriteBack
         for (int i = 0; i < _candidates.Count; i++)
         {
             (Chunk chunk, int block) = _candidates[i];
-            OverlayBlock overlay = chunk.Overlay![block]!;
+            OverlayBlock overlay = chunk.OverlayAt(block)!;
             bool hasPlace = mayReturn && overlay.Home != 0 && overlay.IsInMemory;
             if (hasPlace == inPlace)
             {
@@ -349,7 +349,7 @@ internal sealed class WriteBack
         if (candidate < _candidates.Count)
         {
             (Chunk chunk, int block) = _candidates[candidate];
-            ref readonly Piece piece = ref chunk.Overlay![block]![0];
+            ref readonly Piece piece = ref chunk.OverlayAt(block)![0];
             if (piece.Kind == PieceKind.Journal)
             {
                 ProcessorCache.Prefetch(piece.Batch!.Span.Slice(piece.Source, piece.Length));
