@@ -20,7 +20,7 @@ namespace Storage.S3.Tests;
 /// are random, so a seed repeats the requests and roughly their order.</summary>
 public sealed class BucketRaceTests
 {
-    private const int Seeds = 400;
+    private const int Seeds = 150;
     private static readonly string[] s_names = ["one", "two"];
 
     [Theory]

@@ -23,6 +23,7 @@ public sealed class VolumeKeyServiceTests
 
     private VolumeKeyService Keys => field ??= _world.NewServices().Keys;
 
+    [Trait("Length", "long")]
     [Fact]
     public void ARepeatedReplacementLeavesOneSlot() =>
         _world.Run(async () =>

@@ -37,6 +37,7 @@ public sealed class VolumeModelTests
 
     private string Store => $"--bucket model-backups --endpoint {_cluster.S3} --credentials {_folder}/credentials";
 
+    [Trait("Length", "long")]
     [Fact]
     public async Task VolumesHoldWhatTheModelSaysThroughRacesAndKills()
     {

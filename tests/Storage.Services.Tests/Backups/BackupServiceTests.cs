@@ -220,6 +220,7 @@ public sealed class BackupServiceTests : IDisposable
             }
         });
 
+    [Trait("Length", "long")]
     [Fact]
     public void ARestoreThatIsKilledAtAnyStepIsFinishedAndCanBeRepeated() =>
         _world.Run(async () =>
