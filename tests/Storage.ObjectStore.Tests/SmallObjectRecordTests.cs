@@ -73,17 +73,24 @@ public sealed class SmallObjectRecordTests : IDisposable
         Assert.NotEmpty(CopyIn(StoredRecord()));
     }
 
-    [Fact]
-    public void TheCheckNamesACopyThatDiffers()
+    [Theory]
+    [InlineData(false, "small: its block map differs")]
+    [InlineData(true, "is not its own")]
+    public void ARepairDropsACopyThatNoCountedBlockMapMatches(bool inNumber, string finding)
     {
         byte[] record = StoredRecord();
-        record[^2] ^= 1; // in the last checksum
+        record[inNumber ? 5 : ^2] ^= 1; // else in the last checksum
         Store(record);
         DiskObjectStore store = _kit.Open();
         var problems = new List<string>();
-        _kit.Loop.Run(() => store.CheckAsync(false, false, problems.Add), TimeSpan.FromMinutes(1));
-        Assert.Contains("small: its block map differs", Assert.Single(problems), StringComparison.Ordinal);
+        _kit.Loop.Run(() => store.CheckAsync(false, true, problems.Add), TimeSpan.FromMinutes(1));
+        Assert.Contains(finding, problems[0], StringComparison.Ordinal);
         _kit.Close(store);
+        Assert.Empty(CopyIn(StoredRecord()));
+        if (!inNumber)
+        {
+            AssertHolds(0, _content);
+        }
     }
 
     [Fact]

@@ -111,7 +111,7 @@ internal sealed class StoreParts : IDisposable
         );
 
         // What is where.
-        Overlays = new Overlays(References, _writeBack);
+        Overlays = new Overlays(References, _writeBack, Memory);
         Ledger = new SpaceLedger(Space, Freed, Overlays, References, SpaceParts.Changes);
         var pressure = new DirtyMetadataLimit(loop, Memory, _dirty, Health, () => Checkpointer!.Request());
         Objects = new OnodeCache(

@@ -39,6 +39,7 @@ internal static class RocksOptions
     private static readonly string[] s_files =
     [
         "format_version=5", // the newest that RocksDB 7.8 reads, which earlier releases have
+        "uniform_cv_threshold=-1", // else indexes get a flag that RocksDB 7.8 takes for damage
         "filter_policy=bloomfilter:10:false",
         "cache_index_and_filter_blocks=true", // else they are outside of every budget
         "pin_l0_filter_and_index_blocks_in_cache=true",

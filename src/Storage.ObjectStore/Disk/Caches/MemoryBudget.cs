@@ -134,6 +134,7 @@ internal sealed class MemoryBudget
         _timer = null;
         if (_health.IsClosed || _target == 0)
         {
+            SizeTables(_options.TableCacheBytes); // nobody follows the compactions any more
             Leave();
             return;
         }
@@ -183,9 +184,15 @@ internal sealed class MemoryBudget
     {
         TableLookup tables = _database.Tables;
         bool isLarge = _room.Figures.UsedBytes > (tables.IsOn ? bytes : 2 * bytes);
-        tables.Budget = isLarge ? bytes / 4 * 3 : _options.TableCacheBytes;
+        SizeTables(isLarge ? bytes / 4 * 3 : _options.TableCacheBytes);
         _databaseBudget = Math.Max(bytes / 4, bytes - tables.CachedBytes);
-        if (isLarge || tables.IsOn)
+    }
+
+    private void SizeTables(long bytes)
+    {
+        TableLookup tables = _database.Tables;
+        tables.Budget = bytes;
+        if (bytes > 0 || tables.IsOn)
         {
             ThreadPool.UnsafeQueueUserWorkItem(static tables => tables.Refresh(), tables, preferLocal: false);
         }

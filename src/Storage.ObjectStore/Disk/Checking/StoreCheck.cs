@@ -26,12 +26,13 @@ internal sealed class StoreCheck(
 {
     private readonly StoreCheckReport _report = new();
     private readonly List<byte[]> _orphans = []; // keys of records that belong to no object
+    private readonly List<(byte[] Key, byte[] Value)> _withoutCopy = []; // records whose copy of a block map must go
     private readonly ObjectTable _objects = new(database);
     private readonly HashSet<ulong> _omaps = [];
 
     /// <summary>Checks the metadata, and the data if asked to, and removes orphans if asked to.</summary>
     /// <param name="data">Reads and compares the data; null to leave it unread.</param>
-    /// <param name="repair">Remove records that belong to no object.</param>
+    /// <param name="repair">Remove records that belong to no object, and copies of block maps that are wrong.</param>
     /// <returns>The sums; completes on the loop.</returns>
     public async Task<StoreCheckReport> RunAsync(DataCheck? data, bool repair)
     {
@@ -44,7 +45,7 @@ internal sealed class StoreCheck(
             await CheckChunksAsync(at, data);
         }
 
-        if (repair && _orphans.Count > 0)
+        if (repair && _orphans.Count + _withoutCopy.Count > 0)
         {
             RemoveOrphans();
         }
@@ -61,6 +62,7 @@ internal sealed class StoreCheck(
     private void RemoveOrphans()
     {
         using var batch = new MetadataBatch();
+        _withoutCopy.ForEach(record => batch.Put(record.Key, record.Value));
         foreach (byte[] key in _orphans)
         {
             batch.Delete(key);
@@ -88,7 +90,7 @@ internal sealed class StoreCheck(
         {
             for (at.Seek([prefix]); at.IsValid && at.Key[0] == prefix; at.Next())
             {
-                CheckObject(MetadataKeys.ReadCollection(at.Key), MetadataKeys.ReadObject(at.Key), at.Value);
+                CheckObject(at.Key, at.Value);
             }
         }
 
@@ -102,22 +104,15 @@ internal sealed class StoreCheck(
         }
     }
 
-    private void CheckObject(CollectionId collection, ObjectId id, ReadOnlySpan<byte> value)
+    private void CheckObject(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
         _report.Objects++;
-        if (!collections.TryGetValue(collection, out DiskCollection? found) || !found.Exists)
-        {
-            Error($"{collection}/{id}: there is no such collection");
-            return;
-        }
-
-        var onode = new Onode(found, id);
+        (CollectionId collection, ObjectId id) = (MetadataKeys.ReadCollection(key), MetadataKeys.ReadObject(key));
+        var onode = new Onode(collections.GetValueOrDefault(collection) ?? new DiskCollection(collection), id);
+        ReadOnlySpan<byte> copy;
         try
         {
-            if (OnodeFormat.Read(value, onode) is { IsEmpty: false } copy && !IsFirstChunk(onode, copy))
-            {
-                Error($"{collection}/{id}: its block map differs from the copy in its record");
-            }
+            copy = OnodeFormat.Read(value, onode);
         }
         catch (MalformedDataException error)
         {
@@ -125,19 +120,42 @@ internal sealed class StoreCheck(
             return;
         }
 
-        if (onode.Number == 0 || onode.Number > lastNumber)
+        bool isEntered = TryEnter(onode);
+        if (copy.IsEmpty || (isEntered && IsFirstChunk(onode, copy)))
         {
-            Error($"{collection}/{id}: number {onode.Number} is not its own");
+            return;
         }
-        else
+
+        // Space is counted from the block maps of entered objects. Any other copy may name units that come free.
+        _withoutCopy.Add((key.ToArray(), value[..^copy.Length].ToArray()));
+        if (isEntered)
         {
-            _objects.Add(onode);
+            Error($"{collection}/{id}: its block map differs from the copy in its record; a repair drops the copy");
+        }
+    }
+
+    /// <returns>False if the object's block maps count as orphans.</returns>
+    private bool TryEnter(Onode onode)
+    {
+        if (!onode.Collection.Exists)
+        {
+            Error($"{onode.Collection.Id}/{onode.Id}: there is no such collection");
+            return false;
         }
 
         if (onode.OmapNumber != 0 && !_omaps.Add(onode.OmapNumber))
         {
-            Error($"{collection}/{id}: omap {onode.OmapNumber} is not its own");
+            Error($"{onode.Collection.Id}/{onode.Id}: omap {onode.OmapNumber} is not its own");
         }
+
+        if (onode.Number == 0 || onode.Number > lastNumber)
+        {
+            Error($"{onode.Collection.Id}/{onode.Id}: number {onode.Number} is not its own");
+            return false;
+        }
+
+        _objects.Add(onode);
+        return true;
     }
 
     private bool IsFirstChunk(Onode onode, ReadOnlySpan<byte> value)

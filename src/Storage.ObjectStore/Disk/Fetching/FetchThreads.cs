@@ -34,6 +34,7 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     private List<IFetchJob> _finishing = []; // the loop's alone
     private int _awake; // threads that work, or have been woken
     private long _progressAt; // when a thread last took a job, or was woken
+    private long _stuckAt;
     private bool _isPosted; // the loop will come for what is done
     private int _unfinished; // jobs that were given to the threads; the loop's alone
     private bool _isWatched;
@@ -149,7 +150,9 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
                 return;
             }
 
-            _concurrency.Count(s_stuck); // the first slow read after many fast ones has not ended yet
+            // Once, the scheduler may be the cause. Again soon, it is a slow read that has not ended yet.
+            _concurrency.Count(Stopwatch.GetElapsedTime(_stuckAt) < 5 * s_stuck ? s_stuck : TimeSpan.Zero);
+            _stuckAt = Stopwatch.GetTimestamp();
         }
 
         _progressAt = Stopwatch.GetTimestamp();

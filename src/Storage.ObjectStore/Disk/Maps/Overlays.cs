@@ -5,8 +5,10 @@ namespace Storage.ObjectStore.Disk;
 
 /// <summary>Blocks that are in memory over what the disk has, all objects' together: counted, and used again. Loop
 /// only.</summary>
-internal sealed class Overlays(UnitReferences references, WriteBack writeBack)
+internal sealed class Overlays(UnitReferences references, WriteBack writeBack, MemoryBudget memory)
 {
+    private const int NewOverlayBytes = 256; // with its share of its chunk's table
+
     // Some 100 bytes each; as many as small writes wait for a checkpoint under load.
     private readonly Spares<OverlayBlock> _spares = new(kept: 1 << 16);
 
@@ -20,7 +22,16 @@ internal sealed class Overlays(UnitReferences references, WriteBack writeBack)
     public long Version { get; private set; }
 
     /// <summary>One without content.</summary>
-    public OverlayBlock Rent() => _spares.Take() ?? new OverlayBlock();
+    public OverlayBlock Rent()
+    {
+        if (_spares.Take() is { } spare)
+        {
+            return spare;
+        }
+
+        memory.OnCached(NewOverlayBytes);
+        return new OverlayBlock();
+    }
 
     /// <summary>Lets go of one that no map has, and of what it refers to.</summary>
     public void Recycle(OverlayBlock block)

@@ -10,6 +10,7 @@ namespace Storage.ObjectStore.Disk;
 /// </summary>
 internal sealed class Onode(DiskCollection collection, ObjectId id) : ILinked<Onode>
 {
+    private const int MostChunksKept = 64;
     private AttributeTable _attributes;
     private OnodeName _name = new(id);
     private Onode? _nextOfHash;
@@ -77,15 +78,22 @@ internal sealed class Onode(DiskCollection collection, ObjectId id) : ILinked<On
     public bool IsEvictable =>
         DirtyGeneration == 0 && Flushing == 0 && OverlayBlocks == 0 && (Omap is null || Omap.IsEmpty);
 
-    /// <summary>Makes an evicted entry another name without an object. It keeps its empty table of chunks.</summary>
-    public Onode Reuse(DiskCollection newCollection, ObjectId newId)
+    /// <summary>Empties an evicted entry. It keeps only small buffers, since no budget counts it any more.</summary>
+    public void Retire()
     {
         Invariant.Holds(IsEvictable && UnsettledGeneration == 0 && !IsOnTrial && !WasUsed);
-        Collection = newCollection;
-        _name.Copy(newId);
         _attributes.Clear();
+        Chunks = Chunks.Length <= MostChunksKept ? Chunks : [];
+        Array.Clear(Chunks);
         (Exists, Number, Size, PersistedChunks) = (false, 0, 0, 0);
         (Omap, OmapNumber, OmapPersisted) = (null, 0, false);
+    }
+
+    /// <summary>Gives a retired entry another name, without an object.</summary>
+    public Onode Reuse(DiskCollection newCollection, ObjectId newId)
+    {
+        Collection = newCollection;
+        _name.Copy(newId);
         return this;
     }
 

@@ -270,11 +270,8 @@ internal sealed class OnodeCache(
             }
         }
 
-        Array.Clear(onode.Chunks);
-        if (onode.RecordBytes <= LargestOnTrial)
-        {
-            _spares.Return(onode);
-        }
+        onode.Retire();
+        _spares.Return(onode);
     }
 
     /// <summary>A chunk of an object's block map; null if it has none there and none is to be made.</summary>

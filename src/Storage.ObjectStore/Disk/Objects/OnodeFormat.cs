@@ -10,8 +10,8 @@ namespace Storage.ObjectStore.Disk;
 /// (<see cref="ChunkFormat"/>), which saves a second lookup.
 /// </summary>
 /// <remarks>
-/// Releases 1.0 and 1.3 ignore the copy. It cannot go stale under them, because they write an object's value anew,
-/// without a copy, whenever one of its chunks changes.
+/// Releases 1.0 and 1.3 ignore the copy. Their checkpoints write an object's value anew, without a copy, whenever one
+/// of its chunks changes. Only their repair of a damaged store can leave a stale copy, which fsck names.
 /// </remarks>
 internal static class OnodeFormat
 {

@@ -41,6 +41,9 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
 
     public ReadOnlySpan<byte> Last => last;
 
+    /// <summary>True once it leaves all keys to RocksDB.</summary>
+    public bool IsGivenUp => _isGivenUp;
+
     /// <summary>Looks a key up.</summary>
     /// <param name="key">From <see cref="First"/> to <see cref="Last"/>, and not empty.</param>
     /// <param name="hash">Its <see cref="TableFilter.HashOf"/>.</param>

@@ -43,7 +43,9 @@ internal sealed unsafe class TableLookup(nint database, string path) : IDisposab
     /// <param name="cachedOnly">Never read a file.</param>
     public TableAnswer Find(ReadOnlySpan<byte> key, WireWriter value, bool cachedOnly)
     {
-        if (_runs is not { } runs)
+        // Most lookups end in the oldest run, where an older release's files stay for long. Trying the newer ones
+        // first would only take memory from RocksDB.
+        if (_runs is not [.., var oldest] runs || FileOf(oldest, key) is { IsGivenUp: true })
         {
             return TableAnswer.Unknown;
         }
