@@ -148,9 +148,10 @@ internal static class LargeBench
         long all = contents.Objects;
         await RateAsync("warm-up: writes", all, writes: true, TimeSpan.FromSeconds(4));
         await store.CheckpointAsync();
-        await new TouchLoad(store, contents, all).RunAsync("warm-up: each object", s_unlimited, 4096);
         await TouchSpacePagesAsync(loop, store);
-        await Task.Run(() => LargeStore.PreparePageCache(settings)); // late: a kernel may drop what lies idle
+        await Task.Run(() => LargeStore.PreparePageCache(settings)); // twice: a kernel may drop idle pages
+        await new TouchLoad(store, contents, all).RunAsync("warm-up: each object", s_unlimited, 4096);
+        await Task.Run(() => LargeStore.PreparePageCache(settings));
         await RateAsync("warm-up: reads", all, writes: false, settings.WarmUp);
         double reads = await RateAsync("4 KiB random read, everything", all, writes: false, settings.Duration);
         double writes = await RateAsync("4 KiB random write, everything", all, writes: true, settings.Duration);

@@ -78,7 +78,12 @@ internal sealed partial record LargeStore(long Objects, int ObjectBytes, int Sna
         const int DoNotNeed = 4; // POSIX_FADV_DONTNEED
         foreach (FileInfo file in DatabaseFiles(settings.Folder))
         {
-            using SafeFileHandle handle = File.OpenHandle(file.FullName);
+            using SafeFileHandle? handle = TryOpen(file);
+            if (handle is null)
+            {
+                continue;
+            }
+
             if (!settings.IsCold)
             {
                 using var stream = new FileStream(handle, FileAccess.Read);
@@ -88,6 +93,18 @@ internal sealed partial record LargeStore(long Objects, int ObjectBytes, int Sna
             {
                 throw new IOException($"cannot drop {file.FullName} from the page cache: error {error}");
             }
+        }
+    }
+
+    private static SafeFileHandle? TryOpen(FileInfo file)
+    {
+        try
+        {
+            return File.OpenHandle(file.FullName);
+        }
+        catch (FileNotFoundException)
+        {
+            return null; // a compaction has replaced it
         }
     }
 

@@ -322,6 +322,7 @@ internal sealed class StoreParts : IDisposable
             throw new IOException("the checkpoint after mounting failed", Health.Failure);
         }
 
+        Memory.IsMounted = true;
         Fetcher.OnMounted();
         Checkpointer.OnMounted();
         ReadCache?.Space.Watch();

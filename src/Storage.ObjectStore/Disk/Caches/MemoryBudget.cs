@@ -91,6 +91,9 @@ internal sealed class MemoryBudget
         }
     }
 
+    /// <summary>Until then, nobody minds a long garbage collection, and many short ones cost more.</summary>
+    public bool IsMounted { get; set; }
+
     /// <summary>Bytes that objects' metadata may take.</summary>
     public long MetadataBudget { get; private set; }
 
@@ -113,7 +116,7 @@ internal sealed class MemoryBudget
     /// <summary>Counts metadata that has come into the cache on the heap.</summary>
     public void OnCached(int bytes)
     {
-        if (_target > 0)
+        if (_target > 0 && IsMounted)
         {
             _collector.OnCached(bytes);
         }

@@ -14,7 +14,6 @@ internal sealed class FetchConcurrency(int cores)
     public static readonly TimeSpan CachedRead = TimeSpan.FromMicroseconds(30);
 
     private const int CachedJobsPerThread = 8; // waking a thread costs about as much as a read
-    private const int Headroom = 3; // reads of the disk come in bursts
     private const double Weight = 1.0 / 16; // of the last read in the mean
     private const double LongestWait = MostThreads / Weight; // one such read asks for all threads at once
     private readonly int _spareCores = Math.Max(1, cores - 1);
@@ -35,6 +34,6 @@ internal sealed class FetchConcurrency(int cores)
             MostThreads,
             IsCached
                 ? Math.Min(_spareCores, 1 + (jobs / CachedJobsPerThread))
-                : Math.Min(jobs, (int)Math.Ceiling(_spareCores * (1 + (Headroom * _meanWait))))
+                : Math.Min(jobs, (int)Math.Ceiling(_spareCores * (1 + _meanWait)))
         );
 }

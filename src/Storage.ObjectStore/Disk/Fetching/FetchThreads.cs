@@ -52,6 +52,9 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     /// <summary>True while the caller waits with <see cref="BlockForSome"/>, and not through the loop.</summary>
     public bool IsAwaited { get; set; }
 
+    // A loop that blocks leaves its core to one more thread.
+    private int WantedThreads => _concurrency.ThreadsFor(_jobs.Count + _awake) + (IsAwaited ? 1 : 0);
+
     /// <summary>Starts a job. Called on the loop.</summary>
     public void Run(IFetchJob job)
     {
@@ -143,7 +146,7 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
             return;
         }
 
-        if (_awake >= _concurrency.ThreadsFor(_jobs.Count + _awake))
+        if (_awake >= WantedThreads)
         {
             if (Stopwatch.GetElapsedTime(_progressAt) < s_stuck)
             {
@@ -214,8 +217,7 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     }
 
     /// <returns>Null if there is no job, or if the calling thread is one too many.</returns>
-    private IFetchJob? TryTake() =>
-        _jobs.Count > 0 && _awake <= _concurrency.ThreadsFor(_jobs.Count + _awake) ? Dequeue() : null;
+    private IFetchJob? TryTake() => _jobs.Count > 0 && _awake <= WantedThreads ? Dequeue() : null;
 
     private IFetchJob Dequeue()
     {

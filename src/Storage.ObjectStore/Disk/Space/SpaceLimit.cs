@@ -47,11 +47,14 @@ internal sealed class SpaceLimit(
     {
         const double Busy = 0.75;
         const int MostRuns = 1 << 17;
+        const int RoomPerWaiting = 64; // a large disk that is busy still has room for hours of overwrites
+        double limit = super.DataUnits * fullRatio;
+        double many = Math.Max(256, (limit - figures.UnitsTaken) / RoomPerWaiting);
         if (
             freed.Waiting >= super.DataUnits / 16
             || freed.WaitingRuns >= MostRuns
             || space.NeedsCheckpoint
-            || (freed.Waiting >= 256 && space.Map.Allocated > super.DataUnits * fullRatio * Busy)
+            || (freed.Waiting >= many && space.Map.Allocated > limit * Busy)
         )
         {
             checkpointer.Request();
