@@ -1,4 +1,5 @@
 using Storage.ObjectStore.Disk;
+using Storage.Reactor.Virtual;
 using Xunit;
 
 namespace Storage.ObjectStore.Tests;
@@ -27,19 +28,25 @@ public sealed class FetchThreadsTests
     [Fact]
     public void AReadThatHangsKeepsNoOtherWaiting()
     {
-        using var kit = new StoreKit(threads: true);
+        var loop = new VirtualLoop();
         using var disk = new ManualResetEventSlim();
-        var threads = new FetchThreads(kit.Loop, inline: false);
+        var threads = new FetchThreads(loop, inline: false);
         int finished = 0;
         for (int i = 0; i < 30; i++)
         {
             threads.Run(new Job(i == 2 ? disk : null, () => finished++));
         }
 
-        bool othersEnded = kit.RunUntil(() => finished == 29);
+        bool othersEnded = Reaches(29);
         disk.Set();
-        Assert.True(othersEnded && kit.RunUntil(() => finished == 30));
+        Assert.True(othersEnded && Reaches(30));
         threads.Stop();
+
+        bool Reaches(int count) =>
+            SpinWait.SpinUntil(
+                () => loop.RunUntil(() => finished == count, TimeSpan.FromMilliseconds(10)),
+                TimeSpan.FromMinutes(1)
+            );
     }
 
     private sealed class Job(ManualResetEventSlim? disk, Action finished) : IFetchJob
