@@ -39,6 +39,25 @@ public sealed class TableLookupTests : IDisposable
     }
 
     [Fact]
+    public void RangesTellKeysApartThatDifferOnlyLateOrInTheirLength()
+    {
+        var order = Comparer<byte[]>.Create(static (left, right) => left.AsSpan().SequenceCompareTo(right));
+        byte[] Any() => _random.GetItems<byte>([.. new byte[12], 1, 255], _random.Next(1, 24));
+        for (int count = 0; count < 200; count++)
+        {
+            byte[][] lastKeys = [.. Enumerable.Range(0, count).Select(_ => Any()).Order(order)];
+            var ranges = new KeyRanges(lastKeys);
+            foreach (byte[] key in lastKeys.Select(_ => Any()).Concat(lastKeys).Append(Any()))
+            {
+                Assert.Equal(
+                    Array.FindIndex(lastKeys, last => order.Compare(last, key) >= 0),
+                    ranges.Find(new SoughtKey(key))
+                );
+            }
+        }
+    }
+
+    [Fact]
     public async Task ReadersSeeEachBatchOnceItIsWrittenWhileFilesAreCompacted()
     {
         const int Batches = 40;
@@ -137,7 +156,7 @@ public sealed class TableLookupTests : IDisposable
             foreach (byte[] key in Enumerable.Range(0, 60).Select(Key))
             {
                 var value = new WireWriter();
-                bool isUnknown = file.Find(key, TableFilter.HashOf(key), value, false) == TableAnswer.Unknown;
+                bool isUnknown = file.Find(new SoughtKey(key), value, false) == TableAnswer.Unknown;
                 Assert.True(value.WrittenSpan.SequenceEqual(isUnknown ? [] : database.Get(key)));
                 unknown += isUnknown ? 1 : 0;
             }
@@ -172,10 +191,11 @@ public sealed class TableLookupTests : IDisposable
             byte[] entries = _random.GetItems<byte>([0, 0, 0, 1, 2, 9, 128, 255], _random.Next(40));
             byte[] block = [.. entries, 0, 0, 0, 0, (byte)_random.Next(20), 0, 0, 0, (byte)_random.Next(4), 0, 0, 0];
             Exception? error = Record.Exception(() =>
-                (round % 3) switch
+                (round % 4) switch
                 {
                     0 => new TableBlock(block).TryFind([1], new WireWriter()),
-                    1 => new TableBlock(block).FindInIndex([1], out _) >= 0,
+                    1 => new TableBlock(block).TryFindInIndex([1], out _),
+                    2 => new TableBlock(block).ReadIndex().Blocks.Length > 0,
                     _ => new TableBlock(block).ToList().Count > 0,
                 }
             );

@@ -73,8 +73,8 @@ internal readonly ref struct TableBlock
     }
 
     /// <summary>In an index: finds the block that would have a key.</summary>
-    /// <returns>The number of its entry; -1 if the key is beyond all blocks.</returns>
-    public int FindInIndex(ReadOnlySpan<byte> key, out BlockHandle handle)
+    /// <returns>False if the key is beyond all blocks.</returns>
+    public bool TryFindInIndex(ReadOnlySpan<byte> key, out BlockHandle handle)
     {
         int found = CountRestartsBelow(key, isIndex: true);
         handle = default;
@@ -86,7 +86,23 @@ internal readonly ref struct TableBlock
             Expect(reader.Remaining == (entry + 1 < Restarts ? From(entry + 1).Length : 0)); // none was passed over
         }
 
-        return found < Restarts ? found : -1;
+        return found < Restarts;
+    }
+
+    /// <summary>Copies all entries of an index.</summary>
+    public (KeyRanges Ranges, BlockHandle[] Blocks) ReadIndex()
+    {
+        byte[][] keys = new byte[Restarts][];
+        var blocks = new BlockHandle[Restarts];
+        var reader = new WireReader(_entries);
+        for (int entry = 0; entry < keys.Length; entry++)
+        {
+            keys[entry] = ReadRestartKey(ref reader, isIndex: true).ToArray();
+            blocks[entry] = BlockHandle.Read(ref reader);
+        }
+
+        Expect(reader.Remaining == 0);
+        return (new KeyRanges(keys), blocks);
     }
 
     /// <summary>In a block of data: finds the newest entry of a key, and appends its value unless it deletes.</summary>

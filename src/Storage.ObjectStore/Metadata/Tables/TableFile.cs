@@ -31,25 +31,24 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
     private readonly Lock _opening = new();
     private readonly bool[] _hasDeletedRange = new bool[256]; // by the first byte of keys
     private SafeFileHandle? _file;
-    private byte[] _filters = []; // the index of the filter's partitions
-    private byte[] _indexes = [];
+    private (KeyRanges Ranges, BlockHandle[] Blocks) _filters; // the filter's partitions
+    private (KeyRanges Ranges, BlockHandle[] Blocks) _indexes;
     private PartitionCache.Slot[] _slots = []; // the filter's from the start, the index's from the end
     private volatile TableBlockReader? _blocks; // set when all of the above is
     private volatile bool _isGivenUp;
 
     public ReadOnlySpan<byte> First => first;
 
-    public ReadOnlySpan<byte> Last => last;
+    public byte[] Last => last;
 
     /// <summary>True once it leaves all keys to RocksDB.</summary>
     public bool IsGivenUp => _isGivenUp;
 
     /// <summary>Looks a key up.</summary>
-    /// <param name="key">From <see cref="First"/> to <see cref="Last"/>, and not empty.</param>
-    /// <param name="hash">Its <see cref="TableFilter.HashOf"/>.</param>
+    /// <param name="key">From <see cref="First"/> to <see cref="Last"/>.</param>
     /// <param name="value">The value is appended here, if there is one.</param>
     /// <param name="cachedOnly">Never read the file.</param>
-    public TableAnswer Find(ReadOnlySpan<byte> key, ulong hash, WireWriter value, bool cachedOnly)
+    public TableAnswer Find(in SoughtKey key, WireWriter value, bool cachedOnly)
     {
         try
         {
@@ -60,8 +59,8 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
 
             return _isGivenUp ? TableAnswer.Unknown
                 : _blocks is null ? TableAnswer.NotCached
-                : _hasDeletedRange[key[0]] ? TableAnswer.Unknown
-                : MayContain(key, hash, cachedOnly) is false ? TableAnswer.Absent
+                : _hasDeletedRange[key.Bytes[0]] ? TableAnswer.Unknown
+                : MayContain(key, cachedOnly) is false ? TableAnswer.Absent
                 : cachedOnly ? TableAnswer.NotCached
                 : ReadValue(key, value);
         }
@@ -95,9 +94,9 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
     }
 
     /// <returns>Null if the filter is not cached, and may not be read.</returns>
-    private bool? MayContain(ReadOnlySpan<byte> key, ulong hash, bool cachedOnly)
+    private bool? MayContain(in SoughtKey key, bool cachedOnly)
     {
-        int partition = new TableBlock(_filters).FindInIndex(key, out BlockHandle handle);
+        int partition = _filters.Ranges.Find(key);
         if (partition < 0)
         {
             return true; // the index decides
@@ -107,22 +106,24 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
         {
             if (_slots[partition].Use() is { IsEmpty: false } filter)
             {
-                return TableFilter.MayContain(filter, hash);
+                return TableFilter.MayContain(filter, key.Hash);
             }
         }
 
-        return cachedOnly ? null : TableFilter.MayContain(Load(ref _slots[partition], handle), hash);
+        return cachedOnly
+            ? null
+            : TableFilter.MayContain(Load(ref _slots[partition], _filters.Blocks[partition]), key.Hash);
     }
 
-    private TableAnswer ReadValue(ReadOnlySpan<byte> key, WireWriter value) =>
-        TryFindBlock(key, out BlockHandle data) && new TableBlock(_blocks!.Read(data)).TryFind(key, value)
+    private TableAnswer ReadValue(in SoughtKey key, WireWriter value) =>
+        TryFindBlock(key, out BlockHandle data) && new TableBlock(_blocks!.Read(data)).TryFind(key.Bytes, value)
             ? TableAnswer.Found
             : TableAnswer.Absent;
 
-    private bool TryFindBlock(ReadOnlySpan<byte> key, out BlockHandle data)
+    private bool TryFindBlock(in SoughtKey key, out BlockHandle data)
     {
         data = default;
-        int partition = new TableBlock(_indexes).FindInIndex(key, out BlockHandle handle);
+        int partition = _indexes.Ranges.Find(key);
         if (partition < 0)
         {
             return false;
@@ -133,11 +134,12 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
         {
             if (slot.Use() is { IsEmpty: false } index)
             {
-                return new TableBlock(index).FindInIndex(key, out data) >= 0;
+                slot.Prefetch();
+                return new TableBlock(index).TryFindInIndex(key.Bytes, out data);
             }
         }
 
-        return new TableBlock(Load(ref slot, handle)).FindInIndex(key, out data) >= 0;
+        return new TableBlock(Load(ref slot, _indexes.Blocks[partition])).TryFindInIndex(key.Bytes, out data);
     }
 
     private ReadOnlySpan<byte> Load(ref PartitionCache.Slot slot, BlockHandle handle)
@@ -166,10 +168,10 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
             _file ??= File.OpenHandle(path, options: FileOptions.RandomAccess);
             var blocks = new TableBlockReader(_file);
             ReadParts(blocks);
-            _indexes = blocks.Read(blocks.Index).ToArray();
+            _indexes = new TableBlock(blocks.Read(blocks.Index)).ReadIndex();
             lock (cache.Lock)
             {
-                _slots = cache.AddFile(new TableBlock(_filters).Restarts + new TableBlock(_indexes).Restarts);
+                _slots = cache.AddFile(_filters.Blocks.Length + _indexes.Blocks.Length);
             }
 
             _blocks = blocks;
@@ -186,7 +188,7 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
                 && properties["rocksdb.index.value.is.delta.encoded"].FirstOrDefault() is [1]
                 && properties["rocksdb.block.based.table.whole.key.filtering"].FirstOrDefault() is [(byte)'1']
         );
-        _filters = Part("partitionedfilter.rocksdb.BuiltinBloomFilter").ToArray();
+        _filters = new TableBlock(Part("partitionedfilter.rocksdb.BuiltinBloomFilter")).ReadIndex();
         if (properties["rocksdb.num.range-deletions"].FirstOrDefault() is not [0])
         {
             foreach ((byte[] from, byte[] to) in new TableBlock(Part("rocksdb.range_del")).ToList())

@@ -20,7 +20,7 @@ internal sealed unsafe class TableLookup(nint database, string path) : IDisposab
     private readonly Lock _listing = new();
     private readonly PartitionCache _cache = new();
     private Dictionary<string, TableFile> _files = [];
-    private volatile TableFile[][]? _runs; // newest first; the files of a run are in order, and do not overlap
+    private volatile Run[]? _runs; // newest first
     private ulong _listedVersion;
     private bool _isDisposed;
 
@@ -43,17 +43,24 @@ internal sealed unsafe class TableLookup(nint database, string path) : IDisposab
     /// <param name="cachedOnly">Never read a file.</param>
     public TableAnswer Find(ReadOnlySpan<byte> key, WireWriter value, bool cachedOnly)
     {
-        // Most lookups end in the oldest run, where an older release's files stay for long. Trying the newer ones
-        // first would only take memory from RocksDB.
-        if (_runs is not [.., var oldest] runs || FileOf(oldest, key) is { IsGivenUp: true })
+        if (_runs is not [.., var oldest] runs)
         {
             return TableAnswer.Unknown;
         }
 
-        ulong hash = TableFilter.HashOf(key);
-        foreach (TableFile[] run in runs)
+        // Most lookups end in the oldest run, where an older release's files stay for long. Trying the newer ones
+        // first would only take memory from RocksDB.
+        var sought = new SoughtKey(key);
+        TableFile? last = oldest.FileOf(sought);
+        if (last is { IsGivenUp: true })
         {
-            if (FileOf(run, key)?.Find(key, hash, value, cachedOnly) is { } answer and not TableAnswer.Absent)
+            return TableAnswer.Unknown;
+        }
+
+        foreach (Run run in runs)
+        {
+            TableFile? file = run == oldest ? last : run.FileOf(sought);
+            if (file?.Find(sought, value, cachedOnly) is { } answer and not TableAnswer.Absent)
             {
                 return answer;
             }
@@ -102,18 +109,6 @@ internal sealed unsafe class TableLookup(nint database, string path) : IDisposab
         }
     }
 
-    private static TableFile? FileOf(TableFile[] run, ReadOnlySpan<byte> key)
-    {
-        (int low, int high) = (0, run.Length);
-        while (low < high)
-        {
-            int middle = (low + high) >>> 1;
-            (low, high) = run[middle].Last.SequenceCompareTo(key) < 0 ? (middle + 1, high) : (low, middle);
-        }
-
-        return low < run.Length && run[low].First.SequenceCompareTo(key) <= 0 ? run[low] : null;
-    }
-
     // RocksDB lists the files in the order in which it searches them. Each file of level 0 is a run of its own.
     private void ListFiles()
     {
@@ -133,7 +128,7 @@ internal sealed unsafe class TableLookup(nint database, string path) : IDisposab
         }
 
         rocksdb_livefiles_destroy(list);
-        Replace([.. runs.Select(static run => run.ToArray())], files);
+        Replace([.. runs.Select(static run => new Run([.. run]))], files);
     }
 
     private TableFile Describe(nint list, int index, string name)
@@ -143,7 +138,7 @@ internal sealed unsafe class TableLookup(nint database, string path) : IDisposab
         return new TableFile(Path.Join(path, name), first.ToArray(), last.ToArray(), _cache);
     }
 
-    private void Replace(TableFile[][]? runs, Dictionary<string, TableFile> files)
+    private void Replace(Run[]? runs, Dictionary<string, TableFile> files)
     {
         _runs = runs;
         foreach ((string name, TableFile file) in _files)
@@ -155,5 +150,16 @@ internal sealed unsafe class TableLookup(nint database, string path) : IDisposab
         }
 
         _files = files;
+    }
+
+    /// <summary>Files that are in order, and do not overlap.</summary>
+    private sealed class Run(TableFile[] files)
+    {
+        private readonly KeyRanges _ranges = new(Array.ConvertAll(files, static file => file.Last));
+
+        public TableFile? FileOf(in SoughtKey key) =>
+            _ranges.Find(key) is >= 0 and int at && files[at].First.SequenceCompareTo(key.Bytes) <= 0
+                ? files[at]
+                : null;
     }
 }
