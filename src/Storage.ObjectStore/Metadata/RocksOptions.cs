@@ -27,12 +27,10 @@ internal static class RocksOptions
         "max_background_compactions=2",
         "max_background_flushes=1",
         "level_compaction_dynamic_level_bytes=false", // as in earlier releases
-        // Commits share the disk and the cores: flushes and compactions write past the page cache, in small steps. A
-        // disk that serves one request after the other, as those of virtual machines do, kept every commit waiting for
-        // up to 16 ms behind a write of a MiB to a new file.
-        "use_direct_io_for_flush_and_compaction=true",
+        // New files go through the page cache, where the next lookups and compactions find them. They reach the disk in
+        // small steps: one that serves request after request keeps every commit waiting behind a large write.
         "writable_file_max_buffer_size=128K",
-        "bytes_per_sync=1M",
+        "bytes_per_sync=256K",
     ];
 
     // TableFile reads files of just this layout.
