@@ -32,8 +32,8 @@ public sealed partial class DaemonProcess(ClusterFile cluster, DaemonEntry daemo
         [("DOTNET_TieredPGO", "0"), ("DOTNET_TC_CallCountThreshold", "1E")];
 
     /// <summary>The environment of an OSD, as in its systemd unit. The collector stops the loop for as long as it takes
-    /// to pass the young objects, so it runs after only 4 MiB of them (in hex).</summary>
-    internal static (string Name, string Value)[] OsdRuntime => [("DOTNET_GCgen0size", "400000")];
+    /// to pass the young objects, so it runs after only 1 MiB of them (in hex).</summary>
+    internal static (string Name, string Value)[] OsdRuntime => [("DOTNET_GCGen0MaxBudget", "100000")];
 
     /// <summary>What runs it on a node with systemd; null elsewhere.</summary>
     public SystemdUnit? Unit { get; } = SystemdUnit.Of(cluster, daemon);

@@ -323,6 +323,7 @@ internal sealed class StoreParts : IDisposable
         }
 
         Memory.IsMounted = true;
+        SpaceParts.Pages.Cached = Memory.OnCached;
         Fetcher.OnMounted();
         Checkpointer.OnMounted();
         ReadCache?.Space.Watch();

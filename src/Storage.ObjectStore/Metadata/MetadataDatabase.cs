@@ -15,7 +15,6 @@ internal sealed unsafe class MetadataDatabase : IDisposable
     private const int BlockReadCount = 2; // of the counters that RocksDB keeps for each thread
     private const int LongestWalk = 2 << 20; // bytes: a longer one might push its own beginning out of the cache
 
-    private readonly nint _cache;
     private readonly nint _readOptions;
     private readonly nint _cachedReadOptions;
     private readonly nint _writeOptions;
@@ -24,14 +23,14 @@ internal sealed unsafe class MetadataDatabase : IDisposable
 
     public MetadataDatabase(string path, bool create, long cacheBytes, bool compaction = true)
     {
-        _cache = rocksdb_cache_create_lru((nuint)cacheBytes);
-        nint options = RocksOptions.Create(create, compaction, _cache);
+        Cache = new BlockCache(cacheBytes);
+        nint options = RocksOptions.Create(create, compaction, Cache.Handle);
         nint error = 0;
         _db = rocksdb_open(options, path, ref error);
         rocksdb_options_destroy(options);
         if (_db == 0)
         {
-            rocksdb_cache_destroy(_cache);
+            Cache.Dispose();
         }
 
         Check(error, $"cannot open the metadata database {path}");
@@ -172,11 +171,7 @@ internal sealed unsafe class MetadataDatabase : IDisposable
         return true;
     }
 
-    /// <summary>Bytes the block cache holds.</summary>
-    public long CacheUsage => (long)rocksdb_cache_get_usage(_cache);
-
-    /// <summary>Changes the size of the block cache.</summary>
-    public void SetCacheCapacity(long bytes) => rocksdb_cache_set_capacity(_cache, (nuint)bytes);
+    public BlockCache Cache { get; }
 
     public MetadataIterator Iterate() => new(rocksdb_create_iterator(_db, _readOptions));
 
@@ -202,7 +197,7 @@ internal sealed unsafe class MetadataDatabase : IDisposable
             rocksdb_readoptions_destroy(_cachedReadOptions);
             rocksdb_writeoptions_destroy(_writeOptions);
             rocksdb_flushoptions_destroy(_flushOptions);
-            rocksdb_cache_destroy(_cache);
+            Cache.Dispose();
         }
     }
 }

@@ -9,7 +9,7 @@ namespace Storage.ObjectStore.Disk;
 /// </summary>
 internal sealed class CollectorPace
 {
-    private const long CachedPerCollection = 192 << 10;
+    private const long MostCachedPerCollection = 192 << 10;
     private const int TargetPerGarbage = 16;
 
     // The runtime's thread for full collections ends after 20 idle seconds. If its successor starts late, .NET 10
@@ -18,6 +18,15 @@ internal sealed class CollectorPace
     private const int MostLooksWithoutFull = 16;
     private const int ManyLoads = 1000; // in those looks
     private const long LargeHeap = 48 << 20;
+
+    // Survivors stay young, and are moved again by each collection, until they take about a sixteenth of the young
+    // generation's budget. Collections that come more often than that are no shorter.
+    private static readonly long s_cachedPerCollection = GC.GetConfigurationVariables()
+        .GetValueOrDefault("GCGen0MaxBudget")
+        is long budget
+            and > 0
+        ? Math.Min(budget / 16, MostCachedPerCollection)
+        : MostCachedPerCollection;
     private (int Count, int Looks, int Loads) _sinceFull;
     private long _cachedSinceCollection;
     private (int Count, long Index) _ended; // of full collections
@@ -38,7 +47,7 @@ internal sealed class CollectorPace
     {
         _sinceFull.Loads++;
         _cachedSinceCollection += bytes;
-        if (_cachedSinceCollection >= CachedPerCollection)
+        if (_cachedSinceCollection >= s_cachedPerCollection)
         {
             _cachedSinceCollection = 0;
 

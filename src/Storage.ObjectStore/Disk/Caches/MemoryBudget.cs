@@ -10,7 +10,6 @@ internal sealed class MemoryBudget
 {
     private const long GrowthPerLook = 64 << 20;
     private const long MostIdleBuffers = 16 << 20;
-    private const long DatabaseShrinkPerSlice = 1 << 20; // the loop frees those blocks
     private const int ManyObjects = 8000;
     private const long CheckpointBytesOfManyObjects = 32 << 20;
     private const int FileBytesPerIndexByte = 90; // of the database, as measured with large objects
@@ -33,8 +32,6 @@ internal sealed class MemoryBudget
     private ILoopTimer? _timer;
     private MemoryAccount.Member? _memory;
     private long _target;
-    private long _databaseBudget;
-    private long _databaseCapacity;
     private TimeSpan _lastTrim;
     private int _looksAtIdleBuffers;
     private bool _isShrinking;
@@ -66,7 +63,6 @@ internal sealed class MemoryBudget
         (_loop, _database, _cache, _health) = (loop, database, cache, health);
         (_options, _ringLength, _objects) = (options, ringLength, objects);
         MetadataBudget = options.MetadataCacheBytes;
-        _databaseCapacity = options.DatabaseCacheBytes;
         database.Tables.Budget = options.TableCacheBytes;
         cache.Budget = options.DataCacheBytes;
         (_records, _room, _dirty) = (records, room, dirty);
@@ -149,7 +145,7 @@ internal sealed class MemoryBudget
             resident,
             new MemorySplit(
                 _objects().Bytes,
-                _database.CacheUsage + _database.Tables.CachedBytes,
+                _database.Cache.UsedBytes + _database.Tables.CachedBytes,
                 _cache.Bytes,
                 _records.Bytes
             ),
@@ -188,7 +184,7 @@ internal sealed class MemoryBudget
         TableLookup tables = _database.Tables;
         bool isLarge = _room.Figures.UsedBytes > (tables.IsOn ? bytes : 2 * bytes);
         SizeTables(isLarge ? bytes / 4 * 3 : _options.TableCacheBytes);
-        _databaseBudget = Math.Max(bytes / 4, bytes - tables.CachedBytes);
+        _database.Cache.ResizeSoon(Math.Max(bytes / 4, bytes - tables.CachedBytes));
     }
 
     private void SizeTables(long bytes)
@@ -204,27 +200,11 @@ internal sealed class MemoryBudget
     // In slices, between which the loop serves others.
     private void Shrink()
     {
-        _isShrinking =
-            !_health.IsClosed && (SizeDatabaseCache() || _cache.Trim() || _records.Trim() || _objects().Shrink());
+        _isShrinking = !_health.IsClosed && (_cache.Trim() || _records.Trim() || _objects().Shrink());
         if (_isShrinking)
         {
             _loop.Schedule(s_shrinkPause, static state => ((MemoryBudget)state!).Shrink(), this);
         }
-    }
-
-    /// <returns>True if it has to shrink further.</returns>
-    private bool SizeDatabaseCache()
-    {
-        long capacity = Math.Max(
-            _databaseBudget,
-            Math.Min(_databaseCapacity, _database.CacheUsage) - DatabaseShrinkPerSlice
-        );
-        if (capacity != _databaseCapacity)
-        {
-            _database.SetCacheCapacity(_databaseCapacity = capacity);
-        }
-
-        return capacity > _databaseBudget;
     }
 
     // What a burst of writes has left would else keep blocks out of the cache for good.

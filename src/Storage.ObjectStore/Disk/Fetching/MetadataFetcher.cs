@@ -81,8 +81,8 @@ internal sealed class MetadataFetcher(
     /// <summary>Empties the database's cache, and gives it a size; for tests.</summary>
     public void EmptyDatabaseCache(long bytes)
     {
-        database.SetCacheCapacity(0);
-        database.SetCacheCapacity(bytes);
+        database.Cache.Resize(0);
+        database.Cache.Resize(bytes);
     }
 
     public void FetchObject(CollectionId collection, ObjectId id, long offset, long length, DataUse use, FetchWait wait)

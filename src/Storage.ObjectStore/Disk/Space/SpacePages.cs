@@ -34,6 +34,9 @@ internal sealed class SpacePages(
     /// <summary>What the pages take in memory, as estimated.</summary>
     public long Bytes { get; private set; }
 
+    /// <summary>Is told how many bytes were allocated on the heap for a page that has come into memory.</summary>
+    public Action<int>? Cached { get; set; }
+
     /// <summary>Pages that the loop had to wait for, since the store was opened.</summary>
     public long BlockingReads { get; private set; }
 
@@ -90,6 +93,7 @@ internal sealed class SpacePages(
 
     private SpacePage Add(int index, ReadOnlySpan<byte> value)
     {
+        long allocated = GC.GetAllocatedBytesForCurrentThread();
         SpacePage page = Evict() ?? new SpacePage();
         try
         {
@@ -101,6 +105,7 @@ internal sealed class SpacePages(
             throw;
         }
 
+        Cached?.Invoke((int)(GC.GetAllocatedBytesForCurrentThread() - allocated));
         _pages.Add(index, page);
         _order.Enqueue(page);
         Bytes += page.Bytes;
