@@ -13,13 +13,12 @@ namespace Storage.ObjectStore.Bench;
 internal static partial class LoopProbe
 {
     private static readonly TimeSpan s_period = TimeSpan.FromMilliseconds(1);
+    private static readonly List<Stall> s_stalls = [];
     private static TimeSpan s_longest;
     private static TimeSpan s_longestOwn;
-    private static TimeSpan s_longestBusy; // with the collections that ran on the loop's thread
     private static TaskCompletionSource? s_pass;
     private static TimeSpan s_longestCollection;
     private static long s_periods;
-    private static long s_stalls;
     private static int s_fullCollections;
 
     public static void Start(ReactorLoop loop) => Arm(loop);
@@ -35,18 +34,29 @@ internal static partial class LoopProbe
         return (late, own);
     }
 
-    /// <summary>Says how often the loop has stalled since the last call, and what garbage had to do with it.</summary>
-    public static string TakeCollections()
+    /// <summary>Says how often the loop has stalled since the last call, and what is left of that without the times in
+    /// which the machine stood still.</summary>
+    public static string TakeStalls(List<Stall> ofMachine)
     {
         string text = string.Create(
             CultureInfo.InvariantCulture,
-            $"{s_stalls} of {s_periods} timers were over 5 ms late; garbage collections stopped the loop for up to "
-                + $"{s_longestCollection.TotalMilliseconds:F1} ms; {GC.CollectionCount(2) - s_fullCollections} full; "
-                + $"the loop's thread worked up to {s_longestBusy.TotalMilliseconds:F1} ms between two timers"
+            $"of {s_periods} timers {Describe(s_stalls.Select(static stall => stall.Length))}; without the machine's "
+                + $"stalls {Describe(s_stalls.Select(stall => stall.Outside(ofMachine)))}; garbage collections stopped "
+                + $"the loop for up to {s_longestCollection.TotalMilliseconds:F1} ms; "
+                + $"{GC.CollectionCount(2) - s_fullCollections} full"
         );
-        (s_longestCollection, s_periods, s_stalls, s_fullCollections) = (default, 0, 0, GC.CollectionCount(2));
-        s_longestBusy = default;
+        (s_longestCollection, s_periods, s_fullCollections) = (default, 0, GC.CollectionCount(2));
+        s_stalls.Clear();
         return text;
+
+        static string Describe(IEnumerable<TimeSpan> lengths)
+        {
+            double[] all = [0, .. lengths.Select(static length => length.TotalMilliseconds)];
+            return string.Create(
+                CultureInfo.InvariantCulture,
+                $"{all.Count(static ms => ms > 5)} came over 5 ms late, at most {all.Max():F1} ms"
+            );
+        }
     }
 
     private static void Arm(ReactorLoop loop)
@@ -61,13 +71,15 @@ internal static partial class LoopProbe
                 TimeSpan late = Stopwatch.GetElapsedTime(armed) - s_period;
                 // The collector may run on this thread.
                 TimeSpan own = ThreadTime() - worked - (GC.GetTotalPauseDuration() - collected) - s_period;
-                TimeSpan busy = ThreadTime() - worked;
-                s_longestBusy = busy > s_longestBusy ? busy : s_longestBusy;
                 s_longest = late > s_longest ? late : s_longest;
                 TimeSpan collecting = GC.GetTotalPauseDuration() - collected;
                 s_longestCollection = collecting > s_longestCollection ? collecting : s_longestCollection;
                 s_periods++;
-                s_stalls += late > 5 * s_period ? 1 : 0;
+                if (late > s_period)
+                {
+                    s_stalls.Add(new Stall(armed + (Stopwatch.Frequency / 1000), Stopwatch.GetTimestamp()));
+                }
+
                 s_longestOwn = own > s_longestOwn ? own : s_longestOwn;
                 Arm(loop);
                 TaskCompletionSource? pass = s_pass;

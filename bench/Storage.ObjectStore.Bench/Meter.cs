@@ -76,6 +76,13 @@ internal sealed class Meter
     /// <summary>What the process has read from the block layer; hits in the page cache do not count.</summary>
     public static long BytesRead() => Counter("read_bytes: ");
 
+    /// <summary>How long the host of a virtual machine has withheld its processors, summed over them.</summary>
+    public static TimeSpan StolenTime()
+    {
+        string[] ticks = File.ReadLines("/proc/stat").First().Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        return TimeSpan.FromMilliseconds(10 * long.Parse(ticks[8], CultureInfo.InvariantCulture));
+    }
+
     // What the process gave to the block layer, direct and through the page cache.
     private static long BytesWritten() => Counter("write_bytes: ");
 

@@ -117,8 +117,10 @@ internal static class LargeBench
             var load = new RandomBlockLoad(store, contents, objects, settings.Depth, writes);
             (long fetches, long blocking) = (store.Fetcher.Fetches, store.Fetcher.BlockingReads);
             long read = Meter.BytesRead();
-            idle.TakeLongest();
-            LoopProbe.TakeCollections();
+            TimeSpan stolen = Meter.StolenTime();
+            idle.TakeStalls();
+            await LoopProbe.PassAsync(); // the loop has waited for that answer
+            LoopProbe.TakeStalls([]);
             await load.RunAsync(name, duration, 4096);
             double kibibytes = (Meter.BytesRead() - read) / 1024.0 / (load.Rate * duration.TotalSeconds);
             Console.WriteLine(
@@ -126,8 +128,8 @@ internal static class LargeBench
                     CultureInfo.InvariantCulture,
                     $"  {store.Fetcher.Fetches - fetches} fetches, {store.Fetcher.BlockingReads - blocking} reads that "
                         + $"blocked the loop; {kibibytes:F1} KiB read from the disk for each operation; "
-                        + $"{LoopProbe.TakeCollections()}; an idle process woke up to "
-                        + $"{idle.TakeLongest().TotalMilliseconds:F1} ms late"
+                        + $"{LoopProbe.TakeStalls(idle.TakeStalls())}; the host withheld "
+                        + $"{(Meter.StolenTime() - stolen).TotalMilliseconds:F0} ms"
                 )
             );
             return load.Rate;
