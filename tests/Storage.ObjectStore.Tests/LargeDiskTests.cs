@@ -139,6 +139,29 @@ public sealed class LargeDiskTests
         kit.AssertNoLeaks();
     }
 
+    [Fact]
+    public void FreedSpaceOfAWellFilledDiskBringsACheckpointOnlyWhenItMatters()
+    {
+        using var kit = new StoreKit(StoreKit.Small with { FullRatio = (512 << 20) / (double)Large });
+        var blocks = new Dictionary<long, byte[]> { [0] = new byte[4096] };
+        Superblock.Plan(s_store, Large, 4 << 20).Write(blocks[0]);
+        using DiskObjectStore store = Open(kit, blocks, firstUnit: 1);
+        byte[] content = new byte[1200 << 10]; // a hundredth of the room that will be left
+        new Random(1).NextBytes(content);
+        Submit(kit, store, transaction => transaction.CreateCollection(s_group));
+        for (uint i = 0; i < 336; i++)
+        {
+            Submit(kit, store, transaction => Write(kit, transaction, i, 0, content));
+        }
+
+        kit.Loop.Run(store.CheckpointAsync, TimeSpan.FromMinutes(1));
+        long before = store.Checkpoints;
+        Submit(kit, store, transaction => transaction.Remove(s_group, Id(0)));
+        Assert.Equal(before, store.Checkpoints);
+        Submit(kit, store, transaction => transaction.Remove(s_group, Id(1)));
+        Assert.Equal(before + 1, store.Checkpoints);
+    }
+
     private static DiskObjectStore Open(StoreKit kit, Dictionary<long, byte[]> blocks, long firstUnit)
     {
         DiskObjectStore store = kit.Loop.Run(
