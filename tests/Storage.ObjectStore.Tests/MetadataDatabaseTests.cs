@@ -20,9 +20,9 @@ public sealed class MetadataDatabaseTests : IDisposable
             new[]
             {
                 "atomic_flush=true",
-                "use_direct_io_for_flush_and_compaction=true",
+                "use_direct_io_for_flush_and_compaction=false",
                 "writable_file_max_buffer_size=131072",
-                "bytes_per_sync=1048576",
+                "bytes_per_sync=262144",
                 "max_open_files=4096",
                 "keep_log_file_num=4",
                 "stats_dump_period_sec=0",

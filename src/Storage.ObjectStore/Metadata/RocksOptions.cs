@@ -28,7 +28,8 @@ internal static class RocksOptions
         "max_background_flushes=1",
         "level_compaction_dynamic_level_bytes=false", // as in earlier releases
         // New files go through the page cache, where the next lookups and compactions find them. They reach the disk in
-        // small steps: one that serves request after request keeps every commit waiting behind a large write.
+        // small steps, but for their last MiB: a disk that serves one request after the other keeps every commit
+        // waiting behind a large write.
         "writable_file_max_buffer_size=128K",
         "bytes_per_sync=256K",
     ];
