@@ -27,9 +27,13 @@ internal readonly record struct Stall(long From, long To)
 
 /// <summary>
 /// A second process that finds out when the machine itself stood still: a virtual machine may lose its processors for
-/// many milliseconds. On each processor one thread sleeps for a millisecond at a time. It has real-time priority, so
-/// the store's threads cannot make it late. That needs root; otherwise it reports no stalls.
+/// many milliseconds. On each processor one thread sleeps for a millisecond at a time. It has real-time priority,
+/// which needs root; otherwise it reports no stalls.
 /// </summary>
+/// <remarks>
+/// The kernel's work for the store can make it late too, and the loop may have run on another processor meanwhile. So
+/// what is left of the loop's stalls without these is a lower bound.
+/// </remarks>
 internal sealed partial class IdleProbe : IDisposable
 {
     /// <summary>The step that the second process runs.</summary>
