@@ -1,3 +1,4 @@
+using System.Globalization;
 using Storage.Cluster;
 using Storage.ObjectStore.Compression;
 using Storage.ObjectStore.Metadata;
@@ -39,6 +40,28 @@ public sealed class MetadataDatabaseTests : IDisposable
             }.Except(inForce)
         );
         Assert.True(File.Exists(Path.Combine(_folder, "LOG")));
+    }
+
+    [Fact]
+    public void CompactionsYieldToLoopsButDoNotHaveTheLowestPriority()
+    {
+        using var database = new MetadataDatabase(_folder, create: true, 1 << 20);
+        int[] nices = [.. Directory.GetDirectories("/proc/self/task").SelectMany(NiceIfCompacting)];
+        Assert.Equal(CompactionThreads.Count, nices.Length);
+        Assert.All(nices, nice => Assert.InRange(nice, 5, 10)); // tests/run itself may have 10
+
+        static int[] NiceIfCompacting(string thread)
+        {
+            try
+            {
+                string[] fields = File.ReadAllText(Path.Combine(thread, "stat")).Split(' ');
+                return fields[1] == "(rocksdb:low)" ? [int.Parse(fields[18], CultureInfo.InvariantCulture)] : [];
+            }
+            catch (IOException)
+            {
+                return []; // another test's thread has ended
+            }
+        }
     }
 
     [Fact]

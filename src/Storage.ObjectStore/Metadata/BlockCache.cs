@@ -4,7 +4,7 @@ namespace Storage.ObjectStore.Metadata;
 
 /// <summary>RocksDB's cache of blocks. Thread-safe.</summary>
 /// <remarks>
-/// To size or to measure it takes all of its locks. A compaction has the lowest priority, and may hold one of them for
+/// To size or to measure it takes all of its locks. A compaction has a low priority, and may hold one of them for
 /// as long as it waits for a processor. So the loop leaves both to another thread.
 /// </remarks>
 /// <param name="bytes">Its first size.</param>

@@ -24,6 +24,7 @@ internal sealed unsafe class MetadataDatabase : IDisposable
     public MetadataDatabase(string path, bool create, long cacheBytes, bool compaction = true)
     {
         Cache = new BlockCache(cacheBytes);
+        CompactionThreads.Start();
         nint options = RocksOptions.Create(create, compaction, Cache.Handle);
         nint error = 0;
         _db = rocksdb_open(options, path, ref error);

@@ -79,7 +79,7 @@ internal static unsafe partial class RocksLibrary
     public static partial nint rocksdb_create_default_env();
 
     [LibraryImport(Name)]
-    public static partial void rocksdb_env_lower_thread_pool_cpu_priority(nint environment);
+    public static partial void rocksdb_env_set_background_threads(nint environment, int count);
 
     [LibraryImport(Name)]
     public static partial void rocksdb_env_destroy(nint environment);

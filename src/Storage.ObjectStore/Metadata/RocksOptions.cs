@@ -24,7 +24,7 @@ internal static class RocksOptions
         // Level 0 grows while any other compaction runs, so these must be short.
         "target_file_size_base=16M",
         "target_file_size_multiplier=2",
-        "max_background_compactions=2",
+        $"max_background_compactions={CompactionThreads.Count}",
         "max_background_flushes=1",
         "level_compaction_dynamic_level_bytes=false", // as in earlier releases
         // New files go through the page cache, where the next lookups and compactions find them. They reach the disk in
@@ -73,10 +73,6 @@ internal static class RocksOptions
         rocksdb_get_options_from_string(options, string.Join(';', settings), options, ref error);
         Check(error, "the options of the metadata database");
         rocksdb_options_add_compact_on_deletion_collector_factory(options, DeletionWindow, Deletions);
-
-        nint environment = rocksdb_create_default_env(); // a handle on that of the process
-        rocksdb_env_lower_thread_pool_cpu_priority(environment);
-        rocksdb_env_destroy(environment);
         return options;
     }
 
