@@ -49,6 +49,28 @@ public sealed class FaultyBlockDeviceTests
     }
 
     [Fact]
+    public void ACheckpointThatCannotReachTheDatabaseIsFatalAndLosesNothing()
+    {
+        using var kit = new StoreKit();
+        (DiskObjectStore store, _) = Open(kit);
+        var log = new CommitLog();
+        byte[] content = Write(kit, store, log);
+        Assert.True(kit.RunUntil(() => log.Committed.Count == 1));
+        string database = Path.Combine(kit.Directory, "db");
+        Directory.Move(database, database + ".away");
+        store.RequestCheckpoint();
+        kit.Settle();
+        Assert.Contains("metadata flush", store.Failure?.Message, StringComparison.Ordinal);
+        store.Dispose();
+
+        Directory.Move(database + ".away", database);
+        store = kit.Open();
+        Assert.Equal(content, kit.Read(store, s_collection, s_object, 0, content.Length).Data);
+        kit.AssertSound(store, "after the failed checkpoint");
+        kit.Close(store);
+    }
+
+    [Fact]
     public void AFailedReadIsAReadErrorAndNoMore()
     {
         using var kit = new StoreKit();
