@@ -194,6 +194,7 @@ class Disks(HostsCase):
             self.on(1, "storage daemon kill osd.0; storage daemon start osd.0")
             for seed in range(4):
                 read_at_random(pattern, seed)
+                time.sleep(1.1)  # the cache takes new blocks of a line for one scan until a second passes between them
             until("hits", lambda: hits() > 100)
             self.on(1, self.qemu(1, self.data, "one/demo", f"write -P {pattern + 1} 0 32M"))
             read_at_random(pattern + 1, 9)
