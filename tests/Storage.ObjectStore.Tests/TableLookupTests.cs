@@ -94,7 +94,7 @@ public sealed class TableLookupTests : IDisposable
                 if (i % 200 == 0)
                 {
                     database.Tables.Refresh();
-                    Thread.Sleep(1); // compactions have the lowest priority
+                    Thread.Sleep(1); // compactions have a low priority
                 }
             }
         }
@@ -186,7 +186,7 @@ public sealed class TableLookupTests : IDisposable
     public void ABlockOfAnyBytesIsReadOrRefused()
     {
         int refused = 0;
-        for (int round = 0; round < 6000; round++)
+        for (int round = 0; round < 8000; round++)
         {
             byte[] entries = _random.GetItems<byte>([0, 0, 0, 1, 2, 9, 128, 255], _random.Next(40));
             byte[] block = [.. entries, 0, 0, 0, 0, (byte)_random.Next(20), 0, 0, 0, (byte)_random.Next(4), 0, 0, 0];
@@ -203,7 +203,7 @@ public sealed class TableLookupTests : IDisposable
             refused += error is null ? 0 : 1;
         }
 
-        Assert.InRange(refused, 3000, 5999);
+        Assert.InRange(refused, 4000, 7999);
     }
 
     // Some keys begin with others, and some are long.

@@ -21,12 +21,7 @@ internal sealed class CollectorPace
 
     // Survivors stay young, and are moved again by each collection, until they take about a sixteenth of the young
     // generation's budget. Collections that come more often than that are no shorter.
-    private static readonly long s_cachedPerCollection = GC.GetConfigurationVariables()
-        .GetValueOrDefault("GCGen0MaxBudget")
-        is long budget
-            and > 0
-        ? Math.Min(budget / 16, MostCachedPerCollection)
-        : MostCachedPerCollection;
+    private static readonly long s_cachedPerCollection = Math.Min(YoungBudget() / 16, MostCachedPerCollection);
     private (int Count, int Looks, int Loads) _sinceFull;
     private long _cachedSinceCollection;
     private (int Count, long Index) _ended; // of full collections
@@ -73,6 +68,12 @@ internal sealed class CollectorPace
             (_leastHeap, _ended.Index) = (heap, LastFullIndex);
             CollectAll();
         }
+    }
+
+    private static long YoungBudget()
+    {
+        object? setting = GC.GetConfigurationVariables().GetValueOrDefault("GCGen0MaxBudget");
+        return setting is long bytes and > 0 ? bytes : long.MaxValue;
     }
 
     // A full collection is counted when it begins, and described when it has ended.

@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using System.Runtime.Intrinsics.X86;
 
 namespace Storage.ObjectStore.Metadata;
 
@@ -99,17 +98,6 @@ internal sealed unsafe class PartitionCache
         {
             WasUsed = true;
             return new ReadOnlySpan<byte>(Start, Length);
-        }
-
-        /// <summary>Asks the processor for all of the partition at once; a binary search would wait for memory at each
-        /// step.</summary>
-        public readonly void Prefetch()
-        {
-            const int CacheLine = 64;
-            for (int at = Length - 1; Sse.IsSupported && at >= 0; at -= CacheLine)
-            {
-                Sse.Prefetch0(Start + at);
-            }
         }
     }
 }

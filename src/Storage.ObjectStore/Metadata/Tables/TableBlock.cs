@@ -43,7 +43,7 @@ internal readonly ref struct TableBlock
     }
 
     /// <summary>How many restarts it has. In an index, every entry is one.</summary>
-    public int Restarts => _restarts.Length / sizeof(int);
+    private int Restarts => _restarts.Length / sizeof(int);
 
     /// <summary>Reads a number from 0 to a limit, with 7 bits in each byte.</summary>
     public static long ReadNumber(ref WireReader reader, long most)

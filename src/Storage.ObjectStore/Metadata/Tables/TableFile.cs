@@ -1,5 +1,6 @@
 using System.Text;
 using Microsoft.Win32.SafeHandles;
+using Storage.Reactor;
 using Storage.Wire;
 
 namespace Storage.ObjectStore.Metadata;
@@ -134,7 +135,7 @@ internal sealed class TableFile(string path, byte[] first, byte[] last, Partitio
         {
             if (slot.Use() is { IsEmpty: false } index)
             {
-                slot.Prefetch();
+                ProcessorCache.Prefetch(index); // a binary search would wait for memory at each step
                 return new TableBlock(index).TryFindInIndex(key.Bytes, out data);
             }
         }
