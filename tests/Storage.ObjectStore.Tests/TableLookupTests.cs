@@ -94,7 +94,6 @@ public sealed class TableLookupTests : IDisposable
                 if (i % 200 == 0)
                 {
                     database.Tables.Refresh();
-                    Thread.Sleep(1); // compactions have a low priority
                 }
             }
         }
