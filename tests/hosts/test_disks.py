@@ -225,6 +225,15 @@ class Disks(HostsCase):
         for group in self.ask(1, "pg ls")["pgs"]:
             self.assertEqual([0, 1, 2], sorted((osd + 1) // 2 for osd in group["up"]))
 
+        # While other copies are away, a refusal neither advises a refill nor tells of one.
+        self.assertIn("/dev/rdc still serves osd.4:", self.on(2, "storage osd deactivate 3 2>&1"))
+        for option in "", "--refill":
+            refusal = run(*self.enter(1, f"storage osd replace-fast --device /dev/rde {option}"), fails=True)
+            self.assertIn("must not stop now", refusal)
+            self.assertNotRegex(refusal, "--refill|filled again|database")
+        self.on(2, "storage osd activate --all")
+        self.whole()
+
         # A fast device that still works is copied; one that is lost takes its OSDs along.
         stores = [osd["uuid"] for osd in self.osds().values()]
         self.cut_at_each_step(1, "storage osd replace-fast --device /dev/rde --yes-i-really-mean-it")

@@ -35,6 +35,12 @@ public static class OsdDisk
             $"{folder}/{FileName} is damaged; write the OSD's uuid there (storage osd dump)."
         );
 
+    /// <summary>Whether a folder names a store as its own. A folder whose id is damaged names none.</summary>
+    public static bool Owns(string folder, Guid store) =>
+        File.Exists(Path.Combine(folder, FileName))
+        && Guid.TryParse(File.ReadAllText(Path.Combine(folder, FileName)), out Guid id)
+        && id == store;
+
     /// <summary>The name of the OSD that had a store before this node retired it; null if it had none such.</summary>
     public static string? FindFormerOwner(string nodeFolder, Guid store)
     {
@@ -48,7 +54,7 @@ public static class OsdDisk
         return removed.Exists
             ? removed
                 .EnumerateFiles(FileName, readable)
-                .FirstOrDefault(file => Guid.TryParse(File.ReadAllText(file.FullName), out Guid id) && id == store)
+                .FirstOrDefault(file => Owns(file.DirectoryName!, store))
                 ?.Directory!.Name.Split('-')[0]
             : null;
     }

@@ -24,6 +24,9 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
     private readonly Guid _store = Guid.Parse(osd.Uuid);
     private readonly string _folder = node.FolderOf(osd.Id);
 
+    /// <summary>True once the checks are passed. An error before that says nothing about the old device.</summary>
+    public bool HasBegun { get; private set; }
+
     private string Database => Path.Combine(_folder, DiskObjectStore.DatabaseName);
 
     private string Retired => Database + OsdDisk.RetiredSuffix;
@@ -46,6 +49,7 @@ internal sealed class DatabaseMove(NodeOsds node, OsdInfo osd)
             TargetDisk target = (await node.AdmissionAsync()).Admit(wishes.Fast!, DiskUse.Fast, wishes.Wipe, _store);
             PartitionTable table = Plan(parts, target, wishes.DatabaseBytes);
             await StopAsync(process, confirmed);
+            HasBegun = true;
             try
             {
                 Move(parts, target, table);

@@ -244,11 +244,13 @@ public sealed class NodeOsds(
             bool isFast = data.On != database.On;
             if (isFast || 2 * (data.Partition!.Bytes + database.Partition!.Bytes) <= table.UsableBytes)
             {
+                // The name is kept, and after a reboot a path may lead to another disk.
+                string label = database.Disk.Label;
                 shared = new SharedDeviceInfo
                 {
                     Id = table.Id.ToString(),
                     Fast = isFast,
-                    Name = database.Disk.Label,
+                    Name = label == database.Disk.Path ? $"added as {label}" : label,
                 };
             }
         }

@@ -131,8 +131,35 @@ public sealed class OsdActivation(NodeOsds node)
         }
 
         bool isOnDisk = OsdDisk.IsOnDisk(process.Folder);
+        Guid? store = isOnDisk ? OsdDisk.IdOf(process.Folder) : null;
         string? aside = await node.Daemons.RetireAsync(process.Name, node.Cancellation);
+        if (store is not null)
+        {
+            TellOfOtherUsers(store.Value);
+        }
+
         return isOnDisk ? null : aside;
+    }
+
+    // A split device or a fast one must not be pulled out while it serves other OSDs.
+    private void TellOfOtherUsers(Guid store)
+    {
+        foreach (SurveyedDisk disk in DiskSurvey.Take().Holding(store))
+        {
+            string[] users =
+            [
+                .. from process in node.Daemons.All
+                where disk.Stores.Any(other => OsdDisk.Owns(process.Folder, other))
+                select process.Name,
+            ];
+            if (users.Length > 0)
+            {
+                node.Report(
+                    $"{disk.Disk.Path} still serves {string.Join(", ", users)}: deactivate all its OSDs before you "
+                        + "take it out"
+                );
+            }
+        }
     }
 
     /// <summary>Gives up the OSDs whose disks another node has taken in.</summary>

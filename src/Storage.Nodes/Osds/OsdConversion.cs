@@ -86,8 +86,13 @@ public sealed class OsdConversion(NodeOsds node, bool confirmed)
 
             if (isLost)
             {
-                node.Report($"osd.{osd.Id} has lost its database, and is filled again from the other copies");
+                if (!refill)
+                {
+                    node.Report($"no disk of this machine holds the database of osd.{osd.Id}");
+                }
+
                 await _replacement.RefillOwnDiskAsync(osd, wishes);
+                node.Report($"the disk of osd.{osd.Id} was emptied, and is filled again from the other copies");
             }
             else
             {
@@ -116,11 +121,12 @@ public sealed class OsdConversion(NodeOsds node, bool confirmed)
 
     private async Task MoveAsync(OsdInfo osd, DiskOptions wishes)
     {
+        var move = new DatabaseMove(node, osd);
         try
         {
-            await new DatabaseMove(node, osd).RunAsync(wishes, confirmed);
+            await move.RunAsync(wishes, confirmed);
         }
-        catch (OperatorException e)
+        catch (OperatorException e) when (move.HasBegun)
         {
             throw new OperatorException(
                 $"{e.Message}\nIf the old device cannot be read, repeat this with --refill.",
