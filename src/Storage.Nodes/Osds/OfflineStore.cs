@@ -22,7 +22,10 @@ public static class OfflineStore
     {
         if (!File.Exists(Path.Combine(folder, DiskObjectStore.BlockFileName)))
         {
-            throw new OperatorException($"{folder} holds no store.");
+            throw new OperatorException(
+                $"{folder} holds no store. --data has to name the folder of a stopped OSD. A deactivated OSD has "
+                    + "none: run 'storage osd activate --all', then stop it with 'storage daemon stop osd.N'."
+            );
         }
 
         using var thread = new LoopThread("store", failure => Environment.FailFast("the event loop ended", failure));
