@@ -182,7 +182,7 @@ class Disks(HostsCase):
         self.on(1, self.qemu(1, self.data, "one/demo", "write -P 5 0 32M"))
 
         def hits() -> int:
-            return int(self.ask(1, "osd perf")["osds"][0]["metrics"]["counters"].get("read_cache_hits", 0))
+            return int(self.ask(1, "osd perf osd.0")["osds"][0]["metrics"]["counters"]["read_cache_hits"])
 
         def read_at_random(pattern: int, seed: int) -> None:
             blocks = random.Random(seed).sample(range(8192), 1000)
