@@ -84,6 +84,10 @@ public sealed class ImageTests(ClusterFixture cluster)
             until [ -f pid ]; do kill -0 $!; sleep 0.1; done
             kill -9 $!
             timeout 30 sh -c 'while grep -qs "^State:.[RSD]" /proc/$(cat pid)/status; do sleep 0.1; done'
+
+            # The job would fail a minute later, and the next tests need a healthy cluster.
+            job=$(storage job ls --json | jq -r '.[] | select(.description == "a file to image-killed").id')
+            storage job cancel "$job"
             """
         );
 
