@@ -87,6 +87,17 @@ public static class FormatLevel
     /// <summary>OSDs and gateways may have identities of their own; older daemons would take them for nodes.</summary>
     public const byte DaemonIdentities = Gateways;
 
+    /// <summary>Daemons tell each other of sick devices, damaged blocks and old state, in messages and records that
+    /// those of level 5 would refuse.</summary>
+    public const byte SickDisks = 6;
+
+    /// <summary>OSDs send a snapshot as its difference from another version, which older ones could not
+    /// store.</summary>
+    public const byte SharedHistories = SickDisks;
+
+    /// <summary>Objects may have ranges that are lost; older OSDs would serve those as zeroes.</summary>
+    public const byte LostRanges = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
-    public const byte Newest = Gateways;
+    public const byte Newest = SickDisks;
 }

@@ -8,8 +8,7 @@ namespace Storage.Simulation.Clusters;
 /// </summary>
 internal sealed class RollingUpgrade
 {
-    private const byte Older = FormatLevel.Newest - 1;
-
+    private readonly byte _older;
     private readonly int _draw;
     private bool _mayBeOlder = true;
 
@@ -20,6 +19,7 @@ internal sealed class RollingUpgrade
         var random = new Random(cluster.GetHashCode());
         Happens = random.NextDouble() < share;
         _draw = random.Next();
+        _older = random.Next(2) == 0 ? FormatLevel.Receipts : FormatLevel.Gateways; // releases 1.3 and 1.4
     }
 
     /// <summary>Whether this run has an upgrade.</summary>
@@ -34,6 +34,6 @@ internal sealed class RollingUpgrade
         Happens
         && (_mayBeOlder || isClient)
         && (node.Starts <= 1 || new Random(_draw ^ (node.Starts * 7919)).Next(2) == 0)
-            ? Older
+            ? _older
             : FormatLevel.Newest;
 }
