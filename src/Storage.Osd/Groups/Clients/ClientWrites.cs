@@ -73,6 +73,15 @@ internal sealed class ClientWrites
         }
 
         InFlightWrite write = _replication.Rent();
+        if (!TryCarryOut(operation, write, in head, newest))
+        {
+            _replication.Recycle(write);
+        }
+    }
+
+    // A stage that returns false has answered the operation, or has made it wait.
+    private bool TryCarryOut(ClientOperation operation, InFlightWrite write, in SnapHead head, ulong newest)
+    {
         var evaluation = new WriteEvaluation(
             _state.Content,
             _state.Collection,
@@ -88,84 +97,83 @@ internal sealed class ClientWrites
             _steps
         );
         ResultCode result = evaluation.Run();
-        bool isTiered = _state.Pool.Tiering is not null;
-        bool creates = result == ResultCode.Ok && evaluation.Exists && evaluation.Prior == PgVersion.Zero;
-        if (creates && _state.Map.Level >= FormatLevel.Tiers && !Placement.HasHashOfName(operation.Object))
-        {
-            // Any pool may get tiers or another redundancy, and movers find objects by their names.
-            _replication.Recycle(write);
-            _waits.Refuse(operation, ResultCode.Invalid);
-            return;
-        }
-
-        if (isTiered && creates && _tiers.TryPlaceElsewhere(operation))
-        {
-            _replication.Recycle(write);
-            return;
-        }
-
-        if (
-            result == ResultCode.Ok
-            && write.Transaction.Count > 0
-            && !_room.IsEnough(operation, write.Transaction, in evaluation, newest > head.Sequence)
-        )
-        {
-            _host.Reached(RarePath.NoSpace);
-            result = ResultCode.NoSpace;
-            if ((_room.MayFitSoon && _waits.TryWaitForSpace(operation)) || (isTiered && _tiers.TrySpill(operation)))
-            {
-                _replication.Recycle(write);
-                return;
-            }
-        }
-
         if (result != ResultCode.Ok || write.Transaction.Count == 0)
         {
-            int answered = evaluation.Answered;
-            _replication.Recycle(write);
-            _replication.Answer(
-                operation,
-                result,
-                _store.VersionOf(operation.Object),
-                answered,
-                _steps.WrittenSpan,
-                default
-            );
-            return;
+            AnswerUnwritten(operation, result, in evaluation);
+            return false;
         }
 
-        if (evaluation.RollbackSource is { } source && (!_gate.IsOpen(source) || _faults.MarkIfGarbled(source)))
-        {
-            _replication.Recycle(write);
-            _waits.WaitFor(operation, source);
-            return;
-        }
-
-        if (
-            _store.Erasure is { } erasure
-            && !TryEncode(erasure.Writes, operation, write, Math.Max(newest, head.Sequence))
-        )
-        {
-            return;
-        }
-
-        if (evaluation.RollbackSource is not null)
-        {
-            _host.Reached(RarePath.RolledBackToSnapshot);
-        }
-
-        if (operation.IsMover)
-        {
-            // A mover clones what it has written within milliseconds, and the clone has to share these blocks.
-            write.Transaction.PlaceWritesAtOnce();
-            write.Shards?.PlaceWritesAtOnce();
-        }
-
-        Commit(operation, write, in evaluation, in head, newest);
+        return TryPlace(operation, in evaluation)
+            && TryFindRoom(operation, write, in evaluation, clones: newest > head.Sequence)
+            && TryOpenRollbackSource(operation, evaluation.RollbackSource)
+            && TryEncode(operation, write, Math.Max(newest, head.Sequence))
+            && TryCommit(operation, write, in evaluation, in head, newest);
     }
 
-    private bool TryEncode(ShardWrites shards, ClientOperation operation, InFlightWrite write, ulong sequence)
+    private void AnswerUnwritten(ClientOperation operation, ResultCode result, in WriteEvaluation evaluation) =>
+        _replication.Answer(operation, result, evaluation.Prior, evaluation.Answered, _steps.WrittenSpan, default);
+
+    // A new object may belong in another tier.
+    private bool TryPlace(ClientOperation operation, in WriteEvaluation evaluation)
     {
+        if (!evaluation.Exists || evaluation.Prior != PgVersion.Zero)
+        {
+            return true;
+        }
+
+        if (_state.Map.Level >= FormatLevel.Tiers && !Placement.HasHashOfName(operation.Object))
+        {
+            // Any pool may get tiers or another redundancy, and movers find objects by their names.
+            _waits.Refuse(operation, ResultCode.Invalid);
+            return false;
+        }
+
+        return _state.Pool.Tiering is null || !_tiers.TryPlaceElsewhere(operation);
+    }
+
+    private bool TryFindRoom(ClientOperation operation, InFlightWrite write, in WriteEvaluation evaluation, bool clones)
+    {
+        if (_room.IsEnough(operation, write.Transaction, in evaluation, clones))
+        {
+            return true;
+        }
+
+        _host.Reached(RarePath.NoSpace);
+        bool waits =
+            (_room.MayFitSoon && _waits.TryWaitForSpace(operation))
+            || (_state.Pool.Tiering is not null && _tiers.TrySpill(operation));
+        if (!waits)
+        {
+            AnswerUnwritten(operation, ResultCode.NoSpace, in evaluation);
+        }
+
+        return false;
+    }
+
+    private bool TryOpenRollbackSource(ClientOperation operation, ObjectId? source)
+    {
+        if (source is null)
+        {
+            return true;
+        }
+
+        if (!_gate.IsOpen(source) || _faults.MarkIfGarbled(source))
+        {
+            _waits.WaitFor(operation, source);
+            return false;
+        }
+
+        _host.Reached(RarePath.RolledBackToSnapshot);
+        return true;
+    }
+
+    private bool TryEncode(ClientOperation operation, InFlightWrite write, ulong sequence)
+    {
+        if (_store.Erasure?.Writes is not { } shards)
+        {
+            return true;
+        }
+
         ObjectId id = operation.Object;
         WriteEncoding encoding = shards.Encode(id, write, BlockMap.TagAfter(sequence));
         if (encoding == WriteEncoding.Done)
@@ -173,7 +181,6 @@ internal sealed class ClientWrites
             return true;
         }
 
-        _replication.Recycle(write);
         if (encoding == WriteEncoding.TooLarge)
         {
             _waits.Refuse(operation, ResultCode.TooLarge);
@@ -187,7 +194,7 @@ internal sealed class ClientWrites
         return false;
     }
 
-    private void Commit(
+    private bool TryCommit(
         ClientOperation operation,
         InFlightWrite write,
         in WriteEvaluation evaluation,
@@ -195,6 +202,13 @@ internal sealed class ClientWrites
         ulong newest
     )
     {
+        if (operation.IsMover)
+        {
+            // A mover clones what it has written within milliseconds, and the clone has to share these blocks.
+            write.Transaction.PlaceWritesAtOnce();
+            write.Shards?.PlaceWritesAtOnce();
+        }
+
         ObjectId id = operation.Object;
         PgVersion version = _state.NextVersion;
         TierRecord record =
@@ -238,19 +252,19 @@ internal sealed class ClientWrites
         )
         {
             _host.Reached(RarePath.NoSpace);
-            _replication.Recycle(write);
             if (!_waits.TryWaitForSpace(operation))
             {
                 _waits.Refuse(operation, ResultCode.NoSpace);
             }
 
-            return;
+            return false;
         }
 
         _store.Erasure?.Cache.OnWritten(write, _state.Layout!);
         _state.Begun.ClientWrites++;
         _host.Counters.Writes++;
         _host.Counters.WriteBytes += operation.Data.Length;
+        return true;
     }
 
     // The operation was done before. Its first outcome stands; while that is not durable everywhere, the retry waits
