@@ -56,7 +56,7 @@ internal sealed class GroupHost(
 
     public bool ClientsActive => work.ClientsActive;
 
-    public bool IsBackfillFull => space.IsBackfillFull;
+    public long BackgroundRoomOf(OsdId osd) => space.BackgroundRoomOf(osd);
 
     public void Reached(RarePath path) => state.RarePaths.Reached(path);
 

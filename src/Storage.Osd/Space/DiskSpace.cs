@@ -10,9 +10,9 @@ namespace Storage.Osd;
 /// Who has room. An OSD says itself that it is full, to other OSDs as to the monitors, so that there is one meaning of
 /// it. Shares of the disk, as they are unless the cluster's ratio is lower:
 /// <code>
-///   0 ........................ 95 % ............... 97 % ............... 98 % ............ 100 %
-///     everything is taken      overwriting, and      what was on its      the store's own
-///                              what deletions need   way already
+///   0 ............ 90 % ............ 95 % ............... 97 % ............... 98 % ............ 100 %
+///     everything   only clients      overwriting, and     what was on its      the store's own
+///     is taken     add data          what deletions need  way already
 /// </code>
 /// OSDs tell each other with every heartbeat; between two of them a primary counts what it sends. So a write that would
 /// not fit on some member is refused before any member has it.
@@ -28,6 +28,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
     private readonly Dictionary<OsdId, DiskRoom> _others = [];
     private readonly Dictionary<OsdId, (long Used, long Total)> _uses = [];
     private readonly Dictionary<OsdId, ColdestObjects> _coldest = [];
+    private readonly Dictionary<OsdId, long> _clientsOnly = [];
     private double _fullRatio = state.Options.FullRatio;
     private double _backfillFullRatio = BackfillFullRatio;
     private bool _isFull;
@@ -39,9 +40,13 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
     /// <summary>What this OSD tells the others.</summary>
     public ColdestObjects OwnColdest { get; set; } = ColdestObjects.None;
 
-    public bool IsBackfillFull =>
-        state.Store.Usage.TotalBytes > 0
-        && state.Store.Usage.UsedBytes >= state.Store.Usage.TotalBytes * _backfillFullRatio;
+    // It is counted back from the clients' limit, because only that figure includes what was sent since the heartbeat.
+    public long BackgroundRoomOf(OsdId osd)
+    {
+        long growth = RoomOf(osd).Growth;
+        long clientsOnly = osd == state.Id ? ClientsOnly(OwnUse(), growth) : _clientsOnly.GetValueOrDefault(osd);
+        return growth - clientsOnly;
+    }
 
     public DiskRoom RoomOf(OsdId osd) =>
         osd == state.Id ? OwnRoom()
@@ -129,6 +134,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
                 ? new DiskRoom(growth, growth, true) // an older OSD has no reserve
                 : new DiskRoom(growth, reader.ReadInt64(), reader.ReadBoolean());
         _uses[osd] = reader.Remaining > 0 ? (reader.ReadInt64(), reader.ReadInt64()) : default;
+        _clientsOnly[osd] = ClientsOnly(_uses[osd], growth);
         _coldest[osd] = reader.Remaining > 0 ? ColdestObjects.Decode(ref reader) : ColdestObjects.None;
     }
 
@@ -137,6 +143,13 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
         _fullRatio = settings.Ratio("mon_osd_full_ratio", state.Options.FullRatio);
         _backfillFullRatio = settings.Ratio("mon_osd_backfillfull_ratio", BackfillFullRatio);
     }
+
+    // The bytes between the limit for background work and the clients' limit. Some are left whatever the ratios say,
+    // or background work could make a disk full.
+    private long ClientsOnly((long Used, long Total) use, long growth) =>
+        use.Total is <= 0 or long.MaxValue
+            ? 0
+            : Math.Max(use.Used + growth - (long)(use.Total * _backfillFullRatio), use.Total / LeastRoomParts);
 
     private (long Used, long Total) OwnUse()
     {

@@ -5,8 +5,8 @@ namespace Storage.Osd;
 /// <summary>How full disks are.</summary>
 internal interface IDiskRoom
 {
-    /// <summary>This OSD's disk is too full to take copies on.</summary>
-    bool IsBackfillFull { get; }
+    /// <summary>The bytes that background work may still add to an OSD's disk, as far as is known.</summary>
+    long BackgroundRoomOf(OsdId osd);
 
     /// <summary>What an OSD's disk still takes, as far as is known.</summary>
     DiskRoom RoomOf(OsdId osd);

@@ -31,7 +31,7 @@ internal sealed class TargetSlots(IGroupMessages host, IGroupSlots slots, IDiskR
             return;
         }
 
-        if (kind == SlotKind.Backfill && disk.IsBackfillFull)
+        if (IsTooFullFor(kind))
         {
             Reject(kind);
             return;
@@ -68,7 +68,7 @@ internal sealed class TargetSlots(IGroupMessages host, IGroupSlots slots, IDiskR
         {
             slots.ReleaseSlot(state.Id, kind, remote: true);
         }
-        else if (kind == SlotKind.Backfill && disk.IsBackfillFull)
+        else if (IsTooFullFor(kind))
         {
             Reject(kind); // it has waited: those before it have filled the disk meanwhile
         }
@@ -77,6 +77,9 @@ internal sealed class TargetSlots(IGroupMessages host, IGroupSlots slots, IDiskR
             Answer(kind, granted: true);
         }
     }
+
+    // Recovery gets its slot in any case, because many of its objects need no new space.
+    private bool IsTooFullFor(SlotKind kind) => kind == SlotKind.Backfill && disk.BackgroundRoomOf(state.Self) <= 0;
 
     private void Reject(SlotKind kind)
     {

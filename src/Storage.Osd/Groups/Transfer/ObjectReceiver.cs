@@ -306,9 +306,8 @@ internal sealed class ObjectReceiver(
             store.PersistInfo();
         }
 
-        // Backfill leaves a full disk what is left of it; recovery brings back what is here already.
         bool hasRoom =
-            ((flags & PushFlags.Backfill) == 0 || data.Length == 0 || host.RoomOf(state.Self).Growth > 0)
+            CopyRoom.Takes(host, store.Transaction, id, (flags & PushFlags.Urgent) != 0)
             && (!state.HasStalledWrites || state.Info.Covers(id));
         if (!hasRoom)
         {
