@@ -141,6 +141,13 @@ public interface IObjectStore
         changes.Sort((one, other) => one.Offset.CompareTo(other.Offset));
     }
 
+    /// <summary>Says where consecutive blocks of an object lie. No data is read.</summary>
+    /// <param name="collection">The collection.</param>
+    /// <param name="id">The object, which need not exist.</param>
+    /// <param name="firstBlock">The number of the first block, 0 and up.</param>
+    /// <param name="places">Gets an entry for each block; those behind the object's end are holes.</param>
+    void LocateBlocks(CollectionId collection, ObjectId id, long firstBlock, Span<BlockPlace> places);
+
     /// <summary>Reads one attribute.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>

@@ -19,6 +19,11 @@ public static class StoreLimits
     /// <summary>Share of a disk from which its store refuses data, unless it is set otherwise.</summary>
     public const double FullRatio = 0.98;
 
+    /// <summary>Whether a cloned range that ends within a block can share that block all the same. The source ends
+    /// there and the target has nothing in that block yet, so the rest of the block is zeroes in both.</summary>
+    internal static bool SharesLastBlock(long sourceEnd, long sourceSize, long targetEnd, long targetSize) =>
+        sourceEnd == sourceSize && targetSize <= targetEnd / BlockSize * BlockSize;
+
     /// <summary>What follows an object's end is zeroes: where it is zeroed up to its end, its last block need not stay
     /// for them.</summary>
     internal static long LengthToZero(long offset, long length, long size) =>

@@ -121,6 +121,12 @@ public enum RarePath
     /// <summary>A target no longer had the version that changes were to build on, and got the whole object.</summary>
     ChangesRefused,
 
+    /// <summary>A version of an object was sent as its difference from other versions that the target has.</summary>
+    SharedBlocksKept,
+
+    /// <summary>Equal blocks of an object's versions were made to share their space again.</summary>
+    BlocksReshared,
+
     /// <summary>An object was found nowhere.</summary>
     ObjectUnfound,
 

@@ -264,6 +264,10 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
         _parts.Objects.FindCollection(collection) is { HasUnsharedClones: true };
 
     /// <inheritdoc/>
+    public void LocateBlocks(CollectionId collection, ObjectId id, long firstBlock, Span<BlockPlace> places) =>
+        _parts.Layout.LocateBlocks(collection, id, firstBlock, places);
+
+    /// <inheritdoc/>
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes) =>
         _parts.Layout.ListChanges(collection, id, older, changes);
 

@@ -60,6 +60,9 @@ public sealed class MemoryDisk
     /// it.</summary>
     internal long Changes { get; set; }
 
+    /// <summary>The newest <see cref="BlockPlace.Address"/> that a block was given.</summary>
+    internal long LastAddress { get; set; }
+
     /// <summary>How often a block was damaged in place.</summary>
     internal int Damages { get; set; }
 }
@@ -198,6 +201,12 @@ internal sealed class MemoryBlock(byte[] data)
     private List<(int Start, int End)>? _overwritten;
 
     public int References { get; set; }
+
+    /// <summary>Null until somebody asks for it.</summary>
+    public BlockPlace? Place { get; set; }
+
+    /// <summary>The checksum that a disk would keep of it, which damage does not change.</summary>
+    public uint ComputeChecksum() => Damage == BlockDamage.None ? Crc32C.Compute(Data) : _sound;
 
     /// <summary>Hash of its first bytes, 0 if they are zeroes; computed once for a length.</summary>
     /// <param name="length">How many bytes of it count.</param>

@@ -407,6 +407,12 @@ public sealed partial class MemoryObjectStore
             return;
         }
 
+        bool sharesLast = StoreLimits.SharesLastBlock(
+            step.Offset + length,
+            origin.Size,
+            step.DestinationOffset + length,
+            target.Size
+        );
         Lengthen(target, step.DestinationOffset, length, undo);
         long from = step.Offset;
         long to = step.DestinationOffset;
@@ -416,7 +422,7 @@ public sealed partial class MemoryObjectStore
             int within = (int)(from % StoreLimits.BlockSize);
             int count = (int)Math.Min(end - from, StoreLimits.BlockSize - within);
             bool present = source.TryGet(from / StoreLimits.BlockSize, out MemoryBlock block);
-            if (count == StoreLimits.BlockSize && to % StoreLimits.BlockSize == 0)
+            if (within == 0 && (count == StoreLimits.BlockSize || sharesLast) && to % StoreLimits.BlockSize == 0)
             {
                 SetBlock(target, to / StoreLimits.BlockSize, present ? block : null, undo);
             }

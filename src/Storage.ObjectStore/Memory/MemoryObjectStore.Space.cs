@@ -89,6 +89,20 @@ public sealed partial class MemoryObjectStore
         }
     }
 
+    /// <inheritdoc/>
+    public void LocateBlocks(CollectionId collection, ObjectId id, long firstBlock, Span<BlockPlace> places)
+    {
+        places.Clear();
+        MemoryObject? found = Find(collection, id);
+        for (int i = 0; i < places.Length && found is not null; i++)
+        {
+            if (found.Blocks.TryGet(firstBlock + i, out MemoryBlock block))
+            {
+                places[i] = block.Place ??= new BlockPlace(++_disk.LastAddress, block.ComputeChecksum());
+            }
+        }
+    }
+
     private static void AddUnshared(MemoryObject? one, MemoryObject? other, SortedSet<long> blocks)
     {
         for (int i = 0; i < one?.Blocks.Count; i++)

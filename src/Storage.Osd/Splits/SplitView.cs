@@ -160,6 +160,9 @@ internal sealed class SplitView(IObjectStore store, PendingSplits splits) : IObj
         long length = long.MaxValue
     ) => store.Measure(splits.Locate(collection, id), id, newer, offset, length);
 
+    public void LocateBlocks(CollectionId collection, ObjectId id, long firstBlock, Span<BlockPlace> places) =>
+        store.LocateBlocks(splits.Locate(collection, id), id, firstBlock, places);
+
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes) =>
         store.ListChanges(splits.Locate(collection, id), id, older, changes);
 

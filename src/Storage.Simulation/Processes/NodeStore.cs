@@ -114,6 +114,9 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
         long length = long.MaxValue
     ) => _inner.Measure(collection, id, newer, offset, length);
 
+    public void LocateBlocks(CollectionId collection, ObjectId id, long firstBlock, Span<BlockPlace> places) =>
+        _inner.LocateBlocks(collection, id, firstBlock, places);
+
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes) =>
         ((IObjectStore)_inner).ListChanges(collection, id, older, changes);
 

@@ -244,8 +244,9 @@ internal sealed class WritePlanner(
             {
                 TransactionCode.Write or TransactionCode.Zero or TransactionCode.Truncate => step.Object == write.Object
                     && step.Length > end - step.Offset,
-                TransactionCode.Clone or TransactionCode.CloneRange or TransactionCode.Move => step.Destination
-                    == write.Object,
+                TransactionCode.CloneRange => step.Destination == write.Object
+                    && step.Length > end - step.DestinationOffset,
+                TransactionCode.Clone or TransactionCode.Move => step.Destination == write.Object,
                 _ => step.Code == TransactionCode.SplitCollection,
             };
             if (mayLengthen)

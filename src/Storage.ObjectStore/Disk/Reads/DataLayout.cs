@@ -120,6 +120,36 @@ internal sealed class DataLayout(OnodeCache objects)
         }
     }
 
+    /// <inheritdoc cref="IObjectStore.LocateBlocks"/>
+    public void LocateBlocks(CollectionId collection, ObjectId id, long firstBlock, Span<BlockPlace> places)
+    {
+        Onode? onode = objects.Find(collection, id);
+        Chunk? chunk = null;
+        for (int i = 0; i < places.Length; i++)
+        {
+            int block = (int)((firstBlock + i) % Chunk.Blocks);
+            chunk = i == 0 || block == 0 ? ChunkOf(onode, (int)((firstBlock + i) / Chunk.Blocks)) : chunk;
+            places[i] = chunk is null ? default : PlaceOf(chunk, block);
+        }
+    }
+
+    // An address has the unit, and below it the block's number within a blob that begins at that unit.
+    private static BlockPlace PlaceOf(Chunk chunk, int block)
+    {
+        if (chunk.Units.Has(block))
+        {
+            return new BlockPlace(chunk.Units[block] * Blob.MostBlocks, chunk.Checksums[block]);
+        }
+
+        if (chunk.IsInBlob(block))
+        {
+            ChunkBlob slot = chunk.Blobs![chunk.FindBlob(block)];
+            return new BlockPlace((slot.Blob.Unit * Blob.MostBlocks) + block - slot.First, null);
+        }
+
+        return chunk.OverlayAt(block) is null ? default : BlockPlace.InJournal;
+    }
+
     private Chunk? ChunkOf(Onode? onode, int index) =>
         onode is not null && index < OnodeCache.ChunkCount(onode)
             ? objects.GetChunk(onode, index, create: false)

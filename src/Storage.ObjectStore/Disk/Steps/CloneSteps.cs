@@ -70,6 +70,7 @@ internal sealed class CloneSteps(
         }
 
         whole.Create(target);
+        bool sharesLast = StoreLimits.SharesLastBlock(offset + length, source.Size, destination + length, target.Size);
         data.Lengthen(target, destination, length);
         long end = offset + length;
         while (offset < end)
@@ -78,7 +79,7 @@ internal sealed class CloneSteps(
             int count = (int)Math.Min(end - offset, BlockSize - within);
             int index = (int)(offset / BlockSize - firstBlock);
             OverlayBlock? snapshot = _snapshots[index];
-            if (count == BlockSize && destination % BlockSize == 0)
+            if (within == 0 && (count == BlockSize || sharesLast) && destination % BlockSize == 0)
             {
                 maps.InstallSnapshot(target, destination / BlockSize, snapshot);
                 _snapshots[index] = null;

@@ -66,6 +66,9 @@ internal sealed class ContentView(IGroupEnvironment host) : IObjectStore
         return new StoredSize(bytes, own);
     }
 
+    public void LocateBlocks(CollectionId collection, ObjectId id, long firstBlock, Span<BlockPlace> places) =>
+        throw NoData();
+
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes)
     {
         changes.Clear();

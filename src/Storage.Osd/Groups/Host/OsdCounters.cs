@@ -26,6 +26,7 @@ internal sealed class OsdCounters
     public long ReadErrors;
     public long RepairedErrors;
     public long TrimmedClones;
+    public long ResharedBytes;
     public long Scrubs;
     public long ScrubbedBytes;
     public long ScrubRepairs;
@@ -50,6 +51,7 @@ internal sealed class OsdCounters
         All.Add("read_errors", () => ReadErrors);
         All.Add("repaired_errors", () => RepairedErrors);
         All.Add("trimmed_clones", () => TrimmedClones);
+        All.Add("reshared_bytes", () => ResharedBytes);
         All.Add("scrubs", () => Scrubs);
         All.Add("scrubbed_bytes", () => ScrubbedBytes);
         All.Add("scrub_repairs", () => ScrubRepairs);
