@@ -34,6 +34,7 @@ public static class DaemonHost
         };
         logging.AddProvider(context.RecentLog);
         context.Recorder.Start(context.Folder, context.Warn);
+        using Timer? trimmer = LogTrimmer.Start(context.Warn);
         AppDomain.CurrentDomain.UnhandledException += (_, e) =>
         {
             context.Log.LogCritical(e.ExceptionObject as Exception, "{Daemon}: an exception nobody caught", name);

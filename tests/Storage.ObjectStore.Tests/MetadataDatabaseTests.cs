@@ -26,6 +26,9 @@ public sealed class MetadataDatabaseTests : IDisposable
                 "bytes_per_sync=262144",
                 "max_open_files=4096",
                 "keep_log_file_num=4",
+                "max_log_file_size=262144",
+                "max_manifest_file_size=262144",
+                "max_manifest_space_amp_pct=500",
                 "stats_dump_period_sec=0",
                 "write_buffer_size=268435456",
                 "compression=kNoCompression",
@@ -40,6 +43,20 @@ public sealed class MetadataDatabaseTests : IDisposable
             }.Except(inForce)
         );
         Assert.True(File.Exists(Path.Combine(_folder, "LOG")));
+    }
+
+    [Fact]
+    public void TheLongTextLogsOfEarlierReleasesAreRemoved()
+    {
+        using (new MetadataDatabase(_folder, create: true, 1 << 20)) { }
+        File.WriteAllText(Path.Combine(_folder, "LOG"), new string('x', 2 << 20));
+        File.WriteAllText(Path.Combine(_folder, "LOG.old.1"), new string('x', 2 << 20));
+        File.WriteAllText(Path.Combine(_folder, "LOG.old.2"), "a short one");
+
+        using var database = new MetadataDatabase(_folder, create: false, 1 << 20);
+
+        Assert.Equal(["LOG", "LOG.old.2"], Directory.GetFiles(_folder, "LOG*").Select(Path.GetFileName).Order());
+        Assert.InRange(new FileInfo(Path.Combine(_folder, "LOG")).Length, 0, InfoLog.FileBytes);
     }
 
     [Fact]

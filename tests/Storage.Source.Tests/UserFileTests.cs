@@ -21,6 +21,7 @@ public sealed partial class UserFileTests
         "src/Storage.Daemons/Monitors/ClusterObserver.cs",
         "src/Storage.Hosting/Flight/",
         "src/Storage.Hosting/Incidents/LogExcerpt.cs",
+        "src/Storage.Hosting/LogTrimmer.cs",
         "src/Storage.Hosting/NextProgram.cs",
         "src/Storage.Hosting/ProgramBuild.cs",
         "src/Storage.Hosting/WebPort.cs",

@@ -23,6 +23,7 @@ internal sealed unsafe class MetadataDatabase : IDisposable
 
     public MetadataDatabase(string path, bool create, long cacheBytes, bool compaction = true)
     {
+        InfoLog.RemoveOversized(path);
         Cache = new BlockCache(cacheBytes);
         CompactionThreads.Start();
         nint options = RocksOptions.Create(create, compaction, Cache.Handle);

@@ -15,7 +15,11 @@ internal static class RocksOptions
         "atomic_flush=true",
         "compression=kNoCompression",
         "max_open_files=4096",
-        "keep_log_file_num=4",
+        $"keep_log_file_num={InfoLog.FileCount}",
+        $"max_log_file_size={InfoLog.FileBytes}",
+        // The manifest grows with each checkpoint too. RocksDB writes it anew at this length, or at six times what the
+        // live files need if that is more. The default of 1 GiB is more than a small partition holds.
+        "max_manifest_file_size=256K",
         "stats_dump_period_sec=0",
         "level0_file_num_compaction_trigger=8", // a file comes with every checkpoint
         // Eight checkpoints bring about 32 MB, and all of level 1 is written again to take them in.

@@ -1,10 +1,11 @@
+using Storage.ObjectStore.Metadata;
 using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
 
 /// <summary>The metadata database and its file system, in bytes.</summary>
 /// <param name="TotalBytes">Size of the file system.</param>
-/// <param name="UsedBytes">The database's files.</param>
+/// <param name="UsedBytes">The database's files, without its text log.</param>
 /// <param name="RoomBytes">What the file system has left for the database. As much as the database takes does not
 /// count: a compaction writes nearly all of it anew before the old files go.</param>
 internal sealed record MetadataFigures(long TotalBytes, long UsedBytes, long RoomBytes);
@@ -36,7 +37,7 @@ internal sealed class MetadataRoom(IEventLoop loop, string databasePath, Databas
     public void Measure()
     {
         var drive = new DriveInfo(databasePath);
-        long used = new DirectoryInfo(databasePath).EnumerateFiles().Sum(LengthOf);
+        long used = new DirectoryInfo(databasePath).EnumerateFiles().Where(file => !InfoLog.Has(file)).Sum(LengthOf);
         long room = Source?.Invoke() ?? Math.Max(0, drive.AvailableFreeSpace + LentBytes - used);
         _figures = new MetadataFigures(drive.TotalSize, used, room);
     }
