@@ -221,22 +221,22 @@ public sealed unsafe partial class ReactorLoop : IEventLoop, IDisposable
 
     private IoRing MakeRing()
     {
-        if (_options.Ring is { } make)
-        {
-            return make((uint)_options.Entries);
-        }
-
-        if (_options.Engine == LoopEngine.Epoll)
+        if (_options is { Engine: LoopEngine.Epoll, Ring: null })
         {
             return new EpollRing((uint)_options.Entries);
         }
 
         try
         {
-            return new IoUring((uint)_options.Entries);
+            return _options.Ring?.Invoke((uint)_options.Entries) ?? new IoUring((uint)_options.Entries);
         }
-        catch (NotSupportedException e) when (_options.Engine == LoopEngine.Automatic)
+        catch (Exception e) when (e is NotSupportedException or IoException)
         {
+            if (_options.Engine != LoopEngine.Automatic)
+            {
+                throw new NotSupportedException($"{e.Message}. STORAGE_LOOP=epoll does without io_uring", e);
+            }
+
             WhyNotIoUring = e.Message;
             return new EpollRing((uint)_options.Entries);
         }

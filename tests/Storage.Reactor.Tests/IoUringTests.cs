@@ -5,6 +5,24 @@ namespace Storage.Reactor.Tests;
 
 public sealed unsafe class IoUringTests
 {
+    [Theory]
+    [InlineData(IoError.InvalidArgument)]
+    [InlineData(IoError.AccessDenied)]
+    [InlineData(IoError.OutOfMemory)]
+    public void AnyFailureOfTheSetUpLeadsToEpollUnlessIoUringWasDemanded(int error)
+    {
+        ReactorLoop Make(LoopEngine engine) =>
+            new(new ReactorOptions { Engine = engine, Ring = _ => throw new IoException(error, "no ring") });
+
+        using ReactorLoop loop = Make(LoopEngine.Automatic);
+
+        Assert.Contains("no ring", loop.WhyNotIoUring);
+        Assert.Contains(
+            "STORAGE_LOOP=epoll",
+            Assert.Throws<NotSupportedException>(() => Make(LoopEngine.IoUring)).Message
+        );
+    }
+
     [Fact]
     public void WideEntriesAreCarriedOutAcrossTheRingsEnd()
     {

@@ -185,6 +185,16 @@ internal sealed unsafe class IoUring : IoRing
             );
         }
 
+        // A seccomp profile may allow only the first of the three calls. An allowed call rejects this descriptor.
+        if (
+            IsForbidden(Libc.SysRegister(SysRegister, -1, RegisterEnableRings, null, 0))
+            || IsForbidden(Libc.SysEnter(SysEnter, -1, 0, 0, 0, null, 0))
+        )
+        {
+            _ = Libc.Close(_fd);
+            throw new NotSupportedException("this process may not call io_uring_register or io_uring_enter");
+        }
+
         _noIowait = (parameters.Features & FeatureNoIowait) != 0 ? EnterNoIowait : 0;
         nuint sqSize = parameters.Sq.Array + (parameters.SqEntries * sizeof(uint));
         nuint cqSize = parameters.Cq.Cqes + (parameters.CqEntries * (uint)sizeof(Cqe));
@@ -362,9 +372,24 @@ internal sealed unsafe class IoUring : IoRing
         throw new IoException(IoError.InvalidArgument, "cannot create io_uring");
     }
 
+    private static bool IsForbidden(long result) =>
+        result < 0 && Libc.LastError is IoError.NotPermitted or IoError.AccessDenied or IoError.NotImplemented;
+
     private nint Map(nuint length, long offset)
     {
         nint address = Libc.Mmap(0, length, Libc.ProtReadWrite, Libc.MapShared | Libc.MapPopulate, _fd, offset);
-        return address != -1 ? address : throw new IoException(Libc.LastError, "cannot map io_uring's memory");
+        if (address != -1)
+        {
+            return address;
+        }
+
+        int error = Libc.LastError;
+        if (_ring != 0)
+        {
+            _ = Libc.Munmap(_ring, _ringSize);
+        }
+
+        _ = Libc.Close(_fd);
+        throw new IoException(error, "cannot map io_uring's memory");
     }
 }
