@@ -1,5 +1,6 @@
 using Storage.Block;
-using Storage.Client;
+using Storage.Invariants;
+using Storage.Reactor;
 using Storage.Volumes;
 
 namespace Storage.Gateway;
@@ -21,16 +22,16 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
     /// <summary>Starts the chores. Clients are served meanwhile.</summary>
     public void Start()
     {
-        _ = ResumeAsync();
-        _ = MeterAsync();
+        ResumeAsync().Watch();
+        MeterAsync().Watch();
         if (core.Options.ClientIdentity is null)
         {
-            _ = TidyAsync();
+            TidyAsync().Watch();
         }
     }
 
     /// <summary>Starts only the writing of usage, for a process that serves volumes to its own machine.</summary>
-    public void StartMetering() => _ = MeterAsync();
+    public void StartMetering() => MeterAsync().Watch();
 
     /// <summary>After <see cref="GatewayCore.Stop"/> and the end of all connections: waits for the volumes to close,
     /// and writes the last usage.</summary>
@@ -85,7 +86,9 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
             await core.Meters.WriteUsageAsync().WaitAsync(patience, Time);
             _ledgerFails = false;
         }
-        catch (Exception e) when (e is ObjectOperationException or TimeoutException)
+#pragma warning disable CA1031 // logged: guests are served, and the next turn tries again
+        catch (Exception e) when (e is not (InvariantException or ObjectDisposedException))
+#pragma warning restore CA1031
         {
             if (!_ledgerFails)
             {

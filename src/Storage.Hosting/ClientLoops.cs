@@ -79,7 +79,7 @@ public sealed class ClientLoops
                 }
                 else if (_load.Measure() >= loops._busyShare)
                 {
-                    _ = loops.GrowAsync();
+                    loops.GrowAsync().Watch();
                 }
             }
 

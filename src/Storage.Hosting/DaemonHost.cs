@@ -35,6 +35,7 @@ public static class DaemonHost
         logging.AddProvider(context.RecentLog);
         context.Recorder.Start(context.Folder, context.Warn);
         using Timer? trimmer = LogTrimmer.Start(context.Warn);
+        TaskWatch.FailedOffLoop += e => context.Log.LogError(e, "{Daemon}: a background task has failed", name);
         AppDomain.CurrentDomain.UnhandledException += (_, e) =>
         {
             context.Log.LogCritical(e.ExceptionObject as Exception, "{Daemon}: an exception nobody caught", name);

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
+using Storage.Reactor;
 
 namespace Storage.Hosting;
 
@@ -59,7 +60,7 @@ public sealed class StopSignals : IDisposable
         if (_first.TrySetResult())
         {
             _overdue.Change(_limit, Timeout.InfiniteTimeSpan);
-            _ = _stopping.CancelAsync(); // not on the thread that handles signals: a second one has to get through
+            _stopping.CancelAsync().Watch(); // not on the thread for signals: a second one has to get through
         }
         else
         {

@@ -267,7 +267,7 @@ internal sealed partial class IscsiConnection : IStreamHandler, IPduHandler, ISe
     }
 
     /// <summary>Lets work go on in the background, and contains its exceptions.</summary>
-    public void Start(Task work) => _ = ContainAsync(work);
+    public void Start(Task work) => ContainAsync(work).Watch();
 
     /// <summary>Checks, once in each period, that the host lives and keeps nobody waiting.</summary>
     public void EndIfStalled()

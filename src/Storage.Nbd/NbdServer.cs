@@ -163,7 +163,7 @@ public sealed class NbdServer : IDisposable
 
         foreach (HandedClient client in given.Clients)
         {
-            _ = server.ContinueAsync(client);
+            server.ContinueAsync(client).Watch(failure => server.ReportFailure("taking over a client", failure));
         }
 
         return server;

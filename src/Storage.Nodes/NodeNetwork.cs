@@ -5,6 +5,7 @@ using Storage.Coding;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Monitor.Admin;
+using Storage.Reactor;
 using Storage.Rpc.Admin;
 
 namespace Storage.Nodes;
@@ -161,15 +162,23 @@ public static class NodeNetwork
         {
             while (true)
             {
-                _ = AnswerAsync(await listener.AcceptTcpClientAsync(ending));
+                AnswerAsync(await listener.AcceptTcpClientAsync(ending)).Watch();
             }
         }
 
         async Task AnswerAsync(TcpClient caller)
         {
-            using (caller)
+            try
             {
                 await caller.GetStream().CopyToAsync(caller.GetStream(), ending);
+            }
+            catch (IOException)
+            {
+                // The caller has hung up.
+            }
+            finally
+            {
+                caller.Dispose();
             }
         }
     }

@@ -7,6 +7,7 @@ using Storage.Daemons;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Disk;
 using Storage.Osd;
+using Storage.Reactor;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Daemons;
@@ -48,7 +49,8 @@ internal static class OsdRunVerb
     {
         ProfileOptimization.SetProfileRoot(folder);
         ProfileOptimization.StartProfile("compiled");
-        _ = Task.Delay(s_firstSeconds, cancellation)
-            .ContinueWith(_ => ProfileOptimization.StartProfile(null), TaskScheduler.Default);
+        Task.Delay(s_firstSeconds, cancellation)
+            .ContinueWith(_ => ProfileOptimization.StartProfile(null), TaskScheduler.Default)
+            .Watch();
     }
 }

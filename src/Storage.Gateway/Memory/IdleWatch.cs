@@ -1,3 +1,5 @@
+using Storage.Reactor;
+
 namespace Storage.Gateway;
 
 /// <summary>Notices that a busy time is over. A guest that only writes its logs is not busy. Used on the loop; no timer
@@ -18,7 +20,7 @@ public sealed class IdleWatch(TimeProvider time, TimeSpan period, Action onIdle)
         _bytes += bytes;
         if (!_isWatching)
         {
-            _ = WatchAsync();
+            WatchAsync().Watch();
         }
     }
 

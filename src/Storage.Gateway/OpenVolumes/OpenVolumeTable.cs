@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Storage.Block;
+using Storage.Reactor;
 using Storage.Volumes;
 
 namespace Storage.Gateway;
@@ -112,7 +113,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         bool isAbsent = mayReturn && session.WasAskedToReconnect && open.Absent.TryAdd(session.Client);
         if (isAbsent)
         {
-            _ = ForgetLaterAsync(open, session.Client);
+            open.Volume.Failures.Watch(ForgetLaterAsync(open, session.Client));
         }
 
         Release(open, isAbsent ? null : session.Client, mayReturn);
@@ -152,10 +153,12 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         {
             // The gateway may have left a lock behind before it restarted. By the time that the lock is read, it may
             // also be that of another loop, which has opened the volume meanwhile.
-            _ = registry.Store.GiveUpLeftLockAsync(volume, registry.Name, owner =>
-                _current.GetValueOrDefault(id)?.Volume.Lock?.Owner == owner
-                || (loop?.All.HomeOf(volume.Uuid) is { } home && home != loop.Number)
-            );
+            registry
+                .Store.GiveUpLeftLockAsync(volume, registry.Name, owner =>
+                    _current.GetValueOrDefault(id)?.Volume.Lock?.Owner == owner
+                    || (loop?.All.HomeOf(volume.Uuid) is { } home && home != loop.Number)
+                )
+                .Watch();
         }
     }
 
@@ -201,7 +204,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
 
         if (isLast)
         {
-            _ = KeepAsync(open);
+            open.Volume.Failures.Watch(KeepAsync(open));
         }
     }
 

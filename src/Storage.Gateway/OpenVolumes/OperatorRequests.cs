@@ -22,7 +22,8 @@ internal sealed class OperatorRequests
         (_registry, _table) = (registry, table);
         registry.ReconnectAsked += id => Array.ForEach(table.WithId(id), AskToReconnect);
         registry.ForgetAsked += id => Array.ForEach(table.WithId(id), ForgetAbsent);
-        registry.LookAsked += id => Array.ForEach(table.WithId(id), open => _ = RefreshAsync(open));
+        registry.LookAsked += id =>
+            Array.ForEach(table.WithId(id), open => open.Volume.Failures.Watch(RefreshAsync(open)));
         registry.LeaveAsked += id => Array.ForEach(table.WithId(id), BeginToLeave);
     }
 

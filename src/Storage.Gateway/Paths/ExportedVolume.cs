@@ -84,7 +84,7 @@ internal sealed class ExportedVolume
         if (_registry.Time.GetElapsedTime(_headerRead) >= s_refresh)
         {
             _headerRead = _registry.Time.GetTimestamp();
-            _ = RefreshAsync();
+            Failures.Watch(RefreshAsync());
         }
     }
 
@@ -136,10 +136,6 @@ internal sealed class ExportedVolume
         catch (Exception e) when (ClusterFailure.Is(e))
         {
             // If the volume is lost, the next tick ends its sessions. Else the header is read again later.
-        }
-        catch (Exception e) when (Failures.AreContained)
-        {
-            Failures.Report(e);
         }
     }
 }

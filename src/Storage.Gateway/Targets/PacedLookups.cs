@@ -1,3 +1,5 @@
+using Storage.Reactor;
+
 namespace Storage.Gateway;
 
 /// <summary>
@@ -49,7 +51,7 @@ internal sealed class PacedLookups<TKey, TResult>(
             _order.RemoveAt(next);
             _waiting.Remove(key, out TaskCompletionSource<TResult>? answer);
             _running.Add(key);
-            _ = RunAsync(key, answer!);
+            RunAsync(key, answer!).Watch();
         }
     }
 

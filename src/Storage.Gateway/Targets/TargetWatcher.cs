@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Reactor;
 using Storage.Volumes;
 
 namespace Storage.Gateway;
@@ -62,7 +63,7 @@ internal sealed class TargetWatcher(
 
         var watched = new WatchedHost(host, changed);
         _hosts.Add(watched);
-        _ = RefreshAsync(watched);
+        RefreshAsync(watched).Watch();
         Start();
         return new Subscription(() => _hosts.Remove(watched));
     }
@@ -77,7 +78,7 @@ internal sealed class TargetWatcher(
         if (!_isRunning)
         {
             _isRunning = true;
-            _ = RunAsync();
+            RunAsync().Watch();
         }
     }
 
@@ -93,7 +94,7 @@ internal sealed class TargetWatcher(
                 {
                     if (_polled.Add(table.Pool))
                     {
-                        _ = PollAsync(table);
+                        PollAsync(table).Watch();
                     }
                 }
 
@@ -106,13 +107,13 @@ internal sealed class TargetWatcher(
                         Notify(watched); // The identity that added a host may have lost its rights.
                     }
 
-                    _ = RefreshAsync(watched);
+                    RefreshAsync(watched).Watch();
                 }
 
                 judgedBy = map;
                 foreach (WatchedHost watched in _hosts.ToArray())
                 {
-                    _ = RefreshAsync(watched);
+                    RefreshAsync(watched).Watch();
                 }
             });
         }
@@ -146,7 +147,7 @@ internal sealed class TargetWatcher(
                 if (_targets.TryGetValue(id, out WatchedTarget? watched))
                 {
                     watched.IsStale = true;
-                    _ = RefreshAsync(watched);
+                    RefreshAsync(watched).Watch();
                 }
             }
 

@@ -63,7 +63,7 @@ public sealed class MapServer
         using var registration = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>
         {
             signal.Cancel = true;
-            _ = signalled.CancelAsync();
+            signalled.CancelAsync().Watch();
         });
 
         // The mapper sets the mark before it looks at the lock, so a server that it misses sees the mark.
@@ -176,7 +176,7 @@ public sealed class MapServer
             ServedVolume volume = await ServedVolume.OpenAsync(store, _map.Record, client.Principal, keys, _signalled);
             var chores = new GatewayChores(volume.Core, Log);
             chores.StartMetering();
-            _ = MemoryGuard.TrimWhileIdleAsync(loop.TimeProvider);
+            MemoryGuard.TrimWhileIdleAsync(loop.TimeProvider).Watch();
             bool comesBack = false;
             try
             {

@@ -1,3 +1,5 @@
+using Storage.Reactor;
+
 namespace Storage.Nvme;
 
 /// <summary>What discovery controllers and I/O controllers share: the properties, enabling, reset and shutdown, the
@@ -91,7 +93,7 @@ internal abstract class NvmeController
                 request.Complete(Identify(command, request.BeginAnswer()));
                 break;
             case AdminOpcode.GetLogPage:
-                _ = request.CompleteAfter(GetLogPageAsync(request));
+                request.CompleteAfter(GetLogPageAsync(request)).Watch();
                 break;
             case AdminOpcode.GetFeatures:
                 Features.Get(request);
@@ -225,12 +227,12 @@ internal abstract class NvmeController
         {
             Events.Reset();
             Features.Reset();
-            _ = StopAsync();
+            StopAsync().Watch();
         }
         else if ((turnedOn & ShutdownNotice) != 0 && _stopsUnderWay == 0)
         {
             _status = (_status & Ready) | ShutdownUnderWay;
-            _ = StopAsync();
+            StopAsync().Watch();
         }
         else if ((turnedOn & Enable) != 0)
         {

@@ -1,4 +1,5 @@
 using Storage.Gateway;
+using Storage.Reactor;
 using Storage.Volumes;
 using Storage.Wire;
 
@@ -78,14 +79,15 @@ internal sealed class QueueAdmission(NvmeConnection connection)
         {
             bool isFirst = _state == State.New;
             _state = isFirst ? State.Busy : _state;
-            _ = AnswerAsync(
-                request,
-                isFirst ? ConnectAsync(request) : Task.FromResult<Answer>(new(NvmeStatus.CommandSequenceError))
-            );
+            AnswerAsync(
+                    request,
+                    isFirst ? ConnectAsync(request) : Task.FromResult<Answer>(new(NvmeStatus.CommandSequenceError))
+                )
+                .Watch();
         }
         else if (IsAuthentication(request.Command))
         {
-            _ = AnswerAsync(request, AuthenticateAsync(request));
+            AnswerAsync(request, AuthenticateAsync(request)).Watch();
         }
         else
         {
@@ -119,12 +121,13 @@ internal sealed class QueueAdmission(NvmeConnection connection)
             if (answer.Elsewhere is { } goOn)
             {
                 ConnectionMove.Start(connection, Server.Loop, connection.Home!, failure =>
-                    _ = AnswerAsync(
-                        request,
-                        failure is null
-                            ? goOn()
-                            : Task.FromResult(new Answer(NvmeStatus.ControllerBusy, failure.Message))
-                    )
+                    AnswerAsync(
+                            request,
+                            failure is null
+                                ? goOn()
+                                : Task.FromResult(new Answer(NvmeStatus.ControllerBusy, failure.Message))
+                        )
+                        .Watch()
                 );
                 return;
             }

@@ -94,7 +94,7 @@ internal sealed class SubsystemController(
         {
             _grace = Server.Loop.Schedule(Server.Options.ShutdownGrace, _ => End(), null);
             CloseIoQueues();
-            _ = Io.AbortAsync();
+            Io.AbortAsync().Watch();
         }
     }
 

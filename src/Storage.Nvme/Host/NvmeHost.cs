@@ -234,7 +234,7 @@ public sealed class NvmeHost : IDisposable
     {
         if (_options.KeepAlive > TimeSpan.Zero && !Admin.Closed.IsCompleted)
         {
-            _keepAliveTimer = _loop.Schedule(_options.KeepAlive / 2, state => _ = SendKeepAliveAsync(), null);
+            _keepAliveTimer = _loop.Schedule(_options.KeepAlive / 2, state => SendKeepAliveAsync().Watch(), null);
         }
     }
 

@@ -1,4 +1,5 @@
 using Storage.Gateway;
+using Storage.Reactor;
 
 namespace Storage.Nvme;
 
@@ -117,10 +118,12 @@ internal sealed class NamespaceIo(SubsystemController controller, TargetSession 
         {
             case IoOpcode.DatasetManagement:
                 _deallocation ??= new Deallocation(this);
-                _ = request.CompleteAfter(EndAfterAsync(_deallocation.RunAsync(request)));
+                request.CompleteAfter(EndAfterAsync(_deallocation.RunAsync(request))).Watch();
                 break;
             case >= IoOpcode.ReservationRegister:
-                _ = request.CompleteAfter(EndAfterAsync(ReservationCommands.RunAsync(session.Reservations, request)));
+                request
+                    .CompleteAfter(EndAfterAsync(ReservationCommands.RunAsync(session.Reservations, request)))
+                    .Watch();
                 break;
             default:
                 request.Operation.Start(this);
@@ -189,7 +192,7 @@ internal sealed class NamespaceIo(SubsystemController controller, TargetSession 
         _isClosed = true;
         session.WasCutOff = wasCutOff;
         session.HangUp();
-        _ = AbortAsync();
+        AbortAsync().Watch();
     }
 
     /// <summary>Gives the session up without waiting for commands.</summary>

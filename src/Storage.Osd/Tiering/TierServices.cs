@@ -1,6 +1,7 @@
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Reactor;
 
 namespace Storage.Osd;
 
@@ -117,7 +118,7 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
         Task before = _running.GetValueOrDefault(key, Task.CompletedTask);
         var ended = new TaskCompletionSource();
         _running[key] = ended.Task;
-        state.Loop.Post(start => _ = RunAsync(), null);
+        state.Loop.Post(start => RunAsync().Watch(), null);
 
         async Task RunAsync()
         {

@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
+using Storage.Reactor;
 using Storage.S3.Access;
 using Storage.S3.Backend;
 using Storage.S3.Buckets;
@@ -94,7 +95,7 @@ internal sealed partial class AccessLog(
 
         if (begun is not null)
         {
-            _ = DeliverAsync(begun); // it reports what goes wrong itself
+            DeliverAsync(begun).Watch(); // it reports what goes wrong itself
         }
     }
 

@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Storage.Reactor;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
 using Storage.Wire;
@@ -96,11 +97,10 @@ internal sealed class QuotaTally(QuotaLedger ledger, TimeProvider time)
             switch (verdict)
             {
                 case Verdict.Granted:
-                    // Far from the limit, no write waits for many counters. If this reading fails, the next write waits
-                    // for another, and reports why.
+                    // Far from the limit, no write waits for many counters.
                     if (settled is not null && _reading is { } last && AgeOf(last) > last.Life)
                     {
-                        _ = ReadAsync(read, settled.Value);
+                        ReadAheadAsync(read, settled.Value).Watch();
                     }
 
                     return true;
@@ -135,7 +135,19 @@ internal sealed class QuotaTally(QuotaLedger ledger, TimeProvider time)
             }
         }
 
-        _ = TrySettleAsync();
+        TrySettleAsync().Watch();
+    }
+
+    private async Task ReadAheadAsync(Func<Task<UsageReading>> read, QuotaAmount settled)
+    {
+        try
+        {
+            await ReadAsync(read, settled);
+        }
+        catch (Exception error) when (error is S3Exception or MalformedDataException)
+        {
+            // The next write waits for another reading, and reports why that fails.
+        }
     }
 
     private bool TryTakeSpare(QuotaAmount need, S3Quota quota)
@@ -241,7 +253,7 @@ internal sealed class QuotaTally(QuotaLedger ledger, TimeProvider time)
             _isRenewing = true;
         }
 
-        _ = RenewAsync();
+        RenewAsync().Watch();
     }
 
     // Settles what ended writes have used, and replaces the claim. The caller has the ledger's turn. It is not

@@ -57,7 +57,7 @@ public sealed class SharedKeyAcceptor(
         stream.PauseReceiving();
         if (fits && ClientHello.Read(data.Span.Slice(ClientHello.RecordHeaderLength, length)) is { } hello)
         {
-            layer.Loop.Post(state => _ = AcceptAsync((StreamSocket)stream, hello), null);
+            layer.Loop.Post(state => AcceptAsync((StreamSocket)stream, hello).Watch(), null);
         }
         else
         {

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Storage.Client;
 using Storage.Messaging;
+using Storage.Reactor;
 
 namespace Storage.Volumes;
 
@@ -76,7 +77,7 @@ internal sealed class ActivityReport(
     {
         if (_shown.Remove(session))
         {
-            _ = SendAsync(new ObjectOperation().Add(OperationCode.RemoveOmap, key: VolumeActivity.KeyOf(session)));
+            SendAsync(new ObjectOperation().Add(OperationCode.RemoveOmap, key: VolumeActivity.KeyOf(session))).Watch();
         }
     }
 

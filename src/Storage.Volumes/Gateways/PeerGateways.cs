@@ -1,6 +1,7 @@
 using Storage.Block;
 using Storage.Client;
 using Storage.Messaging;
+using Storage.Reactor;
 
 namespace Storage.Volumes;
 
@@ -51,7 +52,7 @@ public sealed class PeerGateways
             else
             {
                 _untold.Add((volume.PoolId, opener.Gateway), volumes = [volume.Id]);
-                _ = TellAsync(volume.PoolId, opener.Gateway, volumes);
+                TellAsync(volume.PoolId, opener.Gateway, volumes).Watch();
             }
         }
     }
@@ -104,7 +105,7 @@ public sealed class PeerGateways
         if (isNew)
         {
             _watched.Add((pool, opener.Gateway, opener.Instance), peer);
-            _ = WatchAsync(peer);
+            WatchAsync(peer).Watch();
         }
 
         return peer;

@@ -218,7 +218,7 @@ public sealed class VolumeGateway
         }
         else
         {
-            _ = _branch.EndAsync(pool); // fails only if the first loop has ended, and the sign of life with it
+            _branch.EndAsync(pool).Watch();
         }
     }
 

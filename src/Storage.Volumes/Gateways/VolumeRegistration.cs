@@ -197,7 +197,7 @@ public sealed class VolumeRegistration
 
         if (before.All.Count > 0)
         {
-            _ = ForgetTheDeadAsync(before); // nobody waits for it
+            Volume.Failures.Watch(ForgetTheDeadAsync(before));
         }
     }
 
