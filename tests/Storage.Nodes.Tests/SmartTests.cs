@@ -38,6 +38,51 @@ public sealed class SmartTests : IDisposable
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     [Theory]
+    [InlineData("Pending_Sector_Count", DiskCondition.Failing)]
+    [InlineData("Uncorrectable_ECC_Ct", DiskCondition.Failing)]
+    [InlineData("Uncor_Read_Error_Ct", DiskCondition.Failing)]
+    [InlineData("Reallocate_NAND_Blk_Cnt", DiskCondition.Failing)]
+    [InlineData("Reallocated_Block_Count", DiskCondition.Failing)]
+    [InlineData("Host_Reads_GiB", DiskCondition.Good)]
+    public void CountersAreKnownByEachMakersName(string name, DiskCondition expected) =>
+        Assert.Equal(expected, Judge(Ata.Replace("Raw_Read_Error_Rate", name, StringComparison.Ordinal)).Condition);
+
+    [Theory]
+    [InlineData(
+        Ata,
+        """
+            "ata_smart_self_test_log": {"standard": {"table": [
+              {"type": {"value": KIND}, "status": {"value": 0, "passed": true}},
+              {"type": {"value": 2}, "status": {"value": 121, "passed": false}}]}}
+            """
+    )]
+    [InlineData(
+        Scsi,
+        """
+            "smartctl": {"exit_status": 128}, "scsi_self_test_0": {"code": {"value": KIND}, "result": {"value": 0}},
+            "scsi_self_test_1": {"code": {"value": 2}, "result": {"value": 7}}
+            """
+    )]
+    [InlineData(
+        Nvme,
+        """
+            "nvme_self_test_log": {"table": [{"self_test_code": {"value": KIND}, "self_test_result": {"value": 0}},
+              {"self_test_code": {"value": 2}, "self_test_result": {"value": 7}}]}
+            """
+    )]
+    public void AFailedSelfTestCountsUntilALongOneHasPassed(string document, string log)
+    {
+        const string Short = "1",
+            Long = "2";
+        DiskHealth After(string kind) =>
+            Judge($"{document[..^1]}, {log.Replace("KIND", kind, StringComparison.Ordinal)}}}");
+
+        Assert.Equal("a self-test has failed", After(Short).Detail);
+        Assert.Equal(DiskCondition.Good, After(Long).Condition);
+    }
+
+    [Theory]
+    [InlineData(Ata, "\"exit_status\": 0", "\"exit_status\": 128", "a self-test has failed")]
     [InlineData(Ata, "\"passed\": true", "\"passed\": false", "its self-assessment has failed")]
     [InlineData(Ata, "\"string\": \"0\"", "\"string\": \"16\"", "16 sectors that cannot be read")]
     [InlineData(Ata, "8 (1 0)", "1975", "1975 replaced sectors")]

@@ -13,13 +13,43 @@ internal static class SmartDocument
     private const long WornPercent = 95;
 
     // By smartctl's names, which follow its list of drives: vendors give the same number different meanings.
-    private static readonly (string Name, long Least, string Meaning)[] s_ataCounters =
+    // Current_Pending_ECC_Cnt is left out, because it changes between 0 and 1 on sound disks.
+    private static readonly (string[] Names, long Least, string Meaning)[] s_ataCounters =
     [
-        ("Current_Pending_Sector", 1, "sectors that cannot be read"),
-        ("Offline_Uncorrectable", 1, "sectors that its own scan could not read"),
-        ("Reallocated_Sector_Ct", ManyReplacedSectors, "replaced sectors"),
-        ("Reported_Uncorrect", ManyUncorrectedErrors, "uncorrected errors"),
-        ("Uncorrectable_Error_Cnt", ManyUncorrectedErrors, "uncorrected errors"),
+        (["Current_Pending_Sector", "Pending_Sector_Count"], 1, "sectors that cannot be read"),
+        (
+            ["Offline_Uncorrectable", "Offline_UErr_Media_Scan", "Uncorrectable_Sector_Ct", "Uncor_Read_Error_Ct"],
+            1,
+            "sectors that its own scan could not read"
+        ),
+        (["Reallocated_Sector_Ct"], ManyReplacedSectors, "replaced sectors"),
+        (
+            [
+                "Reallocate_NAND_Blk_Cnt",
+                "Reallocated_Block_Count",
+                "Realloc_Flash_Blocks_Ct",
+                "Retired_Block_Count",
+                "New_Bad_Blk_Count",
+                "New_Bad_Block_Count",
+            ],
+            ManyReplacedSectors,
+            "replaced blocks"
+        ),
+        (
+            [
+                "Reported_Uncorrect",
+                "Reported_Uncorr_Errors",
+                "Reported_UE_Counts",
+                "Uncorrectable_Error_Cnt",
+                "Uncorrectable_Err_Ct",
+                "Uncorrectable_ECC_Ct",
+                "Uncorrectable_ECC_Cnt",
+                "Uncorrectable_Sectors",
+                "Total_Unc_Read_Failures",
+            ],
+            ManyUncorrectedErrors,
+            "uncorrected errors"
+        ),
     ];
 
     // The bits of the critical warning in the NVMe health log, from bit 0 on.
@@ -59,6 +89,7 @@ internal static class SmartDocument
             .. AtaProblems(root),
             .. ScsiProblems(root),
             .. NvmeProblems(nvme),
+            .. HasFailedSelfTest(root) ? ["a self-test has failed"] : Array.Empty<string>(),
             .. Counted(wear, WornPercent, "% of its rated writes used"),
         ];
         (DiskCondition condition, string detail) =
@@ -95,7 +126,7 @@ internal static class SmartDocument
                 yield return $"{name} is past the maker's threshold";
             }
 
-            foreach ((_, long least, string meaning) in s_ataCounters.Where(counter => counter.Name == name))
+            foreach ((_, long least, string meaning) in s_ataCounters.Where(counter => counter.Names.Contains(name)))
             {
                 // The raw value may pack several counters; its text begins with the one that the name means.
                 string digits = string.Concat(
@@ -129,6 +160,48 @@ internal static class SmartDocument
             .Where((_, bit) => (warning >> bit & 1) != 0)
             .Concat(Counted(log.At("media_errors").Number(), ManyUncorrectedErrors, "media errors"));
     }
+
+    // A failure counts until a later long test has passed, because a short one does not read the whole disk. smartctl
+    // follows that rule for ATA, and sets a bit of its exit status. For SCSI that bit also counts outdated failures.
+    private static bool HasFailedSelfTest(JsonElement root)
+    {
+        const long SelfTestErrors = 1 << 7;
+        (bool HasFailed, bool IsLongPass)[] newestFirst =
+        [
+            .. AtaSelfTests(root),
+            .. ScsiSelfTests(root),
+            .. NvmeSelfTests(root),
+        ];
+        return newestFirst.TakeWhile(test => !test.IsLongPass).Any(test => test.HasFailed)
+            || (
+                !ScsiSelfTests(root).Any()
+                && !NvmeSelfTests(root).Any()
+                && (root.At("smartctl").At("exit_status").Number() & SelfTestErrors) > 0
+            );
+    }
+
+    private static IEnumerable<(bool HasFailed, bool IsLongPass)> AtaSelfTests(JsonElement root) =>
+        from log in (string[])["extended", "standard"]
+        from test in root.At("ata_smart_self_test_log").At(log).At("table").Items()
+        let passed = test.At("status").At("passed").ValueKind
+        select (
+            passed == JsonValueKind.False,
+            passed == JsonValueKind.True && test.CodeOf("status") == 0 && (test.CodeOf("type") & 0x7f) == 2
+        );
+
+    private static IEnumerable<(bool HasFailed, bool IsLongPass)> ScsiSelfTests(JsonElement root) =>
+        from index in Enumerable.Range(0, 20)
+        let test = root.At($"scsi_self_test_{index}")
+        let result = test.CodeOf("result")
+        where result is not null
+        select (result is >= 3 and <= 7, result == 0 && test.CodeOf("code") is 2 or 6);
+
+    private static IEnumerable<(bool HasFailed, bool IsLongPass)> NvmeSelfTests(JsonElement root) =>
+        from test in root.At("nvme_self_test_log").At("table").Items()
+        let result = test.CodeOf("self_test_result")
+        select (result is >= 5 and <= 7, result == 0 && test.CodeOf("self_test_code") == 2);
+
+    private static long? CodeOf(this JsonElement parent, string name) => parent.At(name).At("value").Number();
 
     private static string[] Counted(long? count, long least, string what) => count >= least ? [$"{count} {what}"] : [];
 
