@@ -76,7 +76,7 @@ public static class SystemTool
     }
 
     // The PATH of cron, and of su without a dash, lacks the folders of root's programs.
-    private static string Locate(string program) =>
+    internal static string Locate(string program) =>
         program.Contains('/', StringComparison.Ordinal)
             ? program
             : $"{Environment.GetEnvironmentVariable("PATH")}:/usr/sbin:/sbin"

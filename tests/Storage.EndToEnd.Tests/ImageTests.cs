@@ -92,10 +92,4 @@ public sealed class ImageTests(ClusterFixture cluster)
         );
 
     private Task RunAsync(string script) => cluster.RunScriptAsync($"{MakeImage}\n{script}");
-
-    private sealed class FactWithLoopDevicesAttribute : FactAttribute
-    {
-        public override string? Skip { get; set; } =
-            Environment.IsPrivilegedProcess && File.Exists("/dev/loop-control") ? null : "needs root and loop devices";
-    }
 }

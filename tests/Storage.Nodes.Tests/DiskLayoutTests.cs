@@ -65,17 +65,18 @@ public sealed class DiskLayoutTests : IDisposable
         string disk = Path.Combine(_folder, "block");
         var foreign = new Partition(0, 0, MiB, Guid.NewGuid(), Guid.NewGuid(), "swap, \"größer\"")
         {
-            Attributes = "LegacyBIOSBootable",
+            Attributes = "LegacyBIOSBootable GUID:48 GUID:63",
         };
         PartitionTable table = PartitionTable.Empty(128 * MiB).With(foreign)!.With(Part(PartRole.Data, 100 * MiB))!;
 
         table.Write(disk, 512);
 
-        PartitionTable read = PartitionTable.Read(disk, 128 * MiB)!;
+        byte[] Read(long offset, int length) => new DeviceReader(default).Read(disk, offset, length);
+        PartitionTable read = GptFormat.Decode(Read, 128 * MiB, 512, isBackup: true)!;
         Assert.Equal(table.Id, read.Id);
         Assert.Equal(table.Partitions, read.Partitions);
         Assert.Equal([_store], read.Stores);
-        Assert.Equal(new DiskFinding("a partition table (GPT)"), RawDisk.Inspect(disk));
+        Assert.Equal(new DiskFinding("a partition table (GPT)"), RawDisk.Inspect(128 * MiB, Read));
     }
 
     [Fact]

@@ -25,6 +25,12 @@ public sealed class PackagingTests
         Assert.All(types, type => Assert.Matches($"^{glob}\"", type));
     }
 
+    [Theory]
+    [InlineData("storage-disk@.service")]
+    [InlineData("storage-smart.service")]
+    public void AUnitThatReadsAllDisksDoesNotWaitForItsReaders(string unit) =>
+        Assert.Matches("(?m)^KillMode=process$", Repository.Read("packaging/systemd/" + unit));
+
     [Fact]
     public void TheChartAndTheManifestsNameThisRelease()
     {

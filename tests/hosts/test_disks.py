@@ -13,7 +13,7 @@ from kit import HostsCase, end, figure, run, until
 # Stands in for a program that changes disks. The command that has called it for the $LAST-th time is killed after it.
 CUTTER = """#!/bin/sh
 PATH=${PATH#*:} "$(basename "$0")" "$@" || exit
-case "$*" in *--json*) exit ;; esac
+case "$*" in *iflag=direct,skip_bytes*) exit ;; esac
 grep -qzE '^(add|convert|replace-fast)$' /proc/$PPID/cmdline || exit 0
 echo >>/run/steps
 [ "$(wc -l </run/steps)" != "$LAST" ] || kill -9 $PPID

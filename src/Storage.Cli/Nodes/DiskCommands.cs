@@ -16,23 +16,26 @@ internal static class DiskCommands
 
     private static Verb List()
     {
-        var quiet = new Option<bool>("--no-measure")
+        var measure = new Option<bool>("--measure")
         {
-            Description = "Write nothing. Else empty disks are measured, with the zeroes that they hold.",
+            Description = "Time synced writes of 4 KiB on each empty local disk, with the zeroes that it holds.",
         };
+        var quiet = new Option<bool>("--no-measure") { Description = "Write nothing, which is the default." };
         return new Verb(
             "ls",
-            "Size, model and content of each disk; of empty ones how long a synced write of 4 KiB takes.",
-            "storage disk ls"
+            "Size, model and content of each disk; with --measure, how fast the empty ones sync.",
+            "storage disk ls",
+            "storage disk ls --measure"
         )
         {
+            measure,
             quiet,
         }.Does(
             async (run, cancellation) =>
             {
                 OsdDumpReply? osds = await TryListOsdsAsync(run, cancellation);
                 DiskAdmission? names = osds is null ? null : new(run.Cluster.Fsid, run.Cluster.Folder, osds.Osds);
-                ListedDisk[] disks = DiskInventory.List(names, measures: !run.Get(quiet), Report);
+                ListedDisk[] disks = DiskInventory.List(names, measures: run.Get(measure) && !run.Get(quiet), Report);
                 Table table = Terminal.Table("DEVICE", ">SIZE", "~MODEL", "SERIAL", "ROTATES", ">SYNC", "~CONTENT");
                 foreach (ListedDisk disk in disks)
                 {

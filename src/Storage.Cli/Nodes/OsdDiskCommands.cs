@@ -29,7 +29,7 @@ internal static class OsdDiskCommands
     public static Verb Add()
     {
         Argument<string[]> devices = Devices("Disks, partitions or logical volumes.");
-        var all = new Option<bool>("--all-empty") { Description = "Every whole disk that holds nothing." };
+        var all = new Option<bool>("--all-empty") { Description = "Every whole local disk that is empty and unused." };
         var deviceClass = new Option<string?>("--class", "--device-class")
         {
             Description = "For CRUSH rules; default hdd if it rotates, else ssd.",

@@ -13,7 +13,8 @@ public static class DatabaseVolume
     public static string FolderOf(Guid store) => $"{Root}/{store}";
 
     /// <summary>Makes an empty file system. With <c>mmp</c> the kernel refuses to mount it while another machine that
-    /// sees the same disk has it mounted.</summary>
+    /// sees the same disk has it mounted. After a power cut that check takes 22 seconds, the kernel's least, if the
+    /// mark is renewed every 2 seconds. With the usual 5 it takes twice as long.</summary>
     public static void Format(string device, long bytes) =>
         SystemTool.Run(
             "mkfs.ext4",
@@ -29,7 +30,7 @@ public static class DatabaseVolume
                 "-O",
                 "mmp",
                 "-E",
-                "nodiscard",
+                "nodiscard,mmp_update_interval=2",
                 "-N",
                 Math.Clamp(bytes >> 18, 1 << 10, 1 << 18).ToString(CultureInfo.InvariantCulture),
                 device,

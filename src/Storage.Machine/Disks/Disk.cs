@@ -16,8 +16,11 @@ public sealed record KernelPartition(int Number, long? Start, Disk Device);
 /// <param name="Number">MAJOR:MINOR.</param>
 public sealed record Disk(string Path, string Number)
 {
-    // Memory, removable media, and volumes of a cluster such as this one: a read of those may wait for ever.
-    private static readonly string[] s_never = ["ram", "zram", "sr", "fd", "nbd", "rbd", "ublk"];
+    private const int DeepestStack = 8;
+
+    private static readonly string[] s_volumes = ["nbd", "rbd", "ublk"];
+    private static readonly string[] s_never = ["ram", "zram", "sr", "fd", .. s_volumes];
+    private static readonly string[] s_networked = ["drbd", "etherd", "rnbd", "scini"];
     private static readonly string[] s_madeOfOthers = ["loop", "dm-", "md", "zd"];
 
     /// <summary>Its size in bytes, as the kernel sees it now.</summary>
@@ -68,12 +71,45 @@ public sealed record Disk(string Path, string Number)
     /// <summary>Whether the kernel takes it for a spinning disk.</summary>
     public bool IsRotational => FactOfWhole("queue/rotational") == "1";
 
-    /// <summary>A whole, fixed disk: only such are taken without being named.</summary>
+    /// <summary>A whole, fixed disk inside this machine: only such are taken without being named.</summary>
     public bool IsPlain =>
-        Fact("partition") is null && Fact("removable") != "1" && Fact("ro") != "1" && !IsOneOf(s_madeOfOthers);
+        Fact("partition") is null
+        && Fact("removable") != "1"
+        && Fact("ro") != "1"
+        && !IsOneOf(s_madeOfOthers)
+        && !Below.Any()
+        && !IsRemote;
+
+    /// <summary>It is a volume of a cluster such as this one, or is made of one. Its reads wait for as long as that
+    /// cluster is away, and an OSD on it could wait for its own writes.</summary>
+    public bool IsClusterVolume => Stack().Any(disk => disk.IsVolumeItself);
+
+    /// <summary>It is reached over a network, as a LUN of a SAN is, so another machine may be using it.</summary>
+    public bool IsRemote => Stack().Any(disk => disk.IsVolumeItself || disk.IsRemoteItself);
 
     /// <summary>Another device is made of it, as of each path to a disk that has several.</summary>
     public bool IsHeld => Listed(Facts + "/holders").Any(holder => holder.MappedPartitionNumber is null);
+
+    /// <summary>Where sysfs is mounted; tests give a folder of their own.</summary>
+    internal string Sysfs { get; init; } = "/sys";
+
+    /// <summary>A partition's name in its GPT, as udev or the kernel last saw it; empty if neither knows one.</summary>
+    internal string PartitionName =>
+        ValueIn(SystemFiles.Read("/run/udev/data/b" + Number), "E:ID_PART_ENTRY_NAME=")
+        ?? ValueIn(Fact("uevent"), "PARTNAME=")
+        ?? "";
+
+    /// <summary>The device under a loop device; null if there is none. Only the folders of devices are searched, which
+    /// include that of Kubernetes' raw volumes, because a path on a dead network file system would never answer.
+    /// </summary>
+    internal Disk? BackingDevice =>
+        BackingFile is { } file
+        && (
+            file.StartsWith("/dev/", StringComparison.Ordinal)
+            || file.Contains("/volumeDevices/", StringComparison.Ordinal)
+        )
+            ? At(file)
+            : null;
 
     // kpartx gives its devices an id that begins with "part" and the partition's number.
     private int? MappedPartitionNumber =>
@@ -87,16 +123,33 @@ public sealed record Disk(string Path, string Number)
         FactOfWhole("loop/backing_file")?.Split('/')[^1].Split('-') is ["storage", { Length: 16 } digits]
         && digits.All(char.IsAsciiHexDigit);
 
-    // Kubernetes puts a loop device on the device of each raw volume.
-    private bool IsLoopOnVolume =>
-        FactOfWhole("loop/backing_file") is { } file
-        && At(file) is { } below
-        && (below.IsFuseVolume || (below with { Path = "/dev/" + below.KernelName }).IsOneOf(["nbd", "rbd", "ublk"]));
+    // The models are those that the gateways tell by NVMe and by SCSI.
+    private bool IsVolumeItself =>
+        HasKernelName(s_volumes)
+        || IsFuseVolume
+        || (Fact("device/vendor"), Fact("device/model")) is (_, "Storage Volume") or ("STORAGE", "VOLUME");
+
+    // A SCSI disk lies below its iSCSI session or its Fibre Channel port. An NVMe disk's device is its controller, or
+    // with multipath the subsystem, which has a link to each controller.
+    private bool IsRemoteItself =>
+        HasKernelName(s_networked)
+        || Facts.Contains("/session", StringComparison.Ordinal)
+        || Facts.Contains("/rport-", StringComparison.Ordinal)
+        || SystemFiles
+            .List(Facts + "/device", "nvme*")
+            .Append(Facts + "/device")
+            .Any(controller => SystemFiles.Read(controller + "/transport") is "tcp" or "rdma" or "fc" or "loop");
+
+    // The devices that it is directly made of.
+    private IEnumerable<Disk> Below =>
+        Fact("partition") is not null && ParentNumber is { } whole ? [this with { Number = whole }]
+        : BackingDevice is { } backing ? [backing]
+        : Listed(Facts + "/slaves");
 
     private string Facts =>
-        Directory.Exists("/sys/dev/block/" + Number)
-            ? Directory.ResolveLinkTarget("/sys/dev/block/" + Number, returnFinalTarget: true)!.FullName
-            : "/sys/dev/block/" + Number;
+        $"{Sysfs}/dev/block/{Number}" is var link && new FileInfo(link).LinkTarget is { } target
+            ? System.IO.Path.GetFullPath(target, Sysfs + "/dev/block")
+            : link;
 
     /// <summary>All that may hold an OSD, by their files in a folder.</summary>
     public static Disk[] In(string folder = "/dev") =>
@@ -110,33 +163,20 @@ public sealed record Disk(string Path, string Number)
                 disk is not null
                 && !disk.IsOneOf(s_never)
                 && !disk.IsFuseVolume
-                && !disk.IsLoopOnVolume
+                && !PartitionDevices.IsStandIn(disk)
                 && disk.Bytes > 0
             select disk,
         ];
 
     /// <summary>The kernel's loop devices, which may have no files.</summary>
-    internal static IEnumerable<Disk> Loops() => Listed("/sys/block").Where(disk => disk.IsOneOf(["loop"]));
+    internal static IEnumerable<Disk> Loops() => Listed("/sys/block", "/sys").Where(disk => disk.IsOneOf(["loop"]));
 
     /// <summary>The device that a path leads to; null if it leads to none.</summary>
     public static Disk? At(string path) =>
         FileStatus.Of(path)?.BlockDevice is { } number ? new Disk(System.IO.Path.GetFullPath(path), number) : null;
 
-    /// <summary>What is on it; of a disk that cannot be read, that.</summary>
-    public DiskFinding Inspect()
-    {
-        try
-        {
-            return RawDisk.Inspect(Path);
-        }
-        catch (IOException e)
-        {
-            return new DiskFinding($"who knows what: {e.Message}");
-        }
-    }
-
-    /// <summary>Why it cannot be had alone; null if it can.</summary>
-    public string? FindUser()
+    /// <summary>Why it cannot be opened exclusively; null if it can. <see cref="DeviceUsers"/> knows more.</summary>
+    internal string? FindClaim()
     {
         try
         {
@@ -150,32 +190,31 @@ public sealed record Disk(string Path, string Number)
     }
 
     // The devices that a folder of sysfs lists.
-    private static Disk[] Listed(string folder) =>
+    private static Disk[] Listed(string folder, string sysfs) =>
         [
-            .. from entry in Directory.Exists(folder) ? Directory.GetDirectories(folder) : []
-            let number = Read(System.IO.Path.Combine(entry, "dev"))
+            .. from entry in SystemFiles.List(folder)
+            let number = SystemFiles.Read(System.IO.Path.Combine(entry, "dev"))
             where number is not null
-            select new Disk("/dev/" + System.IO.Path.GetFileName(entry), number),
+            select new Disk("/dev/" + System.IO.Path.GetFileName(entry), number) { Sysfs = sysfs },
         ];
+
+    private static string? ValueIn(string? lines, string key) =>
+        lines?.Split('\n').FirstOrDefault(line => line.StartsWith(key, StringComparison.Ordinal))?[key.Length..];
+
+    private Disk[] Listed(string folder) => Listed(folder, Sysfs);
+
+    // This device and all that it is made of.
+    private IEnumerable<Disk> Stack(int depth = 0) =>
+        depth == DeepestStack ? [this] : Below.SelectMany(lower => lower.Stack(depth + 1)).Prepend(this);
 
     private long Count(string name) => long.Parse(Fact(name) ?? "0", CultureInfo.InvariantCulture);
 
     private string? FactOfWhole(string name) => Fact(name) ?? (Fact("partition") is null ? null : Fact("../" + name));
 
-    private string? Fact(string name) => Read(System.IO.Path.Combine(Facts, name));
+    private string? Fact(string name) => SystemFiles.Read(System.IO.Path.Combine(Facts, name));
+
+    private bool HasKernelName(string[] kinds) => (this with { Path = KernelName }).IsOneOf(kinds);
 
     private bool IsOneOf(string[] kinds) =>
         kinds.Any(kind => System.IO.Path.GetFileName(Path).StartsWith(kind, StringComparison.Ordinal));
-
-    private static string? Read(string path)
-    {
-        try
-        {
-            return File.ReadAllText(path).Trim();
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            return null; // this kind of device does not tell
-        }
-    }
 }

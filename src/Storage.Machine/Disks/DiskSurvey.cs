@@ -9,7 +9,7 @@ namespace Storage.Machine.Disks;
 /// <param name="Table">Its table, if an OSD has a partition in it.</param>
 public sealed record SurveyedDisk(Disk Disk, DiskFinding Finding, PartitionTable? Table)
 {
-    /// <summary>It did not answer, or sfdisk is missing. So it may hold an OSD, and must not be written.</summary>
+    /// <summary>It did not answer, or gave an error. So it may hold an OSD, and must not be written.</summary>
     public bool IsUnread { get; init; }
 
     /// <summary>The OSDs that it holds a part of.</summary>
@@ -17,6 +17,9 @@ public sealed record SurveyedDisk(Disk Disk, DiskFinding Finding, PartitionTable
 
     /// <summary>Whether it holds journals and databases of OSDs whose data is elsewhere.</summary>
     public bool IsFast => Table?.Partitions.All(one => one.Role != PartRole.Data) == true;
+
+    internal static SurveyedDisk Unread(Disk disk, string reason) =>
+        new(disk, new DiskFinding($"who knows what: {reason}"), null) { IsUnread = true };
 }
 
 /// <summary>Where one part of an OSD lies.</summary>
@@ -50,65 +53,75 @@ public sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
     /// <summary>A sentence about the disks that could not be read, any of which may hold a part that seems to be lost;
     /// null if all were read.</summary>
     public string? UnreadWarning =>
-        Disks.Where(one => one.IsUnread).Select(one => one.Disk.Path).ToArray() is [_, ..] paths
+        Usable.Where(one => one.IsUnread).Select(one => one.Disk.Path).ToArray() is [_, ..] paths
             ? $"{string.Join(", ", paths)} could not be read just now, and may hold it."
             : null;
 
     // Of a disk with several paths, only the device that is made of them counts.
     private IEnumerable<SurveyedDisk> Usable => Disks.Where(one => !one.Disk.IsHeld);
 
-    /// <summary>Reads all disks, each on a thread of its own: one that hangs must not keep the others' OSDs from
-    /// starting.</summary>
+    /// <summary>Reads all disks but the volumes of a cluster. It ends within 15 seconds, whatever they do.</summary>
     /// <param name="named">Disks that may have no file in <c>/dev</c> itself.</param>
-    public static DiskSurvey Take(params IEnumerable<Disk> named)
+    public static DiskSurvey Take(params IEnumerable<Disk> named) =>
+        new(Read(named.Concat(Disk.In().Where(disk => !disk.IsClusterVolume))));
+
+    /// <summary>Reads as few disks as it takes to find one OSD. It does not tell what the others hold.</summary>
+    /// <param name="store">The OSD's uuid.</param>
+    /// <param name="needsDatabase">False for an OSD whose database lies in the node's folder.</param>
+    /// <param name="named">Disks that may have no file in <c>/dev</c> itself.</param>
+    public static DiskSurvey Search(Guid store, bool needsDatabase = true, params IEnumerable<Disk> named) =>
+        Search(store, needsDatabase, [.. named, .. Disk.In()], disks => Read(disks, namesContent: false, s_patience));
+
+    /// <summary>Finds out what one disk holds. A disk that cannot be read is a finding, not an error.</summary>
+    public static SurveyedDisk Read(Disk disk) => Read([disk])[0];
+
+    /// <summary>Finds out what some disks hold, within 15 seconds.</summary>
+    public static SurveyedDisk[] Read(IEnumerable<Disk> disks) => Read(disks, namesContent: true, s_patience);
+
+    // Each OSD of a node searches at a boot, so the first round leaves out what Linux knows to belong to others. The
+    // second is for a table that another machine has changed, and for an OSD that was made on a cluster's volume.
+    internal static DiskSurvey Search(
+        Guid store,
+        bool needsDatabase,
+        Disk[] disks,
+        Func<IEnumerable<Disk>, SurveyedDisk[]> read
+    )
     {
-        Disk[] disks =
-        [
-            .. named.Concat(Disk.In().Where(disk => !PartitionDevices.IsStandIn(disk))).DistinctBy(disk => disk.Number),
-        ];
-        Task<SurveyedDisk>[] reads =
-        [
-            .. disks.Select(disk =>
-                Task.Factory.StartNew(() => Read(disk), default, TaskCreationOptions.LongRunning, TaskScheduler.Default)
-            ),
-        ];
-        Task.WaitAll(reads, s_patience);
-        return new DiskSurvey([
-            .. disks.Select(
-                (disk, at) =>
-                    reads[at].IsCompleted
-                        ? reads[at].Result
-                        : new SurveyedDisk(disk, new DiskFinding("who knows what: it does not answer"), null)
-                        {
-                            IsUnread = true,
-                        }
-            ),
-        ]);
+        ILookup<bool, Disk> likely = disks.ToLookup(disk =>
+            !disk.IsClusterVolume && PartitionNames.MayHold(disk, store)
+        );
+        SurveyedDisk[] found = read(likely[true]);
+        var survey = new DiskSurvey(found);
+        return survey.Holds(store, PartRole.Data) && (!needsDatabase || survey.Holds(store, PartRole.Database))
+            ? survey
+            : new DiskSurvey([.. found, .. read(likely[false])]);
     }
 
-    /// <summary>Finds out what a disk holds, and changes nothing. A partition table that cannot be read is a finding,
-    /// not an error.</summary>
-    public static SurveyedDisk Read(Disk disk)
+    internal static SurveyedDisk[] Read(IEnumerable<Disk> wanted, bool namesContent, TimeSpan patience)
     {
-        DiskFinding found = disk.Inspect();
-        if (found.What?.Contains("GPT", StringComparison.Ordinal) != true)
-        {
-            return new SurveyedDisk(disk, found, null);
-        }
-
-        try
-        {
-            return PartitionTable.Read(disk.Path, disk.Bytes) is { } table && table.Stores.Any()
-                ? new SurveyedDisk(disk, new DiskFinding("an OSD's store"), table)
-                : new SurveyedDisk(disk, found, null);
-        }
-        catch (OperatorException e)
-        {
-            return new SurveyedDisk(disk, new DiskFinding($"{found.What} that cannot be read ({e.Message})"), null)
-            {
-                IsUnread = e.InnerException is System.ComponentModel.Win32Exception,
-            };
-        }
+        Disk[] disks = [.. wanted.DistinctBy(disk => disk.Number)];
+        using var timeLimit = new CancellationTokenSource();
+        var reader = new DeviceReader(timeLimit.Token);
+        Task<SurveyedDisk>[] probes =
+        [
+            .. from disk in disks
+            let probe = new DiskProbe(disk, (offset, length) => reader.Read(disk.Path, offset, length))
+            select Task.Factory.StartNew(
+                () => probe.Run(namesContent),
+                default,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default
+            ),
+        ];
+        Task.WaitAll(probes, patience);
+        SurveyedDisk[] found =
+        [
+            .. disks.Zip(probes, (disk, probe) =>
+                probe.IsCompleted ? probe.Result : SurveyedDisk.Unread(disk, DeviceReader.Silent)
+            ),
+        ];
+        timeLimit.Cancel();
+        return found;
     }
 
     /// <summary>What is on a disk that <see cref="Take"/> was given; null if it is a part of an OSD's disk.</summary>
@@ -130,6 +143,16 @@ public sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
             select new OsdPart(disk, partition),
         ];
         OsdPart? database = Newest(PartRole.Database);
+
+        // An interrupted move leaves the old database behind. It must not stand in for a new one that cannot be read.
+        if (
+            database?.Partition is { } readable
+            && Usable.Any(one => one.IsUnread && PartitionNames.HasNewer(one.Disk, readable))
+        )
+        {
+            database = null;
+        }
+
         return new OsdParts(
             Newest(PartRole.Data),
             database,
@@ -151,4 +174,13 @@ public sealed class DiskSurvey(IReadOnlyList<SurveyedDisk> all)
                 ),
             };
     }
+
+    private bool Holds(Guid store, PartRole role) =>
+        Holding(store)
+            .Any(disk =>
+                disk.Table?.Partitions.Any(one =>
+                    one.Store == store && one.Role == role && one.Generation != Partition.Unfinished
+                )
+                ?? role == PartRole.Data
+            );
 }

@@ -175,14 +175,11 @@ public static class OsdDisk
             ?? throw new OperatorException(
                 $"{folder}/{FileName} is missing; 'storage osd activate --all' makes it again."
             );
-        DiskSurvey survey = DiskSurvey.Take();
+        DiskSurvey survey = DiskSurvey.Search(store);
         OsdParts parts = survey.PartsOf(store);
-        if ((parts.Data is null || parts.Database is null) && survey.UnreadWarning is { } warning)
+        if (parts.Data is null || parts.Database is null)
         {
-            throw new OperatorException(
-                $"a part of {name} was not found. {warning} Run 'storage node start' again. If a disk stays silent, "
-                    + "'storage osd replace' or 'storage osd replace-fast --refill' does without it."
-            );
+            RequireAllRead(survey, name);
         }
 
         OpenPart(store, PartRole.Data, parts.Data ?? throw Missing(folder));
@@ -225,7 +222,7 @@ public static class OsdDisk
             return;
         }
 
-        foreach (SurveyedDisk disk in DiskSurvey.Take().Holding(store))
+        foreach (SurveyedDisk disk in DiskSurvey.Search(store).Holding(store))
         {
             foreach (Partition partition in disk.Table?.Partitions.Where(one => one.Store == store) ?? [])
             {
@@ -349,13 +346,41 @@ public static class OsdDisk
             ? [last]
             : [];
 
-    // A daemon that is not root can read only the disk that it was granted.
-    private static Disk RequireWholeDisk(string folder) =>
-        DiskSurvey
-            .Take(Environment.IsPrivilegedProcess ? LastLinked(folder) : [.. Disk.In(Granted), .. LastLinked(folder)])
-            .PartsOf(IdOf(folder)!.Value)
-            .Data?.Disk
-        ?? throw Missing(folder);
+    private static Disk RequireWholeDisk(string folder)
+    {
+        Guid store = IdOf(folder)!.Value;
+        string name = Path.GetFileName(folder);
+
+        // A daemon that is not root can read only the disk that it was granted.
+        if (
+            !Environment.IsPrivilegedProcess
+            && Disk.At(Path.Combine(Granted, name)) is { } granted
+            && DiskSurvey.Read(granted).Finding.Store == store
+        )
+        {
+            return granted;
+        }
+
+        DiskSurvey survey = DiskSurvey.Search(store, needsDatabase: false, LastLinked(folder));
+        if (survey.PartsOf(store).Data is { } data)
+        {
+            return data.Disk;
+        }
+
+        RequireAllRead(survey, name);
+        throw Missing(folder);
+    }
+
+    private static void RequireAllRead(DiskSurvey survey, string name)
+    {
+        if (survey.UnreadWarning is { } warning)
+        {
+            throw new OperatorException(
+                $"a part of {name} was not found. {warning} Run 'storage node start' again. If a disk stays "
+                    + "unreadable, 'storage osd replace' or 'storage osd replace-fast --refill' does without it."
+            );
+        }
+    }
 
     private static OperatorException Missing(string folder) =>
         new(

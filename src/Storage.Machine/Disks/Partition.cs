@@ -50,13 +50,10 @@ public sealed record Partition(int Number, long Start, long Bytes, Guid Type, Gu
     public PartRole? Role => Array.IndexOf(s_types, Type) is >= 0 and var role ? (PartRole)role : null;
 
     /// <summary>The OSD's uuid; null for a partition of another program.</summary>
-    public Guid? Store => Role is not null && Guid.TryParseExact(Name.Split('.')[0], "N", out Guid id) ? id : null;
+    public Guid? Store => Role is null ? null : StoreIn(Name);
 
     /// <summary>Counts up when a database moves to another device, so that the newer of two copies is used.</summary>
-    public int Generation =>
-        Name.Split('.') is [_, var text] && int.TryParse(text, NumberStyles.None, null, out int number)
-            ? number
-            : Unfinished;
+    public int Generation => GenerationIn(Name);
 
     /// <summary>A new partition of an OSD, which has no number or place yet.</summary>
     public static Partition Of(Guid cluster, Guid store, PartRole role, long bytes, int generation = 1) =>
@@ -74,6 +71,13 @@ public sealed record Partition(int Number, long Start, long Bytes, Guid Type, Gu
 
     /// <summary>The same entry, named for another generation of its store. It must be an OSD's.</summary>
     public Partition WithGeneration(int generation) => this with { Name = NameOf(Store!.Value, generation) };
+
+    internal static Guid? StoreIn(string name) => Guid.TryParseExact(name.Split('.')[0], "N", out Guid id) ? id : null;
+
+    internal static int GenerationIn(string name) =>
+        name.Split('.') is [_, var text] && int.TryParse(text, NumberStyles.None, null, out int number)
+            ? number
+            : Unfinished;
 
     private static string NameOf(Guid store, int generation) =>
         string.Create(CultureInfo.InvariantCulture, $"{store:N}.{generation}");

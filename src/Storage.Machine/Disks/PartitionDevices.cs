@@ -15,6 +15,9 @@ public static class PartitionDevices
     private const string LoopFolder = Folder + "/loops";
     private const int LoopAttempts = 5;
 
+    // udev does not settle for minutes while any device of the machine hangs.
+    private static volatile bool s_isUdevStuck;
+
     /// <summary>Whether a device is a loop device that stands in for a partition.</summary>
     internal static bool IsStandIn(Disk disk) =>
         disk.BackingFile?.Contains(LoopFolder, StringComparison.Ordinal) == true;
@@ -36,7 +39,7 @@ public static class PartitionDevices
                 Remove(disk, stale);
             }
 
-            SystemTool.Run("partx", "--add", $"--nr={partition.Number}", disk.Path);
+            Add(disk, partition);
             AwaitUdev();
         }
         else if (Find(disk, partition) is null)
@@ -55,7 +58,13 @@ public static class PartitionDevices
     /// <exception cref="OperatorException">One of those devices is in use; the table is as it was.</exception>
     public static void Rewrite(Disk disk, PartitionTable? before, PartitionTable after)
     {
-        CloseAllBut(disk, before, after.Partitions);
+        // A new partition does not take over the device of an old one in its place: the kernel would keep the old name,
+        // and a search for the new owner would pass this disk over.
+        CloseAllBut(
+            disk,
+            before,
+            [.. after.Partitions.IntersectBy(before?.Partitions.Select(one => one.Id) ?? [], one => one.Id)]
+        );
         after.Write(disk.Path, disk.SectorBytes);
         AwaitUdev();
     }
@@ -176,6 +185,29 @@ public static class PartitionDevices
         }
     }
 
+    private static void Add(Disk disk, Partition partition)
+    {
+        // partx reads the table by itself, and may give up at a bad sector. addpart only tells the kernel.
+        ToolResult partx = SystemTool.TryRun("partx", "--add", $"--nr={partition.Number}", disk.Path);
+        try
+        {
+            if (Find(disk, partition) is null)
+            {
+                SystemTool.Run(
+                    "addpart",
+                    disk.Path,
+                    $"{partition.Number}",
+                    $"{partition.Start / 512}",
+                    $"{partition.Bytes / 512}"
+                );
+            }
+        }
+        catch (OperatorException e)
+        {
+            throw new OperatorException($"{partx.Errors}\n{e.Message}".Trim(), e);
+        }
+    }
+
     private static void Remove(Disk disk, KernelPartition known)
     {
         if (known.Start is null)
@@ -192,7 +224,7 @@ public static class PartitionDevices
     private static Disk RequireUnused(Disk disk, Disk loop)
     {
         Disk file = loop with { Path = MakeFile($"{LoopFolder}/{loop.KernelName}", loop.Number) };
-        return file.FindUser() is { } user ? throw new OperatorException($"{disk.Path} is in use: {user}") : file;
+        return file.FindClaim() is { } user ? throw new OperatorException($"{disk.Path} is in use: {user}") : file;
     }
 
     // When a disk is closed after a write, udev has the kernel read its table again, and the partitions may come back
@@ -203,11 +235,12 @@ public static class PartitionDevices
         {
             try
             {
-                SystemTool.Run("udevadm", "settle", "--timeout=30");
+                SystemTool.Run("udevadm", "settle", s_isUdevStuck ? "--timeout=2" : "--timeout=15");
             }
             catch (OperatorException)
             {
                 // Some other disk keeps udev busy. Should ours be affected, the next step fails and says so.
+                s_isUdevStuck = true;
             }
         }
     }

@@ -1,11 +1,10 @@
 using System.Globalization;
 using System.Text;
-using System.Text.Json;
 using Storage.Coding;
 
 namespace Storage.Machine.Disks;
 
-/// <summary>A disk's GPT, read and written by <c>sfdisk</c>. It is always written whole, so that a crash leaves the old
+/// <summary>A disk's GPT, which <c>sfdisk</c> writes. It is always written whole, so that a crash leaves the old
 /// table or the new one.</summary>
 /// <param name="Id">The table's id, which tells one device from another.</param>
 /// <param name="DiskBytes">The size of the disk.</param>
@@ -28,37 +27,6 @@ public sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Parti
 
     /// <summary>A table without partitions and with a new id, for a disk of this many bytes.</summary>
     public static PartitionTable Empty(long diskBytes) => new(Guid.NewGuid(), diskBytes, []);
-
-    /// <summary>Reads the table of a device or a file.</summary>
-    /// <returns>Null if it has another kind of table.</returns>
-    /// <exception cref="OperatorException">It has none, or sfdisk is missing.</exception>
-    internal static PartitionTable? Read(string path, long diskBytes)
-    {
-        string printed = SystemTool.Run("sfdisk", "--json", path);
-        try
-        {
-            // A remark about a disk that has grown may come first.
-            using JsonDocument json = JsonDocument.Parse(printed[Math.Max(0, printed.IndexOf('{'))..]);
-            JsonElement table = json.RootElement.GetProperty("partitiontable");
-            if (table.GetProperty("label").GetString() != "gpt")
-            {
-                return null;
-            }
-
-            int sector = table.GetProperty("sectorsize").GetInt32();
-            return new PartitionTable(
-                table.GetProperty("id").GetGuid(),
-                diskBytes,
-                table.TryGetProperty("partitions", out JsonElement all)
-                    ? [.. all.EnumerateArray().Select(one => ReadPartition(one, sector))]
-                    : []
-            );
-        }
-        catch (Exception e) when (e is JsonException or KeyNotFoundException or FormatException or OverflowException)
-        {
-            throw new OperatorException($"what sfdisk says about {path} cannot be read: {e.Message}", e);
-        }
-    }
 
     /// <summary>With one more partition, in the first gap that holds it; null if none does.</summary>
     public PartitionTable? With(Partition added)
@@ -119,29 +87,16 @@ public sealed record PartitionTable(Guid Id, long DiskBytes, IReadOnlyList<Parti
             "sfdisk",
             ["--quiet", "--lock", "--no-reread", "--no-tell-kernel", "--wipe=never", "--wipe-partitions=never", path]
         );
-        if (Read(path, DiskBytes)?.Partitions.SequenceEqual(Partitions.OrderBy(one => one.Number)) != true)
+        var reader = new DeviceReader(CancellationToken.None);
+        PartitionTable? written = GptFormat.Decode(
+            (offset, length) => reader.Read(path, offset, length),
+            DiskBytes,
+            sectorBytes,
+            isBackup: false
+        );
+        if (written?.Partitions.SequenceEqual(Partitions.OrderBy(one => one.Number)) != true)
         {
             throw new OperatorException($"{path} does not hold the partition table that was just written to it.");
         }
-    }
-
-    // sfdisk names a partition after its device, with its number at the end.
-    private static Partition ReadPartition(JsonElement one, int sector)
-    {
-        string node = one.GetProperty("node").GetString()!;
-        return new Partition(
-            int.Parse(
-                node.AsSpan(node.AsSpan().LastIndexOfAnyExceptInRange('0', '9') + 1),
-                CultureInfo.InvariantCulture
-            ),
-            checked(one.GetProperty("start").GetInt64() * sector),
-            checked(one.GetProperty("size").GetInt64() * sector),
-            one.GetProperty("type").GetGuid(),
-            one.GetProperty("uuid").GetGuid(),
-            one.TryGetProperty("name", out JsonElement name) ? name.GetString()! : ""
-        )
-        {
-            Attributes = one.TryGetProperty("attrs", out JsonElement flags) ? flags.GetString()! : "",
-        };
     }
 }

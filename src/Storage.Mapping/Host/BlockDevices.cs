@@ -1,6 +1,7 @@
 using System.Globalization;
 using Microsoft.Win32.SafeHandles;
 using Storage.Machine;
+using Storage.Machine.Disks;
 using Storage.Reactor;
 using Storage.Reactor.Files;
 
@@ -126,23 +127,8 @@ internal sealed class BlockDevices : IBlockDevices
             .Select(holder => $"a part of {Path.GetFileName(holder)} ('lsblk /dev/{disk}' shows it)")
             .FirstOrDefault();
 
-    // Only files in /dev are inspected, since a file of a dead network file system would never answer.
     private static string? FindProcess(Dictionary<string, string> parts) =>
-        KernelFiles
-            .List("/proc")
-            .Where(process => char.IsAsciiDigit(process[^1]))
-            .Where(process =>
-                KernelFiles
-                    .List($"{process}/fd")
-                    .Any(file =>
-                        KernelFiles.TryReadLink(file)?.StartsWith("/dev/", StringComparison.Ordinal) == true
-                        && IsOneOf(parts, file)
-                    )
-            )
-            .Select(process =>
-                $"open in process {Path.GetFileName(process)} ({KernelFiles.TryRead($"{process}/comm")})"
-            )
-            .FirstOrDefault();
+        DeviceUsers.ListOpeners().FirstOrDefault(opener => parts.ContainsKey(opener.Device))?.ToString();
 
     private static bool IsOneOf(Dictionary<string, string> parts, string path) =>
         FileStatus.Of(path)?.BlockDevice is { } number && parts.ContainsKey(number);

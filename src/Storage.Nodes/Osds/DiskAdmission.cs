@@ -42,6 +42,14 @@ public sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<Osd
     {
         Disk disk = Disk.At(path)
             ?? throw new OperatorException($"{path} is no block device; 'storage disk ls' lists them.");
+        if (disk.IsClusterVolume)
+        {
+            throw new OperatorException(
+                $"{path} is a cluster's volume, or is made of one. An OSD on it could wait for its own writes for "
+                    + "ever; 'storage disk ls' lists the disks that you can take."
+            );
+        }
+
         OsdFolder.RequireSize(disk.Bytes);
         return Admit(DiskSurvey.Take(disk), disk, use, wipe, own);
     }
@@ -56,7 +64,8 @@ public sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<Osd
         if (within.Prepend(found).FirstOrDefault(one => one.IsUnread) is { } unread)
         {
             throw new OperatorException(
-                $"{unread.Disk.Path} holds {unread.Finding.What}. It may be an OSD's, so it is not written."
+                $"{unread.Disk.Path} holds {unread.Finding.What}. It may be an OSD's, so it is not written. "
+                    + "Try again, or take another disk."
             );
         }
 
@@ -107,7 +116,7 @@ public sealed class DiskAdmission(Guid cluster, string folder, IReadOnlyList<Osd
         string? content = Describe(found);
         string? wrong =
             holdsOwn ? null
-            : disk.FindUser() is { } user ? $"{path} holds {content ?? "nothing"} and is in use: {user}"
+            : new DeviceUsers().Find(disk) is { } user ? $"{path} holds {content ?? "nothing"} and is in use: {user}"
             : content is not null && !wipe ? $"{path} holds {content}. If that may be lost, repeat this with --wipe."
             : null;
         return wrong is null ? new TargetDisk(found, null) : throw new OperatorException(wrong);

@@ -13,23 +13,21 @@ public static class DiskInventory
     private static readonly TimeSpan s_slowSync = TimeSpan.FromMicroseconds(500);
 
     /// <summary>Whole disks of a useful size that hold nothing and that nobody uses.</summary>
-    public static IEnumerable<Disk> FindEmpty() =>
-        Disk.In()
-            .Where(disk =>
-                disk.IsPlain && disk.Bytes >= 128 << 20 && disk.Inspect().What is null && disk.FindUser() is null
-            )
-            .DistinctBy(disk => disk.Number);
+    public static IEnumerable<Disk> FindEmpty() => FindEmpty(Disk.In(), new DeviceUsers().Find);
 
     /// <summary>Lists all disks.</summary>
     /// <param name="names">Names the OSDs whose stores are found; null if no cluster can be asked.</param>
     /// <param name="measures">Whether empty disks are measured, by writing the zeroes that they hold.</param>
     /// <param name="report">Is told why a disk cannot be measured.</param>
-    public static ListedDisk[] List(DiskAdmission? names, bool measures, Action<string> report) =>
+    public static ListedDisk[] List(DiskAdmission? names, bool measures, Action<string> report)
+    {
+        var users = new DeviceUsers();
+        return
         [
             .. from found in DiskSurvey.Take().Disks
             let disk = found.Disk
-            let content = (names is null ? found.Finding.What : names.Describe(found)) ?? disk.FindUser()
-            let sync = content is null && measures ? TryMeasure(disk, report) : null
+            let content = (names is null ? found.Finding.What : names.Describe(found)) ?? DescribeUse(users.Find(disk))
+            let sync = content is null && measures && !disk.IsRemote ? TryMeasure(disk, report) : null
             select new ListedDisk
             {
                 Device = disk.Path,
@@ -40,18 +38,19 @@ public static class DiskInventory
                 SyncWriteUs = sync?.TotalMicroseconds,
                 Content = content,
                 Warning =
-                    sync > s_slowSync && !disk.IsRotational
+                    disk.IsRemote && content is null ? "another machine may use it, so --all-empty leaves it out"
+                    : sync > s_slowSync && !disk.IsRotational
                         ? "syncs like a consumer SSD: every write will wait for that"
-                        : null,
+                    : null,
             },
         ];
+    }
 
-    /// <summary>Saves the list of empty disks for the OSDs to report. Needs root. Unlike <see cref="FindEmpty"/> it
+    /// <summary>Saves the list of empty disks for the OSDs to report. Needs root. Unlike <see cref="FindEmpty()"/> it
     /// opens no disk exclusively, which could disturb an administrator who is formatting that disk.</summary>
     public static void SaveEmpty() =>
         new EmptyDiskFile(SmartSource.Installed.Folder).Save(
-            from disk in Disk.In().DistinctBy(disk => disk.Number)
-            where disk.IsPlain && disk.Bytes >= 128 << 20 && !disk.IsHeld && disk.Inspect().What is null
+            from disk in FindEmpty(Disk.In(), new DeviceUsers().FindWithoutOpening)
             select new EmptyDisk(disk.Path, disk.Bytes, $"{disk.Model} {disk.Serial}".Trim())
         );
 
@@ -78,6 +77,13 @@ public static class DiskInventory
             }),
         ];
     }
+
+    internal static IEnumerable<Disk> FindEmpty(Disk[] disks, Func<Disk, string?> findUser) =>
+        from found in DiskSurvey.Read(disks.Where(disk => disk.IsPlain && disk.Bytes >= 128 << 20 && !disk.IsHeld))
+        where found.Finding.What is null && findUser(found.Disk) is null
+        select found.Disk;
+
+    private static string? DescribeUse(string? user) => user is null ? null : $"in use: {user}";
 
     private static TimeSpan? TryMeasure(Disk disk, Action<string> report)
     {

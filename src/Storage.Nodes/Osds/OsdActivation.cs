@@ -242,7 +242,9 @@ public sealed class OsdActivation(NodeOsds node)
     {
         var osds = new List<OsdInfo>();
         foreach (
-            Disk disk in named.Length > 0 ? named : survey.Disks.Where(one => one.Stores.Any()).Select(one => one.Disk)
+            Disk disk in named.Length > 0
+                ? named
+                : survey.Disks.Where(one => one.Stores.Any() || one.IsUnread).Select(one => one.Disk)
         )
         {
             SurveyedDisk? found = survey.Of(disk);
@@ -273,7 +275,9 @@ public sealed class OsdActivation(NodeOsds node)
         }
 
         OsdParts parts = survey.PartsOf(Guid.Parse(osd.Uuid));
-        return admission.FindMissingPart(osd, parts) is { } missing ? throw new OperatorException(missing) : parts;
+        return admission.FindMissingPart(osd, parts) is { } missing
+            ? throw new OperatorException($"{missing} {survey.UnreadWarning}".TrimEnd())
+            : parts;
     }
 
     private async Task EnterAsync(OsdInfo osd, OsdParts parts, DiskAdmission admission)

@@ -75,7 +75,10 @@ public sealed class OsdConversion(NodeOsds node, bool confirmed)
         var done = new List<(int, bool)>();
         foreach (OsdInfo osd in group)
         {
-            bool isLost = refill || _replacement.IsRefillUnderWay(osd) || IsDatabaseLost(osd, DiskSurvey.Take());
+            bool isLost =
+                refill
+                || _replacement.IsRefillUnderWay(osd)
+                || IsDatabaseLost(osd, DiskSurvey.Search(Guid.Parse(osd.Uuid)));
             if (isLost && osd.Up && !refill)
             {
                 throw new OperatorException(

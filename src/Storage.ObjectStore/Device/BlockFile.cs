@@ -63,12 +63,6 @@ public sealed unsafe partial class BlockFile : IDisposable
         return new BlockFile(fd, path);
     }
 
-    /// <summary>Opens a file for reading, whoever else uses it.</summary>
-    internal static BlockFile OpenToLook(string path) =>
-        OpenFile(path, CloseOnExec | s_direct, 0) is >= 0 and var fd
-            ? new BlockFile(fd, path)
-            : throw new IoException(Marshal.GetLastPInvokeError(), $"cannot open {path}");
-
     /// <summary>Whether it is a raw device.</summary>
     public bool IsDevice => FileLock.IsDevice(_fd);
 

@@ -65,13 +65,16 @@ internal static class DiskContent
 
         return IsZfs(start) ? "a disk of a ZFS pool"
             : EndsWithRaid(end) ? "a member of a software RAID"
-            : end.Length >= 512 && end[^512..].StartsWith("EFI PART"u8) ? "a partition table (GPT)"
+            : EndsWithGpt(end, 512) || EndsWithGpt(end, 4096) ? "a partition table (GPT)"
             : HasPartitions(start) ? "a partition table (MBR)"
             : null;
     }
 
     private static bool HasGpt(ReadOnlySpan<byte> start) =>
         start[512..].StartsWith("EFI PART"u8) || start[StoreLimits.BlockSize..].StartsWith("EFI PART"u8);
+
+    private static bool EndsWithGpt(ReadOnlySpan<byte> end, int sectorBytes) =>
+        end.Length >= sectorBytes && end[^sectorBytes..].StartsWith("EFI PART"u8);
 
     // The first label's array of uberblocks, 1 KiB apart or more.
     private static bool IsZfs(ReadOnlySpan<byte> start)

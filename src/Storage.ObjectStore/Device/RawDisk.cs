@@ -13,30 +13,24 @@ public sealed record DiskFinding(string? What, Guid? Store = null);
 /// <see cref="IOException"/>.</summary>
 public static class RawDisk
 {
+    /// <summary>A smaller disk can be neither inspected nor wiped.</summary>
+    public const int SmallestBytes = 2 * Edge;
+
     private const int BlockSize = StoreLimits.BlockSize;
     private const int Edge = 1 << 20;
 
-    /// <summary>Looks at its first and last bytes, also while somebody uses it.</summary>
-    /// <param name="path">The device.</param>
+    /// <summary>Names what a disk holds, by its first and last bytes.</summary>
+    /// <param name="length">The disk's size in bytes, at least <see cref="SmallestBytes"/>.</param>
+    /// <param name="read">Reads the bytes at an offset.</param>
     /// <returns>What was found.</returns>
-    public static DiskFinding Inspect(string path)
+    public static DiskFinding Inspect(long length, Func<long, int, byte[]> read)
     {
-        using BlockFile disk = BlockFile.OpenToLook(path);
-        if (disk.Length < 2 * Edge)
-        {
-            return new DiskFinding("too little room");
-        }
-
-        using var room = new Room();
-        BufferSegment start = room.Page.Slice(0, DiskContent.StartBytes),
-            end = room.Page.Slice(DiskContent.StartBytes, DiskContent.EndBytes);
-        DeviceResult.Check(disk.Read(0, start), start.Length, $"read of {path}");
-        DeviceResult.Check(disk.Read(disk.Length - end.Length, end), end.Length, $"read of {path}");
-        Guid? store = StoreOf(start.Span, disk.Length);
-        bool isBlank = !room.Page.Span[..(start.Length + end.Length)].ContainsAnyExcept((byte)0);
+        ReadOnlySpan<byte> start = read(0, DiskContent.StartBytes),
+            end = read(length - DiskContent.EndBytes, DiskContent.EndBytes);
+        bool isBlank = !start.ContainsAnyExcept((byte)0) && !end.ContainsAnyExcept((byte)0);
         return new DiskFinding(
-            DiskContent.Describe(start.Span, end.Span) ?? (isBlank ? null : "data of an unknown kind"),
-            store
+            DiskContent.Describe(start, end) ?? (isBlank ? null : "data of an unknown kind"),
+            StoreOf(start, length)
         );
     }
 
@@ -82,7 +76,10 @@ public static class RawDisk
         return times.Order().ElementAt(times.Count / 2);
     }
 
-    private static Guid? StoreOf(ReadOnlySpan<byte> start, long length)
+    /// <summary>The id of the store that begins with these bytes, of which it needs 8 KiB; null if none does.</summary>
+    /// <param name="start">The first bytes of a disk.</param>
+    /// <param name="length">The disk's size in bytes.</param>
+    public static Guid? StoreOf(ReadOnlySpan<byte> start, long length)
     {
         try
         {

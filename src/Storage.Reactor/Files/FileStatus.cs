@@ -11,14 +11,20 @@ public sealed partial record FileStatus(uint User, uint Group, string? BlockDevi
     /// <summary>Looks at a file.</summary>
     /// <param name="path">Links are followed.</param>
     /// <returns>Null if there is none that this user may see.</returns>
-    public static FileStatus? Of(string path)
+    public static FileStatus? Of(string path) => Of(path, 0);
+
+    /// <summary>As <see cref="Of(string)"/>, from what the kernel has cached. So it does not wait for the server of an
+    /// open file on NFS or FUSE.</summary>
+    public static FileStatus? CachedOf(string path) => Of(path, 0x4000); // AT_STATX_DONT_SYNC
+
+    private static FileStatus? Of(string path, int flags)
     {
         const int WorkingFolder = -100,
             TypeAndOwner = 0x19,
             TypeBits = 0xF000,
             Block = 0x6000;
         Span<uint> status = stackalloc uint[64]; // struct statx, which is the same on all processors
-        return Status(WorkingFolder, path, 0, TypeAndOwner, status) < 0
+        return Status(WorkingFolder, path, flags, TypeAndOwner, status) < 0
             ? null
             : new FileStatus(
                 status[5],
