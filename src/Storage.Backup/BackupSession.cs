@@ -13,10 +13,15 @@ public sealed class BackupSession : IAsyncDisposable
 {
     private static readonly ConcurrentDictionary<uint, bool> s_ofThisProcess = new();
 
+    // Well below the time for which collections keep what a session that they took for dead has left.
+    private static readonly TimeSpan s_longestAbsence = TimeSpan.FromDays(3);
+
     private readonly Repository _repository;
     private readonly SessionMark _mark;
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _renewing;
+    private long _lookedAtTicks; // by the wall clock, which also counts the time in which the machine sleeps
+    private volatile bool _wasEnded;
     private bool _isDone;
 
     private BackupSession(Repository repository, uint id, SessionMark mark)
@@ -24,6 +29,7 @@ public sealed class BackupSession : IAsyncDisposable
         _repository = repository;
         Id = id;
         _mark = mark;
+        _lookedAtTicks = mark.Began.UtcTicks;
         _renewing = RenewAsync();
     }
 
@@ -32,6 +38,9 @@ public sealed class BackupSession : IAsyncDisposable
 
     /// <summary>The chunks that were on garbage lists when the session began. It must not use them.</summary>
     internal IReadOnlySet<ChunkName> Garbage { get; private set; } = new HashSet<ChunkName>();
+
+    private bool WasAbsentTooLong =>
+        _repository.Time.GetUtcNow().UtcTicks - Volatile.Read(ref _lookedAtTicks) > s_longestAbsence.Ticks;
 
     /// <summary>Begins to back a volume up.</summary>
     /// <param name="repository">Where to.</param>
@@ -111,13 +120,31 @@ public sealed class BackupSession : IAsyncDisposable
     {
         IBucket bucket = _repository.Bucket;
         await _repository.ExpectSameKeyAsync(cancellation);
+
+        // A backup is safe only if it stood before its session was marked as ended, and only the session can know that.
+        // Otherwise this could happen: collection A marks the session, finds no backup, and begins to remove chunks.
+        // The session wakes and writes its backup. Collection B finds all chunks still there, and takes the mark away.
+        // The session finds no mark and reports success. A removes the chunks.
+        await bucket.WriteAsync(SessionList.FinishingKey(Id), [], cancellation);
         await bucket.WriteAsync(name.Key, backup.Seal(_repository.Vault, name), cancellation);
-        if (await bucket.TryReadAsync(SessionList.EndedKey(Id), cancellation) is not null)
+        bool counts = !await WasEndedAsync(cancellation);
+        if (counts)
+        {
+            await bucket.RemoveAsync(SessionList.FinishingKey(Id), cancellation);
+        }
+
+        if (!counts || WasAbsentTooLong)
         {
             await bucket.RemoveAsync(name.Key, cancellation);
             throw new BackupException(
                 "the bucket could not be reached for so long that others took this backup for dead: repeat it"
             );
+        }
+
+        // A mark that has come since does no harm to the chunks, but would hide the backup until the next collection.
+        if (await bucket.TryReadAsync(SessionList.EndedKey(Id), cancellation) is not null)
+        {
+            await bucket.RemoveAsync(SessionList.EndedKey(Id), cancellation);
         }
 
         _isDone = true;
@@ -191,9 +218,10 @@ public sealed class BackupSession : IAsyncDisposable
             }
         }
 
-        // A session that has left its backup is not marked as ended: the mark would hide that backup.
+        // A session that has confirmed its backup is not marked as ended: the mark would hide that backup.
         async Task<bool> HasBackupAsync() =>
-            (await repository.ListAllAsync(cancellation)).Exists(backup => backup.Session == session);
+            (await repository.ListAllAsync(cancellation)).Find(backup => backup.Session == session) is { } left
+            && await IsConfirmedAsync(repository, left, cancellation);
         if (!await HasBackupAsync())
         {
             await EndAsync(repository, session, cancellation);
@@ -206,6 +234,29 @@ public sealed class BackupSession : IAsyncDisposable
 
         await repository.Bucket.RemoveAsync(key, cancellation);
         return true;
+    }
+
+    /// <summary>Whether the session of a backup that was listed has confirmed that the backup stood in time.</summary>
+    internal static async Task<bool> IsConfirmedAsync(
+        Repository repository,
+        BackupName backup,
+        CancellationToken cancellation
+    ) => await repository.Bucket.TryReadAsync(SessionList.FinishingKey(backup.Session), cancellation) is null;
+
+    // Marks expire, so the session looks for its own with each sign of life, and remembers it.
+    private async Task<bool> WasEndedAsync(CancellationToken cancellation)
+    {
+        long began = _repository.Time.GetUtcNow().UtcTicks;
+        if (
+            await _repository.Bucket.TryReadAsync(SessionList.EndedKey(Id), cancellation) is not null
+            || WasAbsentTooLong
+        )
+        {
+            _wasEnded = true;
+        }
+
+        Volatile.Write(ref _lookedAtTicks, began);
+        return _wasEnded;
     }
 
     private static Task EndAsync(Repository repository, uint session, CancellationToken cancellation)
@@ -227,6 +278,7 @@ public sealed class BackupSession : IAsyncDisposable
             {
                 await Task.Delay(_repository.Sessions.Renewal, _repository.Time, _stop.Token);
                 await WriteAsync(_repository, Id, _mark, _stop.Token);
+                await WasEndedAsync(_stop.Token);
             }
             catch (Exception e) when (e is BackupException or OperationCanceledException)
             {

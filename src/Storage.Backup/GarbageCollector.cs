@@ -24,7 +24,7 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
     // What an interrupted backup has stored helps the next try for so long.
     private static readonly TimeSpan s_keepUnfinished = TimeSpan.FromDays(7);
 
-    // Nobody who was taken for dead comes back after that.
+    // A session that was taken for dead has seen its mark by then, or gives up because it could not look for days.
     private static readonly TimeSpan s_keepEnded = TimeSpan.FromDays(30);
 
     public async Task<GarbageReport> RunAsync(CancellationToken cancellation)
@@ -167,14 +167,14 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
     private async Task<HashSet<ChunkName>> FindUsedAsync(CancellationToken cancellation)
     {
         var pages = new ConcurrentDictionary<ChunkName, BackupName>();
-        IReadOnlySet<uint> ended = (await SessionList.ReadAsync(repository.Bucket, cancellation)).Ended;
+        SessionList sessions = await SessionList.ReadAsync(repository.Bucket, cancellation);
         await ForEachAsync(
             await repository.ListAllAsync(cancellation),
             async (backup, stop) =>
             {
                 foreach (ChunkName page in await ReadPagesAsync(backup, stop))
                 {
-                    pages.AddOrUpdate(page, backup, (_, other) => ended.Contains(other.Session) ? backup : other);
+                    pages.AddOrUpdate(page, backup, (_, other) => sessions.IsInDoubt(other.Session) ? backup : other);
                 }
             },
             cancellation
@@ -184,7 +184,12 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
             pages.Keys,
             async (page, stop) =>
             {
-                IndexPage index = await ReadIndexAsync(page, pages[page], ended.Contains(pages[page].Session), stop);
+                IndexPage index = await ReadIndexAsync(
+                    page,
+                    pages[page],
+                    sessions.IsInDoubt(pages[page].Session),
+                    stop
+                );
                 lock (used)
                 {
                     used.UnionWith(Enumerable.Range(0, IndexPage.Chunks).Select(i => index[i]).OfType<ChunkName>());
@@ -226,7 +231,8 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
             ? VolumeBackup.Open(repository.Vault, backup, bytes, repository.ChunkSize).PageNames().OfType<ChunkName>()
             : []; // removed since it was listed
 
-    // Sessions that were taken for dead, and may have finished a backup all the same: it counts if all of it is there.
+    // Sessions that were taken for dead, and may have finished a backup all the same. It counts if its session has
+    // confirmed it and all of it is there. That its chunks exist is not enough: another collection may be removing them.
     private async Task<IReadOnlySet<uint>> SettleEndedAsync(HashSet<ChunkName> stored, CancellationToken cancellation)
     {
         SessionList sessions = await SessionList.ReadAsync(repository.Bucket, cancellation);
@@ -241,15 +247,11 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
             }
 
             BackupName? left = backups.Find(backup => backup.Session == session);
-            if (left is not null && await IsWholeAsync(left, stored, cancellation))
+            bool isConfirmed = left is not null && await BackupSession.IsConfirmedAsync(repository, left, cancellation);
+            if (isConfirmed && await IsWholeAsync(left!, stored, cancellation))
             {
                 await repository.Bucket.RemoveAsync(key, cancellation);
                 continue;
-            }
-
-            if (left is not null)
-            {
-                await repository.RemoveAsync(left, cancellation);
             }
 
             DateTimeOffset ended = JsonSerializer.Deserialize(
@@ -257,12 +259,18 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
                 BackupJson.Default.DateTimeOffset
             );
             TimeSpan age = repository.Time.GetUtcNow() - ended;
+            if (left is not null && (isConfirmed || age >= s_keepUnfinished)) // until then it may yet be confirmed
+            {
+                await repository.RemoveAsync(left, cancellation);
+            }
+
             if (age < s_keepUnfinished)
             {
                 unfinished.Add(session);
             }
             else if (age > s_keepEnded)
             {
+                await repository.Bucket.RemoveAsync(SessionList.FinishingKey(session), cancellation);
                 await repository.Bucket.RemoveAsync(key, cancellation);
             }
         }

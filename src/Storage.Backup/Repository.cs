@@ -109,14 +109,10 @@ public sealed class Repository : IDisposable
     /// <param name="cancellation">Gives up.</param>
     public async Task<IReadOnlyList<BackupName>> ListAsync(string? volume, CancellationToken cancellation)
     {
-        // Before the backups: one whose session is taken for dead after that is not in doubt.
+        // The sessions come second, because one says that it is finishing before it writes its backup.
+        List<BackupName> all = await ListAllAsync(cancellation, volume);
         SessionList sessions = await SessionList.ReadAsync(Bucket, cancellation);
-        return
-        [
-            .. (await ListAllAsync(cancellation, volume))
-                .Where(backup => !sessions.Ended.Contains(backup.Session))
-                .OrderBy(backup => backup.Time),
-        ];
+        return [.. all.Where(backup => !sessions.IsInDoubt(backup.Session)).OrderBy(backup => backup.Time)];
     }
 
     /// <summary>Lists backups by volume, and each volume's oldest first. It reads no further than its caller.</summary>
@@ -132,7 +128,7 @@ public sealed class Repository : IDisposable
         SessionList sessions = await SessionList.ReadAsync(Bucket, cancellation);
         await foreach (string key in Bucket.ListAsync(BackupName.Folder + volumes, after, cancellation))
         {
-            if (BackupName.Parse(key) is { } name && !sessions.Ended.Contains(name.Session))
+            if (BackupName.Parse(key) is { } name && !sessions.IsInDoubt(name.Session))
             {
                 yield return name;
             }

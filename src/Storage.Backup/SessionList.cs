@@ -71,36 +71,48 @@ internal sealed record SessionMark
 /// <param name="Open">Those that began and have not said that they are done: <c>sessions/SESSION</c>.</param>
 /// <param name="Ended">Those that failed, or were taken for dead: <c>sessions/SESSION.ended</c>. What they write from
 /// then on does not count.</param>
-internal sealed record SessionList(IReadOnlySet<uint> Open, IReadOnlySet<uint> Ended)
+/// <param name="Finishing">Those that may have written their backup, and have not confirmed that they were not taken
+/// for dead before: <c>sessions/SESSION.finishing</c>.</param>
+internal sealed record SessionList(IReadOnlySet<uint> Open, IReadOnlySet<uint> Ended, IReadOnlySet<uint> Finishing)
 {
     private const string Folder = "sessions/";
     private const string EndedSuffix = ".ended";
+    private const string FinishingSuffix = ".finishing";
+
+    /// <summary>Whether a session's backup does not count, at least for now. Its chunks may be missing.</summary>
+    public bool IsInDoubt(uint session) => Ended.Contains(session) || Finishing.Contains(session);
 
     public static string Key(uint session) => string.Create(CultureInfo.InvariantCulture, $"{Folder}{session:x8}");
 
     public static string EndedKey(uint session) => Key(session) + EndedSuffix;
 
+    public static string FinishingKey(uint session) => Key(session) + FinishingSuffix;
+
     public static async Task<SessionList> ReadAsync(IBucket bucket, CancellationToken cancellation)
     {
         var open = new HashSet<uint>();
         var ended = new HashSet<uint>();
+        var finishing = new HashSet<uint>();
         await foreach (string key in bucket.ListAsync(Folder, cancellation))
         {
-            bool isEnded = key.EndsWith(EndedSuffix, StringComparison.Ordinal);
+            (HashSet<uint> kind, string suffix) =
+                key.EndsWith(EndedSuffix, StringComparison.Ordinal) ? (ended, EndedSuffix)
+                : key.EndsWith(FinishingSuffix, StringComparison.Ordinal) ? (finishing, FinishingSuffix)
+                : (open, "");
             if (
                 uint.TryParse(
-                    key.AsSpan(Folder.Length, key.Length - Folder.Length - (isEnded ? EndedSuffix.Length : 0)),
+                    key.AsSpan(Folder.Length, key.Length - Folder.Length - suffix.Length),
                     NumberStyles.AllowHexSpecifier,
                     CultureInfo.InvariantCulture,
                     out uint session
                 )
             )
             {
-                (isEnded ? ended : open).Add(session);
+                kind.Add(session);
             }
         }
 
         open.ExceptWith(ended);
-        return new SessionList(open, ended);
+        return new SessionList(open, ended, finishing);
     }
 }

@@ -19,6 +19,10 @@ public sealed class GarbageRaceTests : IAsyncLifetime
         IsDaemon = true,
     };
 
+    // Takes every session for dead at once.
+    private static readonly SessionOptions s_impatient = new(TimeSpan.FromDays(1), TimeSpan.Zero, "elsewhere");
+
+    private readonly SkippingClock _clock = new();
     private readonly MemoryBucket _bucket = new();
     private Repository _repository = null!;
     private SteppedProcess _running = null!;
@@ -109,6 +113,67 @@ public sealed class GarbageRaceTests : IAsyncLifetime
         Assert.Equal(2, await RestoreAllAsync());
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task ABackupThatWakesWhileItsChunksAreRemovedIsNotRevivedByAnotherCollection(bool otherEndsIt)
+    {
+        SteppedProcess other = Collect(s_impatient);
+        await (otherEndsIt ? RunUntilAsync(other, "write sessions/") : Task.CompletedTask);
+        SteppedProcess removing = Collect(s_impatient);
+        await RunUntilAsync(removing, "remove chunks/");
+        await _running.StepAsync();
+        await RunUntilAsync(other, null);
+        await RunUntilAsync(removing, null);
+        Assert.Equal(0, await RestoreAllAsync());
+        await Assert.ThrowsAsync<BackupException>(() => RunUntilAsync(_running, null));
+        Assert.Equal(0, await RestoreAllAsync());
+    }
+
+    [Fact]
+    public async Task ABackupThatIsTakenForDeadCountsExactlyIfItSucceedsWhateverTheOrder()
+    {
+        var counts = new HashSet<int>();
+        for (int seed = 0; seed < Seeds; seed++)
+        {
+            var random = new Random(seed);
+            List<SteppedProcess> processes = [Collect(s_impatient), Collect(s_impatient), _running];
+            Exception? failure = null;
+            while (processes.Count > 0)
+            {
+                SteppedProcess process = processes[random.Next(processes.Count)];
+                failure ??= process == _running ? await Record.ExceptionAsync(process.StepAsync) : null;
+                for (int steps = random.Next(1, 20); steps > 0 && process != _running && !process.HasEnded; steps--)
+                {
+                    await process.StepAsync();
+                }
+
+                processes.RemoveAll(each => each.HasEnded);
+                await RestoreAllAsync();
+            }
+
+            int count = await RestoreAllAsync();
+            Assert.True((failure, count) is (null, 1) or (BackupException, 0), $"seed {seed}: {count}, {failure}");
+            counts.Add(count);
+            await DisposeAsync();
+            await InitializeAsync();
+        }
+
+        await RunUntilAsync(_running, null);
+        Assert.Equal([0, 1], counts.Order());
+    }
+
+    [Fact]
+    public async Task ABackupThatSleepsUntilItsEndIsForgottenFails()
+    {
+        await RunUntilAsync(Collect(s_impatient), null);
+        _clock.Ahead = TimeSpan.FromDays(40);
+        await RunUntilAsync(Collect(s_impatient), null);
+        Assert.Equal([RepositorySettings.Key], _bucket.Objects.Keys);
+        await Assert.ThrowsAsync<BackupException>(() => RunUntilAsync(_running, null));
+        Assert.Equal(0, await RestoreAllAsync());
+    }
+
     [Fact]
     public async Task ChunksThatWereKeptGoWithTheLastBackupThatNamesThem()
     {
@@ -189,7 +254,8 @@ public sealed class GarbageRaceTests : IAsyncLifetime
         return backups.Count;
     }
 
-    private SteppedProcess Collect() => Start(repository => new GarbageCollector(repository, null).RunAsync(default));
+    private SteppedProcess Collect(SessionOptions? sessions = null) =>
+        Start(repository => new GarbageCollector(repository, null).RunAsync(default), sessions);
 
     private SteppedProcess BackUp(string volume, bool isIncremental = false) =>
         Start(repository =>
@@ -212,9 +278,17 @@ public sealed class GarbageRaceTests : IAsyncLifetime
             }
         });
 
-    private SteppedProcess Start(Func<Repository, Task> body) => new(_bucket, async view =>
+    private SteppedProcess Start(Func<Repository, Task> body, SessionOptions? sessions = null) =>
+        new(_bucket, async view =>
         {
-            using Repository repository = await BackupKit.OpenAsync(view, sessions: s_sessions);
+            using Repository repository = await Repository.OpenAsync(
+                view,
+                null,
+                true,
+                _clock,
+                sessions ?? s_sessions,
+                default
+            );
             try
             {
                 await body(repository);
@@ -225,4 +299,11 @@ public sealed class GarbageRaceTests : IAsyncLifetime
                 // The process read a backup that was removed meanwhile, and gave up.
             }
         });
+
+    private sealed class SkippingClock : TimeProvider
+    {
+        public TimeSpan Ahead { get; set; }
+
+        public override DateTimeOffset GetUtcNow() => base.GetUtcNow() + Ahead;
+    }
 }
