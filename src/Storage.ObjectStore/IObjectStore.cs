@@ -22,6 +22,13 @@ public interface IObjectStore
     /// <summary>Space: what is used, and how much the disk holds.</summary>
     StoreUsage Usage { get; }
 
+    /// <summary>How many transactions have become durable since the store was made; 0 if it does not count. The number
+    /// goes down only if the disk loses writes.</summary>
+    ulong DurableTransactions => 0;
+
+    /// <summary>What mounts have found wrong with the journal.</summary>
+    JournalDamage JournalDamage => default;
+
     /// <summary>Brings metadata into memory beforehand, so that a call which needs it does not stop the loop.</summary>
     IMetadataFetcher Fetcher { get; }
 

@@ -23,6 +23,9 @@ internal sealed class RecordingBlockDevice(IEventLoop loop, byte[] image, bool r
     /// <summary>Error number that writes return from now on; 0 for none.</summary>
     public int WriteError { get; set; }
 
+    /// <summary>Offsets of bad sectors: a read that covers one fails.</summary>
+    public List<long> Unreadable { get; init; } = [];
+
     public void Read(long offset, BufferSegment destination, BlockCompletion completion)
     {
         Assert.True(offset % 4096 == 0 && destination.Length % 4096 == 0 && destination.Offset % 4096 == 0);
@@ -31,7 +34,8 @@ internal sealed class RecordingBlockDevice(IEventLoop loop, byte[] image, bool r
         {
             Image.AsSpan((int)offset, destination.Length).CopyTo(destination.Span);
             buffer.Release();
-            completion.OnDone(destination.Length);
+            bool fails = Unreadable.Exists(bad => bad >= offset && bad < offset + destination.Length);
+            completion.OnDone(fails ? -IoError.InputOutput : destination.Length);
         });
     }
 

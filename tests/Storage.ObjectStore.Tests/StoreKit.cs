@@ -102,9 +102,12 @@ internal sealed class StoreKit : IDisposable
     /// <summary>The read cache's device of the store that was opened last.</summary>
     public MemoryFlash? Flash { get; private set; }
 
+    /// <summary>See <see cref="RecordingBlockDevice.Unreadable"/>; for the data device.</summary>
+    public List<long> Unreadable { get; } = [];
+
     public DiskObjectStore Open(bool record = false, Func<DiskStoreOptions, DiskStoreOptions>? change = null)
     {
-        Device = new RecordingBlockDevice(Loop, Image, record) { AccessTime = AccessTime };
+        Device = new RecordingBlockDevice(Loop, Image, record) { AccessTime = AccessTime, Unreadable = Unreadable };
         Flash =
             FlashBytes > 0 ? new MemoryFlash(Loop, FlashBytes) { Failing = FlashFaults, Flipping = FlashFaults } : null;
         DiskStoreOptions options = (change?.Invoke(Options) ?? Options) with

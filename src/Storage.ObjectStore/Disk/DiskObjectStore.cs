@@ -283,6 +283,12 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
     public StoreUsage Usage => _parts.Figures.Usage;
 
     /// <inheritdoc/>
+    public ulong DurableTransactions => _parts.Journal.DurableTransaction;
+
+    /// <inheritdoc/>
+    public JournalDamage JournalDamage => _parts.Journal.Damage;
+
+    /// <inheritdoc/>
     public IMetadataFetcher Fetcher => _parts.Fetcher;
 
     /// <inheritdoc/>

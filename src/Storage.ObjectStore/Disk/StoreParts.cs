@@ -315,11 +315,21 @@ internal sealed class StoreParts : IDisposable
             Journal,
             Numbers
         );
-        await mount.RunAsync();
-        await Checkpointer.RunAfterMountAsync();
+
+        // Nobody may read a rotten batch. Write-back turns its blocks into ordinary damaged ones on the disk.
+        bool isRotten = await mount.RunAsync();
+        await (isRotten && Health.IsRunning ? Checkpointer.RunAsync() : Checkpointer.RunAfterMountAsync());
         if (Health.Failure is not null)
         {
             throw new IOException("the checkpoint after mounting failed", Health.Failure);
+        }
+
+        if (isRotten && _writeBack.HasRottenBlocks)
+        {
+            throw new IOException(
+                "the journal is damaged, and the disk has no room for the journal's blocks. Give the store more space, "
+                    + "or make the OSD anew and let it be filled from the other copies."
+            );
         }
 
         Memory.IsMounted = true;

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Invariants;
 
 namespace Storage.ObjectStore.Memory;
 
@@ -9,6 +10,8 @@ namespace Storage.ObjectStore.Memory;
 /// </summary>
 public sealed class MemoryDisk
 {
+    private Stack<Action[]>? _past;
+
     /// <summary>Creates an empty disk.</summary>
     /// <param name="capacityBytes">Bytes of data it can hold; writes beyond are refused.</param>
     public MemoryDisk(long capacityBytes = long.MaxValue) => CapacityBytes = capacityBytes;
@@ -50,6 +53,36 @@ public sealed class MemoryDisk
         }
 
         return false;
+    }
+
+    /// <summary>How many transactions it holds for good.</summary>
+    public ulong Transactions { get; private set; }
+
+    /// <summary>What its stores say of their journal.</summary>
+    public JournalDamage JournalDamage { get; set; }
+
+    /// <summary>From now on the disk keeps what <see cref="GoBackTo"/> needs.</summary>
+    public void KeepPast() => _past ??= new();
+
+    /// <summary>Loses the newest transactions, although they were confirmed. No store may have the disk open.</summary>
+    /// <param name="transactions">What <see cref="Transactions"/> was at some time since
+    /// <see cref="KeepPast"/>.</param>
+    public void GoBackTo(ulong transactions)
+    {
+        Invariant.Holds(Owner is null && _past is not null);
+        for (; Transactions > transactions; Transactions--)
+        {
+            Array.ForEach(_past.Pop(), undo => undo());
+        }
+    }
+
+    internal bool KeepsPast => _past is not null;
+
+    /// <summary>The next transaction is on the disk for good.</summary>
+    internal void Keep(List<Action> undo)
+    {
+        Transactions++;
+        _past?.Push([.. Enumerable.Reverse(undo)]);
     }
 
     internal SortedMap<CollectionId, MemoryCollection, NaturalOrder<CollectionId>> Collections { get; } = new();

@@ -62,6 +62,12 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
     /// <inheritdoc/>
     public IMetadataFetcher Fetcher { get; }
 
+    /// <inheritdoc/>
+    public ulong DurableTransactions => _disk.Transactions;
+
+    /// <inheritdoc/>
+    public JournalDamage JournalDamage => _disk.JournalDamage;
+
     /// <summary>Called for each transaction as it becomes durable, in order, before its completion: by the disk itself,
     /// whatever its user is told.</summary>
     public Action? BecameDurable { get; set; }
@@ -122,11 +128,11 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
             }
         }
 
-        Stop();
+        Stop(kept);
     }
 
     /// <summary>Clean stop: everything submitted is on the disk, nothing more completes.</summary>
-    public void Close() => Stop();
+    public void Close() => Stop(_pending.Count);
 
     /// <summary>Makes the write path fail: <see cref="Failed"/> is raised and nothing commits from now on.</summary>
     /// <param name="error">What the disk is said to have reported.</param>
@@ -204,8 +210,13 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
 
     bool IStoreView.ObjectExists(CollectionId collection, ObjectId id) => Find(collection, id) is not null;
 
-    private void Stop()
+    private void Stop(int kept)
     {
+        foreach (PendingCommit pending in _pending.Take(kept))
+        {
+            _disk.Keep(pending.Undo);
+        }
+
         _stopped = true;
         _pending.Clear();
         _disk.Owner = null;
@@ -225,10 +236,11 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
         {
             PendingCommit pending = _pending.Dequeue();
             pending.Committed = true;
+            _disk.Keep(pending.Undo);
             pending.Undo.Clear();
             foreach (MemoryBlock block in pending.Dropped)
             {
-                if (block.References == 0 && block.DroppedBy == pending.Number)
+                if (block.References == 0 && block.DroppedBy == pending.Number && !_disk.KeepsPast)
                 {
                     block.Recycle();
                 }

@@ -12,7 +12,8 @@ internal readonly record struct StoreState(
     ulong EpochStart,
     long TailPosition,
     ulong TailSequence,
-    bool HasShards = false
+    bool HasShards = false,
+    JournalDamage Damage = default
 )
 {
     // 2: collections have logs, which a build that knows only 1 would lose. 3: block maps and the journal may tell of
@@ -33,6 +34,13 @@ internal readonly record struct StoreState(
         writer.WriteUInt64(EpochStart);
         writer.WriteInt64(TailPosition);
         writer.WriteUInt64(TailSequence);
+        if (Damage != default)
+        {
+            // Older releases do not read on.
+            writer.WriteUInt64(Damage.TornAt);
+            writer.WriteUInt64(Damage.RottenAt);
+            writer.WriteUInt64(Damage.CutAt);
+        }
     }
 
     public static StoreState Read(ReadOnlySpan<byte> value)
@@ -47,7 +55,8 @@ internal readonly record struct StoreState(
             reader.ReadUInt64(),
             reader.ReadInt64(),
             reader.ReadUInt64(),
-            version == WithShards
+            version == WithShards,
+            reader.Remaining > 0 ? new(reader.ReadUInt64(), reader.ReadUInt64(), reader.ReadUInt64()) : default
         );
     }
 }

@@ -83,6 +83,12 @@ internal sealed class Journal
     /// <summary>Bytes written to the ring since the last checkpoint began.</summary>
     public long BytesSinceCheckpoint { get; private set; }
 
+    /// <summary>The number of the newest transaction that is durable.</summary>
+    public ulong DurableTransaction => _durableTransaction;
+
+    /// <summary>What this mount and earlier ones have found; every checkpoint writes it down.</summary>
+    public JournalDamage Damage { get; private set; }
+
     /// <summary>True if every transaction was written, or given up.</summary>
     public bool IsEmpty => _queue.Count == 0 && _open.Transactions == 0;
 
@@ -142,7 +148,10 @@ internal sealed class Journal
     public StoreState Describe(ulong lastNumber)
     {
         (long tail, ulong tailSequence) = FindTail();
-        return new StoreState(_super.Store, _lastTransaction, lastNumber, _epoch, _epochStart, tail, tailSequence);
+        return new StoreState(_super.Store, _lastTransaction, lastNumber, _epoch, _epochStart, tail, tailSequence)
+        {
+            Damage = Damage,
+        };
     }
 
     /// <summary>True while a transaction up to one has a place in the ring but is not durable there, or has large
@@ -210,8 +219,9 @@ internal sealed class Journal
 
     /// <summary>At a mount's end: batches from now on are of another epoch than those that a crash may have
     /// left.</summary>
-    public void BeginEpoch(ulong epoch)
+    public void BeginEpoch(ulong epoch, JournalDamage damage)
     {
+        Damage = damage;
         _epoch = epoch;
         _epochStart = _nextSequence;
     }

@@ -54,7 +54,7 @@ internal sealed class JournalBatch
         Transactions = 0;
         Sequence = FirstTransaction = LastTransaction = 0;
         Position = -1;
-        Durable = false;
+        Durable = IsRotten = false;
         References = 1;
     }
 
@@ -78,6 +78,9 @@ internal sealed class JournalBatch
 
     /// <summary>Everything in it would survive a crash.</summary>
     public bool Durable { get; set; }
+
+    /// <summary>The disk has damaged its data. Only a mount has such a batch.</summary>
+    public bool IsRotten { get; set; }
 
     public int References { get; private set; } = 1;
 

@@ -7,8 +7,9 @@ namespace Storage.ObjectStore.Disk;
 /// One write to the journal ring, little-endian, padded to 4 KiB:
 /// <code>
 ///  0 magic(4)  4 version(1)  5 zero(3)  8 epoch(8)  16 batch sequence(8)  24 first transaction(8)
-/// 32 transactions(4)  36 payload length(4)  40 store id(16)  56 CRC-32C of all of it with this field zero(4)  60
-/// zero(4) 64 payload: per transaction meta length(4), data length(4), meta, data
+/// 32 transactions(4)  36 payload length(4)  40 store id(16)  56 CRC-32C of all of it with this field zero(4)
+/// 60 CRC-32C of the first 56 bytes and of the payload without its data(4); zero up to release 1.4, which ignores it
+/// 64 payload: per transaction meta length(4), data length(4), meta, data
 /// </code>
 /// The epoch grows with every mount, the sequence by one with every batch: what an earlier turn of the ring left behind
 /// never passes for a continuation.
@@ -19,6 +20,7 @@ internal static class JournalFormat
     private const uint Magic = 0x4C4E4A53; // "SJNL"
     private const byte Version = 1;
     private const int CrcOffset = 56;
+    private const int StepsCrcOffset = 60;
 
     public static void WriteHeader(Span<byte> bytes, JournalBatch batch, ulong epoch, Guid store)
     {
@@ -32,6 +34,7 @@ internal static class JournalFormat
         BinaryPrimitives.WriteInt32LittleEndian(header[32..], batch.Transactions);
         BinaryPrimitives.WriteInt32LittleEndian(header[36..], bytes.Length - HeaderSize);
         store.TryWriteBytes(header[40..]);
+        BinaryPrimitives.WriteUInt32LittleEndian(header[StepsCrcOffset..], ChecksumOfSteps(bytes)!.Value);
         BinaryPrimitives.WriteUInt32LittleEndian(header[CrcOffset..], Crc32C.Compute(bytes));
     }
 
@@ -72,12 +75,31 @@ internal static class JournalFormat
             && (found > epoch || (found == epoch && sequence > missing));
     }
 
-    /// <summary>Checks the whole batch and fills in its numbers; false if it is torn.</summary>
+    /// <summary>Whether bytes are the header of the expected batch, but for damage to one field. A header from an
+    /// earlier turn of the ring differs in two.</summary>
+    public static bool Resembles(ReadOnlySpan<byte> header, Guid store, ulong epoch, ulong sequence, ulong transaction)
+    {
+        ReadOnlySpan<bool> matches =
+        [
+            BinaryPrimitives.ReadUInt64LittleEndian(header[8..]) == epoch,
+            BinaryPrimitives.ReadUInt64LittleEndian(header[16..]) == sequence,
+            BinaryPrimitives.ReadUInt64LittleEndian(header[24..]) == transaction,
+            new Guid(header.Slice(40, 16)) == store,
+        ];
+        return matches.Count(false) <= 1;
+    }
+
+    /// <summary>Checks the whole batch and fills in its numbers; false if its header or its steps are damaged. Damage
+    /// to data alone makes it <see cref="JournalBatch.IsRotten"/>.</summary>
     public static bool TryComplete(Span<byte> bytes, JournalBatch batch)
     {
         uint stored = BinaryPrimitives.ReadUInt32LittleEndian(bytes[CrcOffset..]);
         bytes.Slice(CrcOffset, 4).Clear();
-        if (Crc32C.Compute(bytes) != stored)
+        batch.IsRotten = Crc32C.Compute(bytes) != stored;
+        if (
+            batch.IsRotten
+            && ChecksumOfSteps(bytes) != BinaryPrimitives.ReadUInt32LittleEndian(bytes[StepsCrcOffset..])
+        )
         {
             return false;
         }
@@ -88,5 +110,26 @@ internal static class JournalFormat
         batch.LastTransaction = batch.FirstTransaction + (ulong)batch.Transactions - 1;
         batch.Length = bytes.Length;
         return true;
+    }
+
+    // Null if the transactions' lengths do not add up.
+    private static uint? ChecksumOfSteps(ReadOnlySpan<byte> bytes)
+    {
+        uint checksum = Crc32C.Compute(bytes[..CrcOffset]);
+        ReadOnlySpan<byte> rest = bytes[HeaderSize..];
+        while (rest.Length >= Journal.TransactionHeader)
+        {
+            long dataAt = Journal.TransactionHeader + (long)BinaryPrimitives.ReadUInt32LittleEndian(rest);
+            long end = dataAt + BinaryPrimitives.ReadUInt32LittleEndian(rest[4..]);
+            if (end > rest.Length)
+            {
+                return null;
+            }
+
+            checksum = Crc32C.Compute(rest[..(int)dataAt], checksum);
+            rest = rest[(int)end..];
+        }
+
+        return rest.IsEmpty ? checksum : null;
     }
 }

@@ -1,73 +1,99 @@
-using Storage.ObjectStore.Device;
 using Storage.Reactor;
 using Storage.Wire;
 
 namespace Storage.ObjectStore.Disk;
 
-/// <summary>Reads the ring once, at a mount, from the last checkpoint's tail on.</summary>
-internal sealed class JournalReader(IBlockDevice device, Superblock super, BufferPool pool, StoreState state)
+/// <summary>
+/// Reads the ring once, at a mount, from the last checkpoint's tail on. Batches are written one after the other, so a
+/// crash can tear only the last one. A damaged batch that another one follows had been confirmed.
+/// </summary>
+internal sealed class JournalReader(RingWindow ring, Superblock super, BufferPool pool, StoreState state)
 {
     private const int BlockSize = StoreLimits.BlockSize;
-    private const int WindowBytes = 1 << 20; // a read for each batch would cost a hard disk a turn each
-    private PageBuffer _window = null!;
-    private long _windowAt; // in the ring
-    private int _windowLength;
+    private const long SearchedBytes = BufferPool.LargestBuffer + RingWindow.Bytes;
     private long _head = state.TailPosition;
     private ulong _nextSequence = state.TailSequence;
+    private ulong _nextTransaction = state.LastTransaction + 1;
 
-    /// <summary>Reads on until a batch does not pass.</summary>
+    // A batch that does not fit before the ring's end lies at its start.
+    private long NextTurn => (_head + super.RingLength - 1) / super.RingLength * super.RingLength;
+
+    /// <summary>Reads all batches whose transactions can be applied in order.</summary>
     /// <param name="batches">Gets them, each with a reference; those read before an error as well.</param>
-    /// <returns>A task that completes on the loop.</returns>
-    /// <exception cref="MalformedDataException">The disk lost acknowledged writes.</exception>
+    /// <returns>The damage that this mount and earlier ones have found; completes on the loop.</returns>
+    /// <exception cref="MalformedDataException">The database is older than the journal.</exception>
     /// <exception cref="IOException">The disk refuses.</exception>
-    public async Task ReadAsync(List<JournalBatch> batches)
+    public async Task<JournalDamage> ReadAsync(List<JournalBatch> batches)
     {
-        _window = pool.Rent(WindowBytes);
-        try
+        (JournalDamage damage, ulong mount) = (state.Damage, state.Epoch + 1);
+        await ReadRunAsync(batches);
+        bool isCut = false;
+        while (await TrySkipGapAsync())
         {
-            await ReadBatchesAsync(batches);
-            await RefuseGapAsync();
+            // The journal goes on behind a gap only if the checkpoint has the transactions that were in the gap.
+            damage = damage with { RottenAt = mount };
+            isCut = !await ReadRunAsync(batches);
         }
-        finally
+
+        if (isCut)
         {
-            _window.Release();
+            return damage with { CutAt = mount };
         }
+
+        if (batches is [.., { IsRotten: true } last] && last.LastTransaction > state.LastTransaction)
+        {
+            // If it is torn, applying it would replace sound blocks by damaged ones.
+            batches.RemoveAt(batches.Count - 1);
+            last.Release();
+            damage = damage with { TornAt = mount };
+        }
+        else if (await IsBegunAsync(_head) || await IsBegunAsync(NextTurn))
+        {
+            damage = damage with { TornAt = mount };
+        }
+        else if (batches.Count == 0 && !await HasBatchBeforeTailAsync())
+        {
+            // The ring was wiped, or the device is older than the database.
+            damage = damage with { TornAt = mount, RottenAt = mount };
+        }
+
+        return batches.Exists(batch => batch.IsRotten) ? damage with { RottenAt = mount } : damage;
     }
 
-    private async Task ReadBatchesAsync(List<JournalBatch> batches)
+    // Reads on until a batch does not pass. Returns whether it has taken any.
+    private async Task<bool> ReadRunAsync(List<JournalBatch> batches)
     {
-        while (true)
+        int before = batches.Count;
+        while ((await ReadBatchAsync(_head) ?? await ReadBatchAsync(NextTurn)) is { } batch)
         {
-            JournalBatch? batch = await ReadBatchAsync(_head);
-            if (batch is null && _head % super.RingLength != 0)
+            if (
+                batch.Position + batch.PaddedLength > state.TailPosition + super.RingLength
+                || batch.FirstTransaction > _nextTransaction
+            )
             {
-                batch = await ReadBatchAsync((_head / super.RingLength + 1) * super.RingLength);
-            }
-
-            if (batch is null || batch.Position + batch.PaddedLength > state.TailPosition + super.RingLength)
-            {
-                batch?.Release();
-                return;
+                batch.Release();
+                break;
             }
 
             batch.Durable = true;
             batches.Add(batch);
             _head = batch.Position + batch.PaddedLength;
             _nextSequence = batch.Sequence + 1;
+            _nextTransaction = Math.Max(_nextTransaction, batch.LastTransaction + 1);
         }
+
+        return batches.Count > before;
     }
 
-    // Batches are written one after the other, so only the last one may be torn. A whole batch beyond the one that does
-    // not pass proves that the disk damaged what had been acknowledged: starting without it would pass for an older,
-    // sound copy.
-    private async Task RefuseGapAsync()
+    // Moves on to the first batch that was written after the one that does not pass.
+    private async Task<bool> TrySkipGapAsync()
     {
-        long end = Math.Min(_head + BufferPool.LargestBuffer + WindowBytes, state.TailPosition + super.RingLength);
-        for (long position = _head / BlockSize * BlockSize; position < end; position += BlockSize)
+        long end = Math.Min(_head + SearchedBytes, state.TailPosition + super.RingLength);
+        for (long position = _head; position < end; position += BlockSize)
         {
-            BufferSegment rest = await ReadFromAsync(position % super.RingLength);
+            BufferSegment rest = await ring.ReadFromAsync(position);
             if (
-                JournalFormat.TryReadLater(
+                !JournalFormat.TryReadLater(
                     rest.Span,
                     super.Store,
                     state.Epoch,
@@ -77,76 +103,108 @@ internal sealed class JournalReader(IBlockDevice device, Superblock super, Buffe
                 )
             )
             {
-                // A start writes no batch before the database has its epoch.
-                if (epoch > state.Epoch)
-                {
-                    throw new MalformedDataException(
-                        $"the database is stale: it was last used at start {state.Epoch} of this store, but the "
-                            + $"journal has writes of start {epoch}. The store is left as it is. Put the current "
-                            + "database back, or make the OSD anew and let it be filled from the other copies."
-                    );
-                }
-
-                throw new MalformedDataException(
-                    $"journal batch {_nextSequence} at offset {super.RingOffset + (_head % super.RingLength)} of the "
-                        + $"{(super.JournalId is null ? "block file" : "journal device")} is damaged, "
-                        + $"but batch {sequence} after it is there: "
-                        + "the disk lost acknowledged writes. The store is left as it is; make the OSD anew "
-                        + "on a good disk and let it be filled from the other copies."
-                );
+                continue;
             }
+
+            // A start writes no batch before the database has its epoch, and each batch takes a block at least.
+            if (epoch == state.Epoch && sequence - _nextSequence <= (ulong)(position - _head) / BlockSize)
+            {
+                (_head, _nextSequence) = (position, sequence);
+                return true;
+            }
+
+            await RefuseStaleDatabaseAsync(position, sequence, epoch);
+        }
+
+        return false;
+    }
+
+    // The numbers prove nothing if they are damaged, or if they belong to a write that the disk has misdirected from a
+    // later place in this turn of the ring.
+    private async Task RefuseStaleDatabaseAsync(long position, ulong sequence, ulong epoch)
+    {
+        if (await ReadBatchAsync(position, sequence, found => found == epoch) is not { } batch)
+        {
+            return;
+        }
+
+        batch.Release();
+        if (epoch > state.Epoch || (_head == state.TailPosition && await IsFollowedAsync(batch)))
+        {
+            throw new MalformedDataException(
+                $"the database is stale: it was last used at start {state.Epoch} of this store, but the "
+                    + $"journal has {(epoch > state.Epoch ? $"writes of start {epoch}" : "much later writes")}. The "
+                    + "store is left as it is. Put the current database back, or make the OSD anew and let it be "
+                    + "filled from the other copies."
+            );
         }
     }
 
-    private async ValueTask<JournalBatch?> ReadBatchAsync(long position)
+    private ValueTask<bool> IsFollowedAsync(JournalBatch batch) =>
+        HasHeaderAsync(batch.Position + batch.PaddedLength, batch.Sequence + 1);
+
+    private async Task<bool> IsBegunAsync(long position)
     {
-        long at = position % super.RingLength;
-        BufferSegment header = await ReadFromAsync(at);
+        BufferSegment header = await ring.ReadFromAsync(position);
+        return ring.IsUnreadable(position)
+            || JournalFormat.Resembles(header.Span, super.Store, state.Epoch, _nextSequence, _nextTransaction);
+    }
+
+    private async Task<bool> HasBatchBeforeTailAsync()
+    {
+        long first = Math.Max(0, state.TailPosition - Math.Min(SearchedBytes, super.RingLength));
+        for (long position = state.TailPosition - BlockSize; position >= first; position -= BlockSize)
+        {
+            if (await HasHeaderAsync(position, state.TailSequence - 1))
+            {
+                return true;
+            }
+        }
+
+        return state.TailPosition == 0;
+    }
+
+    private async ValueTask<bool> HasHeaderAsync(long position, ulong sequence) =>
+        JournalFormat.TryReadHeader((await ring.ReadFromAsync(position)).Span, super.Store, sequence, out _, out _);
+
+    private ValueTask<JournalBatch?> ReadBatchAsync(long position) =>
+        ReadBatchAsync(position, _nextSequence, epoch =>
+            _nextSequence >= state.EpochStart ? epoch == state.Epoch : epoch < state.Epoch
+        );
+
+    private async ValueTask<JournalBatch?> ReadBatchAsync(long position, ulong sequence, Predicate<ulong> isEpoch)
+    {
+        BufferSegment header = await ring.ReadFromAsync(position);
         if (
-            !JournalFormat.TryReadHeader(header.Span, super.Store, _nextSequence, out ulong epoch, out int length)
-            || (_nextSequence >= state.EpochStart ? epoch != state.Epoch : epoch >= state.Epoch)
-            || at + length > super.RingLength
+            !JournalFormat.TryReadHeader(header.Span, super.Store, sequence, out ulong epoch, out int length)
+            || !isEpoch(epoch)
+            || (position % super.RingLength) + length > super.RingLength
         )
         {
             return null;
         }
 
         var batch = new JournalBatch(pool.Rent(length)) { Length = length, Position = position };
-        bool isWhole = false;
+        bool passes = false;
         try
         {
             for (int done = 0; done < length; )
             {
-                BufferSegment rest = await ReadFromAsync(at + done);
+                BufferSegment rest = await ring.ReadFromAsync(position + done);
                 int count = Math.Min(rest.Length, length - done);
                 rest.Span[..count].CopyTo(batch.Span[done..]);
                 done += count;
             }
 
-            isWhole = JournalFormat.TryComplete(batch.Span[..length], batch);
-            return isWhole ? batch : null;
+            passes = JournalFormat.TryComplete(batch.Span[..length], batch);
+            return passes ? batch : null;
         }
         finally
         {
-            if (!isWhole)
+            if (!passes)
             {
                 batch.Release();
             }
         }
-    }
-
-    /// <summary>Bytes of the ring from a block's beginning on: at least that block. Valid until the next
-    /// call.</summary>
-    private async ValueTask<BufferSegment> ReadFromAsync(long at)
-    {
-        if (at < _windowAt || at >= _windowAt + _windowLength)
-        {
-            (_windowAt, _windowLength) = (at, (int)Math.Min(WindowBytes, super.RingLength - at));
-            var io = new AwaitableCompletion();
-            device.Read(super.RingOffset + at, _window.Slice(0, _windowLength), io);
-            DeviceResult.Check(await io.Task, _windowLength, "journal read");
-        }
-
-        return _window.Slice((int)(at - _windowAt), _windowLength - (int)(at - _windowAt));
     }
 }

@@ -45,7 +45,11 @@ internal sealed class BlockInstaller(
             }
 
             overlays.Recycle(overlay);
-            cache.Update(item.Unit, item.Checksum, content);
+            if (!item.IsRotten)
+            {
+                cache.Update(item.Unit, item.Checksum, content);
+            }
+
             chunk.Units[item.Block] = item.Unit;
             chunk.Checksums[item.Block] = item.Checksum;
             dirty.Mark(chunk);

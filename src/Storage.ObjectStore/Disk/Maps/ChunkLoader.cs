@@ -56,9 +56,8 @@ internal sealed class ChunkLoader
 
         if (piece.Kind == PieceKind.Journal)
         {
-            piece.Batch = _journal.Find(position, piece.Length);
+            piece.Batch = _journal.Take(position, piece.Length, _pool);
             piece.Source = (int)(position - piece.Batch.Position);
-            piece.Batch.Retain();
         }
         else if (piece.Kind == PieceKind.Inline)
         {

@@ -52,6 +52,23 @@ internal sealed class OverlayBlock
         }
     }
 
+    /// <summary>True if a part of the block comes from a batch that the disk has damaged.</summary>
+    public bool IsRotten
+    {
+        get
+        {
+            foreach (ref readonly Piece piece in Pieces)
+            {
+                if (piece.Batch is { IsRotten: true })
+                {
+                    return true;
+                }
+            }
+
+            return false;
+        }
+    }
+
     public ref Piece this[int index] => ref All[index];
 
     public ReadOnlySpan<Piece> Pieces => All[..Count];

@@ -1,5 +1,5 @@
 using Storage.Invariants;
-using Storage.Wire;
+using Storage.Reactor;
 
 namespace Storage.ObjectStore.Disk;
 
@@ -7,6 +7,9 @@ namespace Storage.ObjectStore.Disk;
 internal sealed class MountedJournal
 {
     private List<JournalBatch>? _batches;
+
+    /// <summary>Whether the checkpoint needs bytes that the ring no longer has.</summary>
+    public bool HasMissedBytes { get; private set; }
 
     /// <summary>A mount begins.</summary>
     /// <returns>Where it puts the batches, in order, each with a reference.</returns>
@@ -23,9 +26,9 @@ internal sealed class MountedJournal
         _batches = null;
     }
 
-    /// <summary>The batch that holds bytes at a position of the ring.</summary>
-    /// <exception cref="MalformedDataException">There is none.</exception>
-    public JournalBatch Find(long position, int length)
+    /// <summary>The batch that holds bytes at a position of the ring, with a reference for the caller. If the disk has
+    /// destroyed that batch, a rotten one from the pool stands for the bytes.</summary>
+    public JournalBatch Take(long position, int length, BufferPool pool)
     {
         Invariant.Holds(_batches is not null);
         int low = 0;
@@ -44,12 +47,20 @@ internal sealed class MountedJournal
             }
             else
             {
+                batch.Retain();
                 return batch;
             }
         }
 
-        throw new MalformedDataException(
-            $"the journal lacks {length} bytes at position {position} that the last checkpoint needs"
-        );
+        HasMissedBytes = true;
+        PageBuffer empty = pool.Rent(length);
+        empty.Span.Clear();
+        return new JournalBatch(empty)
+        {
+            Position = position,
+            Length = length,
+            Durable = true,
+            IsRotten = true,
+        };
     }
 }

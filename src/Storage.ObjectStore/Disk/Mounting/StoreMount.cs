@@ -50,10 +50,10 @@ internal sealed class StoreMount(
     }
 
     /// <summary>Brings an empty store to where it was. A checkpoint has to follow.</summary>
-    /// <returns>A task that completes on the loop.</returns>
+    /// <returns>Whether the disk has damaged confirmed writes in the journal; completes on the loop.</returns>
     /// <exception cref="MalformedDataException">Damaged, or of another store.</exception>
     /// <exception cref="IOException">The disk refuses.</exception>
-    public async Task RunAsync()
+    public async Task<bool> RunAsync()
     {
         byte[] value = database.Get(MetadataKeys.State)
             ?? throw new MalformedDataException("the metadata database holds no store state");
@@ -76,7 +76,8 @@ internal sealed class StoreMount(
 
         numbers.Resume(state.LastNumber);
         List<JournalBatch> batches = found.Begin();
-        await new JournalReader(journalDevice, super, pool, state).ReadAsync(batches);
+        using var ring = new RingWindow(journalDevice, super, pool);
+        JournalDamage damage = await new JournalReader(ring, super, pool, state).ReadAsync(batches);
         if (stamps is not null)
         {
             await stamps.AdvanceAsync(state.Epoch + 1);
@@ -86,7 +87,15 @@ internal sealed class StoreMount(
         loader.Load();
         replay.Replay(batches, state.LastTransaction);
         found.End();
-        journal.BeginEpoch(state.Epoch + 1);
+        ulong mount = state.Epoch + 1;
+        if (found.HasMissedBytes && damage.RottenAt != mount)
+        {
+            // The ring ends before a batch that the checkpoint knows, so nobody can say what followed that batch.
+            damage = damage with { TornAt = mount, RottenAt = mount };
+        }
+
+        journal.BeginEpoch(mount, damage);
+        return damage.RottenAt == mount;
     }
 
     private static async Task FlushAsync(IBlockDevice target)

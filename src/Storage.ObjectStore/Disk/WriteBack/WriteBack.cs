@@ -114,6 +114,10 @@ internal sealed class WriteBack
     /// <summary>True if any block is in memory, and not yet in its place.</summary>
     public bool HasBlocks => _overlays().Blocks > 0;
 
+    /// <summary>True if any of those is <see cref="OverlayBlock.IsRotten"/>.</summary>
+    public bool HasRottenBlocks =>
+        Chunks.Any(chunk => Enumerable.Range(0, Chunk.Blocks).Any(block => chunk.OverlayAt(block)?.IsRotten == true));
+
     /// <inheritdoc cref="WriteBackPace.IsLoadLight"/>
     public bool IsLoadLight => _pace.IsLoadLight;
 
@@ -459,7 +463,8 @@ internal sealed class WriteBack
                 // What is to be merged with damaged data is written for nothing, and stays what it is. A read that
                 // failed left a page of zeroes, whose checksum is not the unit's.
                 items[i].Checksum = Crc32C.Compute(_buffer.Span.Slice(i * BlockSize, BlockSize));
-                items[i].Damaged = damaged is not null && damaged.Contains(i);
+                items[i].Checksum ^= items[i].IsRotten ? uint.MaxValue : 0;
+                items[i].Damaged = damaged is not null && damaged.Contains(i) && !items[i].IsRotten;
             }
 
             (_writes, _writtenAt) = (0, owner._loop.Now);

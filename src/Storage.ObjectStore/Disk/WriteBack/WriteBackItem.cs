@@ -13,6 +13,9 @@ internal struct WriteBackItem(Chunk chunk, int block, OverlayBlock overlay, long
     /// <summary>It returns to the unit it came from.</summary>
     public readonly bool InPlace = inPlace;
 
+    /// <summary>Its content is lost. It gets a wrong checksum, so that reads fail until it is repaired.</summary>
+    public readonly bool IsRotten = overlay.IsRotten;
+
     public long Unit = unit;
     public uint Checksum;
 

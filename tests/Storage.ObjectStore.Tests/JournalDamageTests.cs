@@ -1,0 +1,161 @@
+using Storage.Cluster;
+using Storage.ObjectStore.Disk;
+using Storage.Reactor;
+using Xunit;
+
+namespace Storage.ObjectStore.Tests;
+
+/// <summary>A store has crashed with five confirmed writes in its journal, and the disk damages the journal.</summary>
+public sealed class JournalDamageTests : IDisposable
+{
+    private const int Block = StoreLimits.BlockSize;
+    private const int Writes = 5;
+    private static readonly CollectionId s_collection = new(new PgId(1, 0));
+    private static readonly ObjectId s_object = new("object", 42);
+
+    private readonly StoreKit _kit = new(inMemory: true);
+
+    public JournalDamageTests()
+    {
+        DiskObjectStore store = _kit.Open();
+        WriteAll(store, version: 1);
+        _kit.Loop.Run(store.CheckpointAsync, TimeSpan.FromMinutes(1));
+        WriteAll(store, version: 2);
+        store.Abandon();
+    }
+
+    public void Dispose() => _kit.Dispose();
+
+    [Fact]
+    public void ASoundJournalIsNotBlamed() => AssertMounts("22222", default);
+
+    [Fact]
+    public void DamagedDataInTheMiddleCostsItsBlockAlone()
+    {
+        _kit.Image[DataOf(1) + 100] ^= 1;
+        _kit.Image[DataOf(3) + 4000] ^= 1;
+        AssertMounts("2!2!2", new(0, RottenAt: 2, 0));
+    }
+
+    [Theory]
+    [InlineData(0)] // magic
+    [InlineData(8)] // epoch
+    [InlineData(17)] // sequence
+    [InlineData(24)] // transaction
+    [InlineData(37)] // length
+    [InlineData(67)] // length of the steps
+    [InlineData(80)] // steps
+    [InlineData(1000)] // data
+    public void ADamagedEndIsDroppedAndReported(int offset)
+    {
+        _kit.Image[BatchOf(4) + offset] ^= 2;
+        AssertMounts("22221", new(TornAt: 2, 0, 0));
+    }
+
+    [Theory]
+    [InlineData(8)]
+    [InlineData(17)]
+    [InlineData(80)]
+    public void DamagedStepsInTheMiddleTakeTheStoreBack(int offset)
+    {
+        _kit.Image[BatchOf(2) + offset] ^= 2;
+        AssertMounts("22111", new(0, RottenAt: 2, CutAt: 2));
+    }
+
+    [Fact]
+    public void AMisdirectedBatchIsNotAppliedOutOfOrder()
+    {
+        Span<byte> misdirected = _kit.Image.AsSpan(BatchOf(3), 2 * Block);
+        misdirected.CopyTo(_kit.Image.AsSpan(BatchOf(1)));
+        misdirected.Clear();
+        AssertMounts("21111", new(0, RottenAt: 2, CutAt: 2));
+    }
+
+    [Fact]
+    public void AnUnreadableSectorCostsTheBlockInIt()
+    {
+        _kit.Unreadable.Add(BatchOf(2) + Block);
+        AssertMounts("22!22", new(0, RottenAt: 2, 0));
+    }
+
+    [Fact]
+    public void ADeviceThatRefusesManyReadsLosesNothing()
+    {
+        int first = BatchOf(2);
+        _kit.Unreadable.AddRange(Enumerable.Range(0, 100).Select(block => first + ((long)block * Block)));
+        Assert.ThrowsAny<IOException>(() => _kit.Open());
+        _kit.Unreadable.Clear();
+        AssertMounts("22222", default);
+    }
+
+    [Fact]
+    public void ADestroyedBatchThatTheCheckpointKnowsCostsItsDataAlone()
+    {
+        int batch = BatchOf(4);
+        _kit.Open().Abandon(); // its checkpoint leaves the data in the journal
+        _kit.Settle();
+        _kit.Image.AsSpan(batch, Block).Clear();
+        AssertMounts("2222!", new(TornAt: 3, RottenAt: 3, 0));
+    }
+
+    [Fact]
+    public void ADeviceThatIsOlderThanItsDatabaseIsRecognised()
+    {
+        byte[] older = [.. _kit.Image];
+        DiskObjectStore store = _kit.Open();
+        WriteAll(store, version: 3);
+        _kit.Close(store);
+        older.CopyTo(_kit.Image, 0);
+        AssertMounts("!!!!!", new(TornAt: 3, RottenAt: 3, 0));
+    }
+
+    private static byte[] Content(int block, int version)
+    {
+        byte[] bytes = new byte[Block];
+        new Random((version * Writes) + block).NextBytes(bytes);
+        return bytes;
+    }
+
+    private int DataOf(int block) => _kit.Image.AsSpan().IndexOf(Content(block, 2));
+
+    private int BatchOf(int block) => DataOf(block) / Block * Block;
+
+    private void WriteAll(DiskObjectStore store, int version)
+    {
+        for (int block = 0; block < Writes; block++)
+        {
+            var transaction = new Transaction();
+            BufferSegment data = _kit.Data(Content(block, version));
+            transaction.CreateCollection(s_collection);
+            transaction.Write(s_collection, s_object, block * Block, data);
+            store.Submit(transaction, null, 0);
+            transaction.Clear();
+            data.Buffer!.Release();
+            _kit.Settle();
+        }
+    }
+
+    // A character for each block: its version, or ! if it cannot be read.
+    private string Versions(DiskObjectStore store) =>
+        string.Concat(
+            from block in Enumerable.Range(0, Writes)
+            let read = _kit.Read(store, s_collection, s_object, block * Block, Block)
+            select read.Status == ReadStatus.ChecksumMismatch
+                ? "!"
+                : $"{Enumerable.Range(1, 4).Single(version => Content(block, version).SequenceEqual(read.Data))}"
+        );
+
+    // The store also takes new writes over what the damaged journal has left, and remembers its finding.
+    private void AssertMounts(string versions, JournalDamage damage)
+    {
+        DiskObjectStore store = _kit.Open();
+        Assert.Equal((versions, damage), (Versions(store), store.JournalDamage));
+        WriteAll(store, version: 4);
+        store.Abandon();
+        store = _kit.Open();
+        Assert.Equal(("44444", damage), (Versions(store), store.JournalDamage));
+        _kit.AssertSound(store, "after the damage");
+        _kit.Close(store);
+        _kit.AssertNoLeaks();
+    }
+}
