@@ -6,7 +6,8 @@ namespace Storage.Cluster;
 public sealed record OsdInfo
 {
     private const byte FirstVersion = 1;
-    private const byte FormatVersion = 2;
+    private const byte WithStop = 2;
+    private const byte FormatVersion = 3;
 
     /// <summary>Reweight of an OSD that is fully in.</summary>
     public const uint FullWeight = 0x10000;
@@ -48,12 +49,19 @@ public sealed record OsdInfo
     /// <summary>It is down because it said goodbye, as when its machine restarts.</summary>
     public bool HasStopped { get; init; }
 
+    /// <summary>How many transactions its disk had confirmed in the life before <see cref="UpFrom"/>, as far as the
+    /// monitors heard. A disk that starts with fewer has lost writes.</summary>
+    public ulong ConfirmedTransactions { get; init; }
+
     /// <summary>Whether it takes data.</summary>
     public bool IsIn => Weight > 0;
 
     internal void Encode(WireWriter writer, byte form)
     {
-        byte version = form >= FormatLevel.Identities ? FormatVersion : FirstVersion;
+        byte version =
+            form >= FormatLevel.SickDisks && ConfirmedTransactions > 0 ? FormatVersion
+            : form >= FormatLevel.Identities ? WithStop
+            : FirstVersion;
         int start = MapCodec.BeginRecord(writer, form, version, FirstVersion);
         writer.WriteInt32(Id.Value);
         Uuid.TryWriteBytes(writer.Reserve(16));
@@ -70,6 +78,11 @@ public sealed record OsdInfo
         if (version > FirstVersion)
         {
             writer.WriteBoolean(HasStopped);
+        }
+
+        if (version > WithStop)
+        {
+            writer.WriteUInt64(ConfirmedTransactions);
         }
 
         MapCodec.EndRecord(writer, start);
@@ -94,6 +107,7 @@ public sealed record OsdInfo
             LostAt = new Epoch(reader.ReadUInt32()),
             AutoOut = reader.ReadBoolean(),
             HasStopped = version > FirstVersion && reader.ReadBoolean(),
+            ConfirmedTransactions = version > WithStop ? reader.ReadUInt64() : 0,
         };
         if (osd.Id.Value is < 0 or > ClusterMap.LargestOsd)
         {

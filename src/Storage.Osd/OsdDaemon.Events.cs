@@ -26,6 +26,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
         _mover.Start();
         if (IsUp)
         {
+            _lossCheck.OnUp();
             _groups.BeginOwn(_host, wasUp ? before : null);
             foreach (PlacementGroup group in _groups.Snapshot())
             {
@@ -104,6 +105,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
             }
 
             _scrubs.Tick();
+            _lossCheck.Tick();
         }
 
         _tiers.Policy.Tick();

@@ -26,6 +26,7 @@ public sealed partial class OsdDaemon
     private readonly CopyRemovals _removals;
     private readonly HostedGroups _groups;
     private readonly LogLengths _logs;
+    private readonly LossCheck _lossCheck;
     private readonly RecoverySlots _slots;
     private readonly ScrubTurns _scrubs;
     private readonly DatabaseRoom _database;
@@ -68,7 +69,7 @@ public sealed partial class OsdDaemon
     )
     {
         _transport = transport;
-        _maps = new MapStore(store);
+        _maps = new MapStore(store, options.Instance);
         _state = new OsdState(loop, store, options, logger, _maps);
         var settings = new OsdSettings(_state);
         var past = new GroupPast(_state, _maps);
@@ -78,6 +79,7 @@ public sealed partial class OsdDaemon
         _mover = new SplitMover(_state, _splits, _work);
         _removals = new CopyRemovals(_state, _splits, _work);
         _groups = new HostedGroups(_state, _maps, past, _removals);
+        _lossCheck = new LossCheck(_state, _maps.Losses, _groups);
         _logs = new LogLengths(_state, _groups);
         _slots = new RecoverySlots(_state, settings, _groups);
         _scrubs = new ScrubTurns(_state, _groups);
@@ -180,6 +182,7 @@ public sealed partial class OsdDaemon
         _state.IsRunning = true;
         _state.Store.Failed += Fail;
         _maps.Load();
+        _maps.Losses.Load(Id, _maps.DiskSince == Epoch.None ? Epoch.None : _state.Epoch);
         _splits.Load();
         if (_splits.Count > 0)
         {

@@ -27,6 +27,9 @@ internal sealed class OsdState(IEventLoop loop, IObjectStore store, OsdOptions o
     /// <summary>Of the newest map.</summary>
     public Epoch Epoch => Map?.Epoch ?? Epoch.None;
 
+    /// <summary>What its disk has lost.</summary>
+    public DiskLosses Losses => maps.Losses;
+
     public OsdCounters Counters { get; } = new();
 
     public RarePathCounts RarePaths { get; } = new();

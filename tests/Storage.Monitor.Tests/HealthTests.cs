@@ -59,6 +59,7 @@ public sealed class HealthTests
             { "OSD_DISK_FAILING", "/dev/sdb on host host1 (Disk 20, serial Z1), under osd.1: 8 bad sectors" },
             { "OSD_READ_CACHE_FAILING", "osd.1 on host host1 reads from its data disk instead" },
             { "OSD_READ_ERRORS", "osd.1 met 5 checksum or disk errors, 2 repaired" },
+            { "OSD_LOST_WRITES", "its journal is damaged, and was cut off" },
             { "OSD_TOO_MANY_REPAIRS", "osd.1: 12 objects were repaired" },
             { "SLOW_OPS", "osd.1: 3 slow, the oldest a write of x: waits for osd.2" },
             { "PG_AVAILABILITY", "is down, acting" },
@@ -444,6 +445,16 @@ public sealed class HealthTests
                                 Serial = "Z1",
                             },
                         ],
+                    },
+                    _core.Now
+                );
+                break;
+            case "OSD_LOST_WRITES":
+                Disk();
+                _core.Leader.HandleStatistics(
+                    _core.Leader.Statistics.Of(new OsdId(1))! with
+                    {
+                        Durability = new(7, DiskLoss.JournalCut),
                     },
                     _core.Now
                 );

@@ -417,6 +417,9 @@ public sealed record OsdStatistics(
     /// <summary>The disks of its machine that hold nothing; sent only together with <see cref="Database"/>.</summary>
     public IReadOnlyList<EmptyDisk> EmptyDisks { get; init; } = [];
 
+    /// <summary>What its disk has confirmed and lost; sent only together with <see cref="Database"/>.</summary>
+    public DiskDurability Durability { get; init; }
+
     /// <summary>Its complete shards of erasure-coded PGs, whether it leads them or not; sent only together with
     /// <see cref="Database"/>.</summary>
     public IReadOnlyDictionary<PgId, ShardStatistics> Shards { get; init; } =
@@ -493,20 +496,10 @@ public sealed record OsdStatistics(
         {
             Database.Encode(writer);
             DiskHealth.EncodeAll(writer, Disks);
-            if (Shards.Count > 0 || Tiers.Count > 0 || EmptyDisks.Count > 0)
-            {
-                ShardStatistics.EncodeAll(writer, Shards);
-            }
-
-            if (Tiers.Count > 0 || EmptyDisks.Count > 0)
-            {
-                TierStatistics.EncodeAll(writer, Tiers);
-            }
-
-            if (EmptyDisks.Count > 0)
-            {
-                EmptyDisk.EncodeAll(writer, EmptyDisks);
-            }
+            ShardStatistics.EncodeAll(writer, Shards);
+            TierStatistics.EncodeAll(writer, Tiers);
+            EmptyDisk.EncodeAll(writer, EmptyDisks);
+            Durability.Encode(writer);
         }
     }
 
@@ -609,6 +602,7 @@ public sealed record OsdStatistics(
             Shards = reader.Remaining > 0 ? ShardStatistics.DecodeAll(ref reader) : Shards,
             Tiers = reader.Remaining > 0 ? TierStatistics.DecodeAll(ref reader) : Tiers,
             EmptyDisks = reader.Remaining > 0 ? EmptyDisk.DecodeAll(ref reader) : [],
+            Durability = reader.Remaining > 0 ? DiskDurability.Decode(ref reader) : default,
         };
     }
 }

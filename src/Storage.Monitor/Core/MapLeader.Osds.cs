@@ -186,6 +186,8 @@ public sealed partial class MapLeader
             return Verdict.Again;
         }
 
+        OsdStatistics? last = osd.Instance == boot.Instance ? null : Statistics.Of(boot.Osd);
+        bool isOfLastLife = last is not null && last.Epoch >= osd.UpFrom && draft.Base.Level >= FormatLevel.SickDisks;
         bool marksIn = osd.AutoOut && (draft.Flags & ClusterFlags.NoIn) == 0;
         draft.Set(
             osd with
@@ -195,6 +197,7 @@ public sealed partial class MapLeader
                 Instance = boot.Instance,
                 Address = boot.Address,
                 UpFrom = draft.Epoch,
+                ConfirmedTransactions = isOfLastLife ? last!.Durability.Transactions : 0,
                 Weight = marksIn ? OsdInfo.FullWeight : osd.Weight,
                 AutoOut = osd.AutoOut && !marksIn,
             }

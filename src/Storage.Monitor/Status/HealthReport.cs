@@ -44,6 +44,7 @@ public static class HealthReport
         "OSD_READ_CACHE_FAILING",
         "OSD_READ_ERRORS",
         "OSD_SCRUB_ERRORS",
+        "OSD_LOST_WRITES",
         "OSD_TOO_MANY_REPAIRS",
         "PG_AVAILABILITY",
         "PG_BACKFILL_FULL",
@@ -121,6 +122,7 @@ public static class HealthReport
         statistics.Healing.Judge(findings);
         OsdDiskHealth.Judge(findings, map, statistics, osd => HostOf(osd, domains.Value));
         JudgeReadErrors(findings, map, statistics);
+        Disks.LostWritesHealth.Judge(findings, map, statistics);
         JudgeSlowOperations(findings, map, statistics);
         PgView[] views = [.. statistics.Views(map, now, policy.StaleAfter)];
         JudgeGroups(findings, views);

@@ -42,6 +42,7 @@ internal sealed partial class PlacementGroup
             Invariant.Holds(_state.Holds(id.Hash), "an object counts as missing that belongs to another PG");
         }
 
+        _store.Erasure?.Undo.CheckInvariants();
         CheckPrimaryInvariants();
     }
 

@@ -41,6 +41,8 @@ internal sealed class GroupHost(
 
     public Epoch DiskSince => maps.DiskSince;
 
+    public DiskTrust DiskTrust => maps.Losses.Trust;
+
     public IObjectStore Store => splits.Store;
 
     public PendingSplits Splits => splits;

@@ -15,7 +15,7 @@ public sealed record OsdIdentity(Guid Fsid, OsdId Osd, Guid Uuid);
 /// The OSD's own records in the meta collection: superblock, and the maps since the oldest that a PG still needs. The
 /// keys of the map object are a letter ('F' whole map, 'I' increment) and the epoch big-endian.
 /// </summary>
-internal sealed class MapStore(IObjectStore store)
+internal sealed class MapStore(IObjectStore store, ulong instance = 0)
 {
     private const byte FormatVersion = 1;
     private const uint WholeMapEvery = 32;
@@ -35,6 +35,9 @@ internal sealed class MapStore(IObjectStore store)
     /// None as long as it never was. On disks from before this was so, the first map they had, which is
     /// older.</summary>
     public Epoch DiskSince { get; private set; }
+
+    /// <summary>What the disk has lost, which the maps help to find out.</summary>
+    public DiskLosses Losses { get; } = new(store, s_superblock, instance);
 
     public ClusterMap? Newest { get; private set; }
 
@@ -120,6 +123,7 @@ internal sealed class MapStore(IObjectStore store)
         _maps[next.Epoch] = next;
         _increments[next.Epoch] = bytes;
         transaction.SetOmap(CollectionId.Meta, s_maps, Key('I', next.Epoch), bytes);
+        Losses.OnMap(transaction, next);
         if (next.Epoch.Value % WholeMapEvery == 0)
         {
             transaction.SetOmap(CollectionId.Meta, s_maps, Key('F', next.Epoch), next.Encode());
@@ -140,6 +144,7 @@ internal sealed class MapStore(IObjectStore store)
         Newest = next;
         _maps[next.Epoch] = next;
         transaction.SetOmap(CollectionId.Meta, s_maps, Key('F', next.Epoch), map.ToArray());
+        Losses.OnMap(transaction, next);
         _oldestStored = _oldestStored == Epoch.None ? next.Epoch : _oldestStored;
         return next;
     }
@@ -151,6 +156,7 @@ internal sealed class MapStore(IObjectStore store)
     /// <param name="upFrom">Since when.</param>
     public void NoteUp(Transaction transaction, Epoch upFrom)
     {
+        Losses.OnUp(transaction, upFrom);
         if (DiskSince == Epoch.None)
         {
             // Not the first map: a monitor that lags may give a new disk one from before the OSD last served with the

@@ -95,6 +95,7 @@ internal sealed class StatisticsReports(
             Shards = ShardFigures(),
             Tiers = tiers.Statistics(),
             RecoveryObjects = counters.RecoveryObjects,
+            Durability = new(state.IsUp ? state.Store.DurableTransactions : 0, state.Losses.Unchecked),
         }.Encode(body);
         monitor.Send(MessageType.OsdStatistics, body.WrittenSpan);
     }

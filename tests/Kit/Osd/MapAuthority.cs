@@ -186,6 +186,12 @@ public sealed class MapAuthority : IConnectionHandler
                     Address = boot.Address,
                     Instance = boot.Instance,
                     UpFrom = increment.Epoch,
+                    ConfirmedTransactions =
+                        Statistics.GetValueOrDefault(boot.Osd) is { } last
+                        && last.Epoch >= known!.UpFrom
+                        && known.Instance != boot.Instance
+                            ? last.Durability.Transactions
+                            : 0,
                 }
             );
         });

@@ -37,6 +37,7 @@ public sealed class ShardTests
             cuts.Add(write, 1, false);
             cuts.Add(write, 3, false);
             cuts.Add(write, 2, true);
+            cuts.Add(write, 4, true);
         }
 
         return cuts;
@@ -44,7 +45,7 @@ public sealed class ShardTests
 
     [Theory]
     [MemberData(nameof(Cuts))]
-    public void AWriteThatOnlySomeShardsHaveIsUndone(string kind, int unreached, bool splits)
+    public void AWriteThatOnlySomeShardsHaveIsUndoneUnlessKHaveIt(string kind, int unreached, bool splits)
     {
         int[] acting = Acting;
         string[] before = [.. acting.Select(osd => _cluster.CopyOf(osd, _cluster.Group, s_id))];
@@ -62,7 +63,8 @@ public sealed class ShardTests
         Task write = _cluster.Loop.Invoke(() => writer.ExecuteAsync(OsdCluster.Pool, Name, operation).AsTask());
         _cluster.RunFor(0.3);
         Assert.False(write.IsCompleted);
-        Assert.NotEqual(before[1], _cluster.CopyOf(acting[1], _cluster.Group, s_id));
+        string written = _cluster.CopyOf(acting[1], _cluster.Group, s_id);
+        Assert.NotEqual(before[1], written);
 
         _cluster.Loop.Invoke(() =>
         {
@@ -76,10 +78,22 @@ public sealed class ShardTests
         _cluster.RunFor(1);
         _cluster.WaitClean();
 
-        Assert.Equal(6 - unreached, Reached(RarePath.WriteUndone));
         Assert.Equal(splits, _cluster.GroupOf(Name) != _cluster.Group);
-        Assert.Equal(before, acting.Select(osd => _cluster.CopyOf(osd, _cluster.GroupOf(Name), s_id)));
-        Assert.Equal(_content, _cluster.Read(Name));
+        string[] after = [.. acting.Select(osd => _cluster.CopyOf(osd, _cluster.GroupOf(Name), s_id))];
+        if (unreached > 2)
+        {
+            Assert.Equal(6 - unreached, Reached(RarePath.WriteUndone));
+            Assert.Equal(before, after);
+            Assert.Equal(_content, _cluster.Read(Name));
+        }
+        else
+        {
+            Assert.Equal(written, after[1]);
+            byte[]? content = _cluster.Read(Name);
+            Array.ForEach(acting[..2], _cluster.Crash); // so the rebuilt shards are needed
+            Assert.Equal(content, _cluster.Read(Name));
+        }
+
         operation.Clear();
     }
 

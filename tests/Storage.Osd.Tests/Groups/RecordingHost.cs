@@ -38,6 +38,8 @@ internal sealed class RecordingHost(OsdId self) : IGroupMessages, IGroupSlots, I
 
     public Epoch DiskSince => new(1);
 
+    public DiskTrust DiskTrust => default;
+
     public IObjectStore Store => throw new NotSupportedException("this duty has nothing to do with the disk");
 
     public OsdCounters Counters { get; } = new();

@@ -1,5 +1,6 @@
 using System.Numerics;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.ObjectStore;
 using Storage.Osd.Protocol;
 using Storage.Wire;
@@ -9,7 +10,7 @@ namespace Storage.Osd;
 /// <summary>
 /// Closes the write hole. A write that fewer than k members have cannot be decoded, nor can what they had before if
 /// they have overwritten it. So each member keeps what an entry replaces, in the entry's own transaction, until it
-/// learns that all members have the entry. Peering then takes every member back to the shortest log.
+/// learns that all members have the entry. Peering then takes every member back to a log that k have.
 /// </summary>
 /// <param name="host">For the store.</param>
 /// <param name="state">The group's, with the log.</param>
@@ -48,6 +49,7 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
     /// <param name="steps">What this member does for it.</param>
     public void Save(in PgLogEntry entry, Transaction steps)
     {
+        Invariant.Holds(entry.Version > _committed, "a write counts as being on all members before this one has it");
         (uint usedSlots, long recordBytes) = RemoveCommitted();
         _saving.Clear();
         if (steps.Count == 0)
@@ -133,6 +135,7 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
         host.Store.TryGetAttribute(state.Collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> before);
         ReadOnlyMemory<byte> after = before;
         var steps = new Transaction();
+        Invariant.Holds(own[0].Prior == prior, "an object is undone to another version than its oldest write replaced");
         bool isWhole = applied > 0;
         for (int i = applied - 1; i >= 0 && isWhole; i--)
         {
@@ -182,6 +185,26 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
 
         store.SubmitMeta();
         _kept = null;
+    }
+
+    /// <summary>Asserts what must hold between events.</summary>
+    public void CheckInvariants()
+    {
+        Invariant.Holds(_committed <= state.Info.LastUpdate, "a write counts as committed that the log lacks");
+        Invariant.Holds(
+            state.Info.UndoAfter <= state.Info.LastUpdate,
+            "a log ends before what can no longer be undone"
+        );
+        (PgVersion last, uint slots) = (PgVersion.Zero, 0);
+        foreach (UndoPlace place in _kept ?? [])
+        {
+            uint slot = place.IsSlot ? 1u << place.Slot : 0;
+            Invariant.Holds(place.Entry >= last, "undo records are not in the order of their writes");
+            Invariant.Holds(place.Entry > state.Info.UndoAfter, "an undo record is kept that a restart would not find");
+            Invariant.Holds(place.Entry <= state.Info.LastUpdate, "an undo record has outlived its log entry");
+            Invariant.Holds((slots & slot) == 0, "two writes keep what they have replaced in the same slot");
+            (last, slots) = (place.Entry, slots | slot);
+        }
     }
 
     private UndoPlace? Find(PgLogEntry entry)

@@ -28,6 +28,9 @@ internal interface IGroupEnvironment
     /// None if it never was.</summary>
     Epoch DiskSince { get; }
 
+    /// <summary>For which intervals this disk cannot vouch.</summary>
+    DiskTrust DiskTrust { get; }
+
     /// <summary>The store, for metadata and reads; transactions go through
     /// <see cref="IPlacementGroupHost.Submit"/>.</summary>
     IObjectStore Store { get; }

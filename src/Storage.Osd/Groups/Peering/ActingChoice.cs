@@ -28,8 +28,7 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
     }
 
     /// <summary>Invariant 4: highest last_epoch_started, then highest last_update, then longest tail. An erasure-coded
-    /// PG takes the lowest last_update: that copy has all that was acknowledged, and what only some have beyond it may
-    /// not be decodable.</summary>
+    /// PG may take a shorter log: see <see cref="ChooseEndOfShards"/>.</summary>
     public OsdId ChooseAuthority()
     {
         Epoch newest = AreAllShardsGivenUp() ? Epoch.None : state.History.LastEpochStarted;
@@ -41,36 +40,44 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
             }
         }
 
-        // A log that ends before what is known to have been on all members is on a disk that has lost confirmed
-        // writes. Following it would take them from all other shards as well.
-        PgVersion committed = Infos()
-            .Where(copy => copy.Info.IsComplete && copy.Info.LastEpochStarted >= newest)
-            .Select(copy => copy.Info.UndoAfter)
-            .DefaultIfEmpty()
-            .Max();
-        OsdId best = OsdId.None;
-        PgInfo? bestInfo = null;
-        foreach ((OsdId osd, PgInfo info) in Infos())
+        (OsdId Osd, PgInfo Info)[] copies =
+        [
+            .. Infos()
+                .Where(copy => copy.Info.IsComplete && copy.Info.LastEpochStarted >= newest)
+                .OrderByDescending(copy => copy.Info.LastUpdate)
+                .ThenBy(copy => copy.Info.LogTail),
+        ];
+        if (copies.Length == 0)
         {
-            if (!info.IsComplete || info.LastEpochStarted < newest || info.LastUpdate < committed)
-            {
-                continue;
-            }
-
-            if (
-                bestInfo is null
-                || (
-                    state.Layout is null ? info.LastUpdate > bestInfo.LastUpdate : info.LastUpdate < bestInfo.LastUpdate
-                )
-                || (info.LastUpdate == bestInfo.LastUpdate && info.LogTail < bestInfo.LogTail)
-            )
-            {
-                best = osd;
-                bestInfo = info;
-            }
+            return OsdId.None;
         }
 
-        return best;
+        PgVersion end = state.Layout is null ? copies[0].Info.LastUpdate : ChooseEndOfShards(copies, newest);
+        return copies.First(copy => copy.Info.LastUpdate == end).Osd;
+    }
+
+    // The longest log that k shards have. A shorter one would do if every disk kept what it has confirmed, and a
+    // longer one cannot be decoded. The copies are those of the newest interval, the longest log first.
+    private PgVersion ChooseEndOfShards((OsdId Osd, PgInfo Info)[] copies, Epoch interval)
+    {
+        PgVersion end = copies
+            .DistinctBy(copy => copy.Info.Shard)
+            .Select(copy => copy.Info.LastUpdate)
+            .Skip(state.Layout!.DataShards - 1)
+            .FirstOrDefault(copies[^1].Info.LastUpdate);
+
+        // A member that has run all the time has forgotten nothing. What it lacks was not acknowledged, and undoing
+        // that keeps the objects on all of their shards.
+        foreach ((OsdId osd, PgInfo info) in copies)
+        {
+            end = state.Map.FindOsd(osd)!.UpFrom <= interval && info.LastUpdate < end ? info.LastUpdate : end;
+        }
+
+        // What was on all members can no longer be undone, however many disks have lost it.
+        PgVersion committed = copies.Max(copy => copy.Info.UndoAfter);
+        return copies
+            .Select(copy => copy.Info.LastUpdate)
+            .LastOrDefault(last => last >= end && last >= committed, copies[0].Info.LastUpdate);
     }
 
     // More than m OSDs were declared lost, and an operator has removed the remaining shards one after the other. The

@@ -85,10 +85,18 @@ internal sealed class Activation
             _survivors.BlockedBy.Count == 0,
             "a PG goes active though an earlier interval that may have accepted writes has no survivor"
         );
+        Invariant.Holds(
+            _shards is null || _state.Acting.DistinctBy(_shards.ShardOf).Count() >= _state.Layout!.DataShards,
+            "an erasure-coded PG goes active with fewer than k different shards"
+        );
         _state.Phase = GroupPhase.Activating;
         if (_chosen is var (authority, segment))
         {
             _chosen = null;
+            Invariant.Holds(
+                segment.Head >= _state.Info.UndoAfter || authority.LastEpochStarted > _state.Info.LastEpochStarted,
+                "a primary undoes a write that it knows to have reached all members"
+            );
             Invariant.Holds(_merger.TryMerge(segment), "a PG's log no longer meets the one that it has chosen");
             (_state.Info.Objects, _state.Info.Bytes) = (authority.Objects, authority.Bytes);
             _state.Info.CountsEstimated = authority.CountsEstimated;

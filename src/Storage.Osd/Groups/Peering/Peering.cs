@@ -150,6 +150,13 @@ internal sealed class Peering
             return;
         }
 
+        PgInfo best = _choice.InfoOf(authority);
+        if (_state.Map.AreEnough(_state.Pool, wanted) && _survivors.IsBlockedByDoubt(best))
+        {
+            _state.Phase = GroupPhase.Down;
+            return;
+        }
+
         if (!GroupState.Same(wanted, _state.Acting))
         {
             _state.Phase = GroupPhase.WaitActing;
@@ -157,7 +164,6 @@ internal sealed class Peering
             return;
         }
 
-        PgInfo best = _choice.InfoOf(authority);
         if (authority != _state.Self && best.LastUpdate != _state.Info.LastUpdate)
         {
             _state.Phase = GroupPhase.GetLog;
@@ -207,6 +213,7 @@ internal sealed class Peering
         peer.PromisedUntil = _host.Now + TimeSpan.FromMilliseconds(reader.ReadInt32());
         peer.LacksObjects = reader.ReadBoolean();
         peer.NewestLacking = reader.Remaining > 0 ? reader.ReadPgVersion() : PgVersion.Zero;
+        peer.DiskTrust = reader.Remaining > 0 ? DiskTrust.Decode(ref reader) : default;
         peer.HasInfo = true;
         if (peer.Exists && _state.History.Merge(history) && _state.Phase >= GroupPhase.Activating)
         {

@@ -113,9 +113,10 @@ internal sealed class PeeringMember(
         body.WriteUInt32(host.DiskSince.Value);
         body.WriteInt32(promisedUntil > host.Now ? (int)Math.Ceiling((promisedUntil - host.Now).TotalMilliseconds) : 0);
         body.WriteBoolean(lacksObjects);
-        if (newestLacking != PgVersion.Zero)
+        if (newestLacking != PgVersion.Zero || host.DiskTrust != default)
         {
             body.WriteVersion(newestLacking);
+            host.DiskTrust.Encode(body); // older releases do not read on
         }
 
         host.Answer(from, OsdMessageType.InfoReply, body);

@@ -18,13 +18,15 @@ internal sealed class Survivors(IGroupMessages host, GroupState state)
     private static readonly TimeSpan s_gapPatience = TimeSpan.FromSeconds(5);
 
     private readonly List<OsdId> _blockedBy = [];
+    private readonly Witnesses _witnesses = new(host, state);
+    private List<(OsdId Osd, PastInterval Interval, string Why)> _awaited = [];
     private TimeSpan _gapMetAt = GroupState.Never;
 
     /// <summary>Whom the group waits for.</summary>
     public IReadOnlyList<OsdId> BlockedBy => _blockedBy;
 
     /// <summary>Some OSD may be the only one left of an interval that nobody knows of.</summary>
-    public bool IsBlockedByGap => state.History.HasGap && _blockedBy.Count > 0;
+    public bool IsBlockedByGap => state.History.HasGap && _blockedBy.Count > 0 && _awaited.Count == 0;
 
     /// <summary>Asks an OSD what it has, unless that was done.</summary>
     public void Probe(OsdId osd)
@@ -110,9 +112,17 @@ internal sealed class Survivors(IGroupMessages host, GroupState state)
         return false;
     }
 
-    // Whether a disk may have been in an interval. One with which its OSD was first up later came in the place of the
-    // one that was in it.
-    private static bool WasThere(Epoch diskSince, Epoch first) => diskSince != Epoch.None && diskSince <= first;
+    /// <summary>Whether the survivors cannot vouch for a log yet: see <see cref="Witnesses"/>.</summary>
+    public bool IsBlockedByDoubt(PgInfo chosen)
+    {
+        _awaited = _witnesses.FindAwaited(chosen);
+        _blockedBy.AddRange(_awaited.Select(awaited => awaited.Osd).Distinct());
+        return _awaited.Count > 0;
+    }
+
+    /// <summary>Whether a disk may have been in an interval. One with which its OSD was first up later came in the
+    /// place of the one that was in it.</summary>
+    public static bool WasThere(Epoch diskSince, Epoch first) => diskSince != Epoch.None && diskSince <= first;
 
     /// <summary>Any OSD may have been the only member of an interval in the gap. So the PG goes on when every OSD of
     /// the map has answered with a disk that was there before the gap, or was declared lost after it; what they hold
@@ -194,7 +204,10 @@ internal sealed class Survivors(IGroupMessages host, GroupState state)
     }
 
     /// <summary>Past intervals without a survivor, and why each of their members does not count as one.</summary>
-    public IEnumerable<(OsdId Osd, PastInterval Interval, string Why)> Blockers()
+    public IEnumerable<(OsdId Osd, PastInterval Interval, string Why)> Blockers() =>
+        _awaited.Count > 0 ? _awaited : MembersWithoutSurvivor();
+
+    private IEnumerable<(OsdId Osd, PastInterval Interval, string Why)> MembersWithoutSurvivor()
     {
         foreach (PastInterval interval in state.History.Past)
         {
@@ -224,12 +237,17 @@ internal sealed class Survivors(IGroupMessages host, GroupState state)
         state.Map.FindOsd(osd) is not { } record || record.LostAt > interval.Last;
 
     /// <summary>Begins to look anew whom the group waits for.</summary>
-    public void ClearBlockers() => _blockedBy.Clear();
+    public void ClearBlockers()
+    {
+        _blockedBy.Clear();
+        _awaited.Clear();
+    }
 
     /// <summary>The interval is over.</summary>
     public void Abandon()
     {
-        _blockedBy.Clear();
+        ClearBlockers();
+        _witnesses.Abandon();
         _gapMetAt = GroupState.Never;
     }
 }

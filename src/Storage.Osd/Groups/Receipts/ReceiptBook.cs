@@ -28,6 +28,9 @@ internal sealed class ReceiptBook(IPlacementGroupHost host, GroupState state)
     /// <summary>See <see cref="Doubts.Changes"/>.</summary>
     public long Changes => _doubts.Changes;
 
+    /// <summary>Whether anything has come into doubt since the newest receipt.</summary>
+    public bool HasDoubts => _doubts.AreAny;
+
     /// <summary>Whether a comparison is due as soon as the PG is clean. What is known to be unequal is repaired
     /// first.</summary>
     public bool WantsComparison =>

@@ -28,6 +28,9 @@ internal sealed class PeerState(OsdId osd, Epoch upFrom)
     /// <summary>The epoch from which on it was first up with its disk; none if it never was.</summary>
     public Epoch DiskSince;
 
+    /// <summary>For which intervals its disk cannot vouch.</summary>
+    public DiskTrust DiskTrust;
+
     /// <summary>When its promises to earlier primaries have run out, by our clock.</summary>
     public TimeSpan PromisedUntil;
 
