@@ -71,7 +71,7 @@ internal sealed class LayerStack(
         if (volume.Info.DataOffset > 0)
         {
             (LuksHeader header, byte[] key) = await UnlockAsync(volume, options, clientKeys);
-            Top = _encryption = new EncryptedVolume(Top, header, key);
+            Top = _encryption = new EncryptedVolume(Top, header, key, volume.Lock);
             CryptographicOperations.ZeroMemory(key);
         }
 

@@ -15,9 +15,9 @@ namespace Storage.Simulation.Gateways;
 internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskModel model)
     : Workload(node.Loop!, node.Cluster.NextRandom())
 {
-    /// <summary>The distance between cells: an encrypted sector. Two gateways must not write to one sector at once.
+    /// <summary>The length of a cell. Four cells share an encrypted sector, so encryption has to read before it writes.
     /// </summary>
-    public const int CellStride = 512;
+    public const int CellBytes = 128;
 
     /// <summary>The cells that guests use. The volume ends before the last one until it has grown.</summary>
     public const int Cells = 18;
@@ -25,9 +25,6 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
     /// <summary>The cells in the first data object. Read-ahead begins while a guest reads these in order, and fetches
     /// the others.</summary>
     public const int CellsInFirstObject = 10;
-
-    // Half a sector, so that encryption has to read before it writes.
-    private const int CellBytes = CellStride / 2;
 
     private readonly BufferPool _buffers = new(idleBudget: 0);
 
@@ -124,9 +121,9 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
             : throw new SimulationFailedException($"{guest} sees {session.Size} bytes after a resize to {size}");
     }
 
-    private int CellsOf(VolumeSession session) => (int)Math.Min(Cells, (session.Size - model.FirstCellAt) / CellStride);
+    private int CellsOf(VolumeSession session) => (int)Math.Min(Cells, (session.Size - model.FirstCellAt) / CellBytes);
 
-    private long OffsetOf(int cell) => model.FirstCellAt + (cell * CellStride);
+    private long OffsetOf(int cell) => model.FirstCellAt + (cell * CellBytes);
 
     private async Task<bool> WriteAsync(VolumeSession session, GuestConnection guest, int cell, bool zeroes)
     {

@@ -29,11 +29,11 @@ internal sealed class GatewayOperator(ClientNode node, DiskModel model)
     {
         bool isEncrypted = Draws.Next(2) == 0;
         long secondObject = (1L << ObjectOrder) - (isEncrypted ? TinyContainer.Content.Header.DataOffset : 0);
-        model.FirstCellAt = secondObject - (GatewayGuests.CellsInFirstObject * GatewayGuests.CellStride);
+        model.FirstCellAt = secondObject - (GatewayGuests.CellsInFirstObject * GatewayGuests.CellBytes);
         VolumeInfo info = await (
             isEncrypted
                 ? _store.Containers.CreateEncryptedAsync(Volume, secondObject + 1, ObjectOrder, TinyContainer.Content)
-                : _store.CreateAsync(Volume, secondObject + (4 * GatewayGuests.CellStride), ObjectOrder)
+                : _store.CreateAsync(Volume, secondObject + (4 * GatewayGuests.CellBytes), ObjectOrder)
         );
         model.Size = info.UsableSize;
         Coverage.Count(isEncrypted ? "core.encrypted" : "core.plain");

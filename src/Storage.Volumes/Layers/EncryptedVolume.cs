@@ -22,6 +22,7 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     private const int CipherBlock = 16;
 
     private readonly IVolume _below;
+    private readonly LockPins? _pins;
     private readonly XtsCipher _cipher;
     private readonly long _dataOffset;
     private readonly ulong _firstNumber;
@@ -38,8 +39,10 @@ public sealed class EncryptedVolume : IVolume, IDisposable
     /// <param name="below">The volume that holds the container.</param>
     /// <param name="header">The container's header.</param>
     /// <param name="key">The data's key.</param>
-    public EncryptedVolume(IVolume below, LuksHeader header, ReadOnlySpan<byte> key)
+    /// <param name="exclusive">The lock of the volume below; null if nobody else can write to it.</param>
+    public EncryptedVolume(IVolume below, LuksHeader header, ReadOnlySpan<byte> key, VolumeLock? exclusive = null)
     {
+        _pins = exclusive?.Pins;
         _below = below;
         _cipher = new XtsCipher(key);
         _dataOffset = header.DataOffset;
@@ -352,7 +355,8 @@ public sealed class EncryptedVolume : IVolume, IDisposable
         return write;
     }
 
-    // A part of one sector: the rest is read and written again.
+    // A part of one sector: the rest is read and written again. The lock is pinned from before the read. Otherwise
+    // another gateway could change the sector after the read, and this write would put the old rest back.
     private async ValueTask<ResultCode> WritePartAsync(long offset, BufferSegment data, CancellationToken cancellation)
     {
         long sector = Down(offset);
@@ -361,10 +365,18 @@ public sealed class EncryptedVolume : IVolume, IDisposable
         _parts.Add(sector, done);
         var read = new VolumeRead();
         PageBuffer whole = BufferPool.Shared.Rent(_sector);
+        LockPins? pinned = null;
         try
         {
+            ResultCode result = _pins is null ? ResultCode.Ok : await _pins.PinAsync();
+            if (result != ResultCode.Ok)
+            {
+                return result;
+            }
+
+            pinned = _pins;
             await _below.FlushAsync(); // of writes to this sector that came before
-            ResultCode result = await ReadAsync(sector, _sector, read, cancellation);
+            result = await ReadAsync(sector, _sector, read, cancellation);
             if (result != ResultCode.Ok)
             {
                 return result;
@@ -377,6 +389,7 @@ public sealed class EncryptedVolume : IVolume, IDisposable
         }
         finally
         {
+            pinned?.Unpin();
             whole.Release();
             read.Clear();
             _parts.Remove(sector);

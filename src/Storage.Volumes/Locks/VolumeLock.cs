@@ -85,6 +85,7 @@ public sealed class VolumeLock
         _holder = holder;
         _times = times ?? new VolumeLockTimes();
         Owner = owner;
+        Pins = new LockPins(this);
     }
 
     /// <summary>The number that writes name.</summary>
@@ -105,6 +106,9 @@ public sealed class VolumeLock
 
     /// <summary>The time since it was last taken.</summary>
     internal TimeSpan HeldFor => _time.GetElapsedTime(_taken);
+
+    /// <summary>Stands for the writes that read before they write.</summary>
+    internal LockPins Pins { get; }
 
     /// <summary>Stands for the requests of multipath hosts; null if the volume has none here.</summary>
     internal LockLease? Lease { get; set; }
@@ -130,7 +134,7 @@ public sealed class VolumeLock
     // Whoever has asked may have gone away. Multipath hosts are not kept waiting long for that one.
     private TimeSpan Courtesy => Lease is null ? _times.Courtesy : _times.Poll;
 
-    private bool HasWaiters => IsNeeded?.Invoke() == true || Lease?.IsWaiting == true;
+    private bool HasWaiters => IsNeeded?.Invoke() == true || Pins.IsWaiting || Lease?.IsWaiting == true;
 
     /// <summary>Whether it is held, and was taken or renewed no longer ago than this.</summary>
     internal bool IsConfirmedWithin(TimeSpan term) =>
@@ -322,6 +326,7 @@ public sealed class VolumeLock
     private void Tell(ResultCode result, Exception? failure)
     {
         Changed?.Invoke(result, failure);
+        Pins.OnLockChanged(result);
         Lease?.OnChanged(result);
     }
 
@@ -398,7 +403,7 @@ public sealed class VolumeLock
                 {
                     _contended = _time.GetTimestamp();
                     Lease?.OnStepEnded(began);
-                    if (Lease?.TryYield() != false)
+                    if (Pins.TryYield(isLeaseIdle: Lease?.TryYield() != false))
                     {
                         _mustYield = true;
                         return;

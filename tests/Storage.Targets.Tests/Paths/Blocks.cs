@@ -2,6 +2,7 @@ using System.Globalization;
 using Storage.Block;
 using Storage.Cluster;
 using Storage.Gateway;
+using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
 using Storage.Volumes;
@@ -66,6 +67,20 @@ internal static class Blocks
     /// <summary>Reads a block whose bytes are all equal.</summary>
     public static async Task<byte> ValueAtAsync(this TargetSession session, long offset) =>
         Assert.Single((await session.ReadAsync(offset, Size)).Distinct());
+
+    /// <summary>Reads a block whose bytes are all equal, as NBD does.</summary>
+    public static async Task<byte> ValueAtAsync(this VolumeSession session, long offset)
+    {
+        var read = new VolumeRead();
+        Assert.Equal(ResultCode.Ok, await session.ReadAsync(offset, Size, read));
+        var bytes = new byte[Size];
+        read.CopyTo(bytes);
+        read.Clear();
+        return Assert.Single(bytes.Distinct());
+    }
+
+    public static Task<ResultCode> FillAsync(this VolumeSession session, long offset, byte value, int length = Size) =>
+        session.WriteAsync(offset, Filled(value, length)).AsTask();
 
     public static async Task<TargetStatus> SwapAsync(this TargetSession session, long offset, int from, int to) =>
         (await session.CompareAndWriteAsync(offset, Filled((byte)from), Filled((byte)to))).Status;

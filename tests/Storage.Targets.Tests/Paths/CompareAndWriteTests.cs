@@ -1,7 +1,5 @@
-using Storage.Block;
 using Storage.Cluster;
 using Storage.Gateway;
-using Storage.Luks;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Volumes;
@@ -12,11 +10,6 @@ namespace Storage.Targets.Tests.Paths;
 
 public sealed class CompareAndWriteTests
 {
-    // One key derivation serves all tests.
-    private static readonly Lazy<LuksChange> s_container = new(() =>
-        LuksHeader.Create([.. Enumerable.Range(1, LuksHeader.KeyLength).Select(i => (byte)i)], "secret"u8)
-    );
-
     [Theory]
     [InlineData("plain")]
     [InlineData("clone")]
@@ -139,33 +132,14 @@ public sealed class CompareAndWriteTests
 
     private static void Run(string kind, Func<TargetWorld, Target, Task> test)
     {
-        var world = new TargetWorld(layout: kind == "coded" ? new StripeLayout(2, 1, 4096) : null, keys: new Keys());
+        var world = new TargetWorld(
+            layout: kind == "coded" ? new StripeLayout(2, 1, 4096) : null,
+            keys: new TestDisks()
+        );
         world.Run(async () =>
         {
-            VolumeName disk = world.NameOf("disk");
-            if (kind == "encrypted")
-            {
-                await world.Store.Containers.CreateEncryptedAsync(disk, 8 << 20, 22, s_container.Value);
-            }
-            else if (kind == "clone")
-            {
-                await world.Store.CreateAsync(world.NameOf("golden"), 8 << 20);
-                await (await world.Store.OpenAsync(world.NameOf("golden"))).WriteAsync(0, Filled(9, 8192));
-                await world.Store.CreateSnapshotAsync(world.NameOf("golden@s"));
-                await world.Store.Clones.CloneAsync(world.NameOf("golden@s"), disk);
-            }
-            else
-            {
-                await world.Store.CreateAsync(disk, 8 << 20);
-            }
-
+            await TestDisks.CreateAsync(world, kind);
             await test(world, await world.ExportAsync("disk", TargetProtocol.Iscsi, Hosts));
         });
-    }
-
-    private sealed class Keys : IVolumeKeys
-    {
-        public Task<byte[]> FindAsync(VolumeName volume, CancellationToken cancellation) =>
-            Task.FromResult("secret"u8.ToArray());
     }
 }
