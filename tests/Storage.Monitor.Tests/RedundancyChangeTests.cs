@@ -82,7 +82,7 @@ public sealed class RedundancyChangeTests
 
         Epoch epoch = _cluster.Map.Epoch;
         Assert.Contains(
-            "needs 586 KiB for all drains and conversions, and has 342 KiB",
+            "needs 586 KiB for all drains and conversions, and has 293 KiB",
             _cluster.Set("redundancy", "3", "b")
         );
         Assert.Equal(epoch, _cluster.Map.Epoch);

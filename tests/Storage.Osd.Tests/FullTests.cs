@@ -104,6 +104,82 @@ public sealed class FullTests
         Assert.Equal(ResultCode.Ok, Run(cluster, "a", new ObjectOperation().Add(OperationCode.Remove)));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AtItsQuotaAPoolTakesWritesOverWhatSnapshotsKeep(bool isCoded)
+    {
+        var cluster = new OsdCluster(3, layout: isCoded ? s_code : null);
+        cluster.WaitClean();
+        var snapshots = new SnapshotKit(cluster);
+        snapshots.Write("journal", new string('a', Size));
+        ulong snapshot = snapshots.Take();
+        snapshots.Change(pool => pool with { IsFull = true });
+
+        Assert.Equal([ResultCode.Ok, ResultCode.Ok, ResultCode.NoSpace], [Put(0), Put(8191), Put((15 * 4096) - 1)]);
+        Assert.Equal(new string('a', Size), snapshots.Read("journal", snapshot));
+
+        ResultCode Put(long offset) =>
+            snapshots.Run("journal", new ObjectOperation().AddData(OperationCode.Write, offset, "bb"u8.ToArray()));
+    }
+
+    [Fact]
+    public void AConversionTakesNothingAwayFromWhatAFullClusterDoes()
+    {
+        (OsdCluster cluster, _) = Make(isCoded: true);
+        cluster.AddTier();
+        cluster.WaitClean();
+        cluster.EditTiers(tiering =>
+            tiering with
+            {
+                Tiers = [tiering.Tiers[0] with { IsDraining = true }, tiering.Tiers[1]],
+            }
+        );
+        cluster.RunFor(1);
+        Fill(cluster);
+        Write(cluster, "object1", Size, Size); // takes the room that was too little for a new object
+        cluster.RunFor(2);
+
+        var note = new ObjectOperation().Add(OperationCode.SetOmap, key: "k"u8, value: "v"u8);
+        var guarded = new ObjectOperation().Add(OperationCode.AssertExists).Add(OperationCode.Remove);
+        Assert.Equal(ResultCode.NoSpace, Run(cluster, "presence", note));
+        Assert.Equal(ResultCode.Ok, Run(cluster, "presence", note, evenIfFull: true));
+        Assert.Equal(ResultCode.NotFound, Run(cluster, "header", guarded));
+        Assert.Equal(ResultCode.Ok, Run(cluster, "object0", guarded));
+    }
+
+    [Fact]
+    public void AMoveStopsAtTheLimitForBackgroundWorkUnlessAClientWaits()
+    {
+        var cluster = new OsdCluster(3);
+        long tier = cluster.AddTier();
+        cluster.WaitClean();
+        var snapshots = new SnapshotKit(cluster);
+        for (char letter = 'a'; letter < 'k'; letter++)
+        {
+            snapshots.Take();
+            snapshots.Write("history", new string(letter, Size));
+        }
+
+        // The live object fits below the limit, and the last of its clones do not.
+        cluster.Disk(1).CapacityBytes = (long)(cluster.Disk(1).UsedBytes * 2 / 0.93);
+        ObjectMover mover = cluster.NewMover(20);
+        Assert.Equal(MoveOutcome.Refused, Move(MoveReason.Ordered));
+        Assert.Equal([OsdCluster.Pool], cluster.TiersWith("history"));
+        Assert.Equal(MoveOutcome.Moved, Move(MoveReason.Urgent));
+
+        MoveOutcome Move(MoveReason reason)
+        {
+            cluster.RunFor(3);
+            return cluster
+                .Loop.Run(
+                    () => mover.MoveAsync(OsdCluster.Pool, "history", OsdCluster.Pool, tier, new MoveClaim(reason)),
+                    TimeSpan.FromSeconds(60)
+                )
+                .Outcome;
+        }
+    }
+
     [Fact]
     public void WritesThatPassThePrimarysShardByDoNotUseUpAnotherMembersReserve()
     {

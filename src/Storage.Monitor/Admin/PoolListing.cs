@@ -35,7 +35,7 @@ internal sealed class PoolListing
         _watermark = new TierFill(policy.NearFullRatio).Target;
         _held = PoolUsage.Of(views);
         _used = PoolSpace.Used(map, statistics);
-        _space = new DrainSpace(map, statistics, _held, policy.FullRatio);
+        _space = new DrainSpace(map, statistics, _held, policy);
         _reports = [.. map.Osds.Select(osd => statistics.Of(osd.Id)).OfType<OsdStatistics>()];
     }
 

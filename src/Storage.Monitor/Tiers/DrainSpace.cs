@@ -17,17 +17,22 @@ internal sealed class DrainSpace
     private const double LeastShare = 0.05;
 
     private readonly ClusterStatistics _statistics;
-    private readonly double _fullRatio;
+    private readonly MonitorPolicy _policy;
     private readonly Dictionary<OsdId, long> _reserved = [];
     private readonly Dictionary<long, OsdId[]> _targets = [];
 
     /// <param name="map">The map; it may have tiers that nobody has reported yet.</param>
     /// <param name="statistics">What OSDs reported.</param>
     /// <param name="held">What each pool of the map holds.</param>
-    /// <param name="fullRatio">See <see cref="ClusterStatistics.RoomOf"/>.</param>
-    public DrainSpace(ClusterMap map, ClusterStatistics statistics, Dictionary<long, PoolUsage> held, double fullRatio)
+    /// <param name="policy">Has the limits of a disk.</param>
+    public DrainSpace(
+        ClusterMap map,
+        ClusterStatistics statistics,
+        Dictionary<long, PoolUsage> held,
+        MonitorPolicy policy
+    )
     {
-        (_statistics, _fullRatio) = (statistics, fullRatio);
+        (_statistics, _policy) = (statistics, policy);
         foreach (PoolInfo store in map.Pools.Where(IsDraining))
         {
             long bytes = held.GetValueOrDefault(store.Id).Bytes;
@@ -68,7 +73,7 @@ internal sealed class DrainSpace
             $"{HealthReport.Plural(unknown, "pg")} of pool '{map.OwnerOf(store).Name}' did not report yet, so the "
                 + "room that is needed is not known: try again in a few seconds, or confirm (--yes-i-really-mean-it)"
         );
-        var space = new DrainSpace(map, leader.Statistics, PoolUsage.Of(views), leader.Policy.FullRatio);
+        var space = new DrainSpace(map, leader.Statistics, PoolUsage.Of(views), leader.Policy);
         if (space.FindShortage(store) is { } shortage)
         {
             throw new RefusedException(
@@ -82,7 +87,9 @@ internal sealed class DrainSpace
     /// <summary>What clients may add to an OSD without taking a drain's room, in bytes; null if it has not
     /// reported.</summary>
     public long? RoomOf(OsdId osd) =>
-        _statistics.RoomOf(osd, _fullRatio) is { } room ? Math.Max(0, room - _reserved.GetValueOrDefault(osd)) : null;
+        _statistics.RoomOf(osd, _policy.FullRatio) is { } room
+            ? Math.Max(0, room - _reserved.GetValueOrDefault(osd))
+            : null;
 
     /// <summary>Says which OSD lacks most room for a tier that drains; null if all have enough.</summary>
     public string? FindShortage(PoolInfo store)
@@ -90,7 +97,7 @@ internal sealed class DrainSpace
         (OsdId Osd, long Room)[] lacking =
         [
             .. from osd in _targets[store.Id]
-            let room = _statistics.RoomOf(osd, _fullRatio)
+            let room = RoomForMoves(osd)
             where room < _reserved[osd]
             orderby room - _reserved[osd]
             select (osd, room.GetValueOrDefault()),
@@ -101,4 +108,10 @@ internal sealed class DrainSpace
                 + (lacking.Length > 1 ? $" ({lacking.Length} OSDs have too little)" : "")
             : null;
     }
+
+    // Moves stop where backfill does.
+    private long? RoomForMoves(OsdId osd) =>
+        _statistics.RoomOf(osd, _policy.FullRatio) is { } room && _statistics.Of(osd) is { } report
+            ? Math.Clamp((long)(report.TotalBytes * _policy.BackfillFullRatio) - report.UsedBytes, 0, Math.Max(0, room))
+            : null;
 }

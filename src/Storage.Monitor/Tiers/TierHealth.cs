@@ -29,7 +29,7 @@ internal static class TierHealth
             return;
         }
 
-        var space = new DrainSpace(map, statistics, PoolUsage.Of(views), policy.FullRatio);
+        var space = new DrainSpace(map, statistics, PoolUsage.Of(views), policy);
         string[] stuck =
         [
             .. from store in map.Pools.Where(DrainSpace.IsDraining)

@@ -83,6 +83,7 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
             return new MoveResult(MoveOutcome.NotThere);
         }
 
+        at.IsUrgent = claim.Reason == MoveReason.Urgent;
         var move = new Move(from, new ObjectPlace(to, NewGeneration()), claim);
         MoveOutcome outcome = await TryAsync(() => HandOverAsync(at, move));
 
@@ -104,12 +105,14 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
     /// <param name="owner">The pool that users know, or any of its tiers.</param>
     /// <param name="name">The object.</param>
     /// <param name="to">The tier's pool.</param>
+    /// <param name="bytes">The data for which the tier must have room.</param>
     /// <param name="cancellation">Gives up, and leaves the rest to <see cref="SettleAsync"/>.</param>
     /// <exception cref="OperationCanceledException">Cancelled.</exception>
     public async Task<MoveOutcome> PlaceAsync(
         long owner,
         string name,
         long to,
+        long bytes = 0,
         CancellationToken cancellation = default
     )
     {
@@ -118,9 +121,14 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
             return MoveOutcome.NotThere;
         }
 
+        at.IsUrgent = true;
+
         // The first write confirms the copy. Until then it is empty, so whoever drops it loses nothing.
         var place = new ObjectPlace(to, NewGeneration());
-        var begin = new RecordSwap(default, new TierRecord { Generation = place.Generation, IsArriving = true });
+        var begin = new RecordSwap(default, new TierRecord { Generation = place.Generation, IsArriving = true })
+        {
+            Bytes = bytes,
+        };
         MoveOutcome outcome = await TryAsync(async () =>
             await StepAsync(at, to, begin, RarePath.PlacePrepared)
             && await StepAsync(at, at.Tiering.Directory, new(default, TierRecord.StubTo(place)), RarePath.PlaceEntered)

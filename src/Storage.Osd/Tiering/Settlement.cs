@@ -1,3 +1,4 @@
+using Storage.Invariants;
 using Storage.Messaging;
 
 namespace Storage.Osd;
@@ -79,7 +80,16 @@ internal sealed class Settlement(long directory, SortedDictionary<long, TierReco
     }
 
     /// <summary>A step was taken.</summary>
-    public void Apply(long tier, RecordSwap swap) => records[tier] = swap.Next;
+    public void Apply(long tier, RecordSwap swap)
+    {
+        Invariant.Holds(records[tier] == swap.Expected, "a step was not guarded by the record that it has replaced");
+        long holder = FindHolder();
+        records[tier] = swap.Next;
+        Invariant.Holds(
+            swap.OnlyIfEmpty || FindHolder() == holder,
+            "settling has changed which copy of an object counts"
+        );
+    }
 
     // The tier whose copy counts; 0 if the object does not exist.
     private long FindHolder()

@@ -1,5 +1,6 @@
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Osd.Protocol;
 using Storage.Wire;
@@ -14,6 +15,10 @@ namespace Storage.Osd;
 internal sealed class TierObject(IObjectClient client, PoolTiering tiering, string name, CancellationToken cancellation)
 {
     public PoolTiering Tiering => tiering;
+
+    /// <summary>Whether a client waits, so that the target may be filled beyond the limit for background
+    /// work.</summary>
+    public bool IsUrgent { get; set; }
 
     /// <summary>Asks a tier what it has.</summary>
     /// <param name="tier">The tier's pool.</param>
@@ -40,6 +45,7 @@ internal sealed class TierObject(IObjectClient client, PoolTiering tiering, stri
     /// <exception cref="ObjectOperationException">The tier refuses for another reason.</exception>
     public async Task<bool> TrySwapAsync(long tier, RecordSwap swap)
     {
+        Invariant.Holds(swap.KeepsRules, "a mover changes a record in a way that no step of a move does");
         byte[] packed = (swap with { Planned = tiering.Changed }).Encode();
         using OperationResult result = await RunAsync(
             new ObjectPlace(tier, 0),
@@ -64,7 +70,11 @@ internal sealed class TierObject(IObjectClient client, PoolTiering tiering, stri
     {
         try
         {
-            var context = new OperationContext(ReadSnapshot: clone) { MoverPlace = place, Use = DataUsage.Background };
+            var context = new OperationContext(ReadSnapshot: clone)
+            {
+                MoverPlace = place,
+                Use = IsUrgent ? DataUsage.Normal : DataUsage.Background,
+            };
             OperationResult result = await client.ExecuteAsync(place.Pool, name, operation, context, cancellation);
             if (result.Result != tolerated)
             {

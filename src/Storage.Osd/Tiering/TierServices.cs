@@ -73,14 +73,14 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
     /// <param name="done">Called later, unless the daemon has ended; with true if the object is at rest.</param>
     public void Settle(PoolInfo pool, ObjectId id, Action<bool> done) => Settle(pool, id, s_limit, done);
 
-    public void MoveNow(PoolInfo from, ObjectId id, long to, bool isNew, Action<bool> done) =>
+    public void MoveNow(PoolInfo from, ObjectId id, long to, long? newBytes, Action<bool> done) =>
         Start(
             from,
             id,
             s_limitForClients,
             async (mover, stop) =>
-                isNew
-                    ? new MoveResult(await mover.PlaceAsync(from.OwnerId, id.Name, to, stop))
+                newBytes is { } bytes
+                    ? new MoveResult(await mover.PlaceAsync(from.OwnerId, id.Name, to, bytes, stop))
                     : await mover.MoveAsync(from.OwnerId, id.Name, from.Id, to, new MoveClaim(MoveReason.Urgent), stop),
             result => done(result.Outcome is MoveOutcome.Refused or MoveOutcome.Failed)
         );

@@ -59,6 +59,9 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
     /// <summary>See <see cref="OperationFlags.Mover"/>.</summary>
     public bool IsMover => (Flags & OperationFlags.Mover) != 0;
 
+    /// <summary>Whether it is a step of a move for which no client waits.</summary>
+    public bool IsBackgroundMove => IsMover && (Flags & OperationFlags.Background) != 0;
+
     /// <summary>Whether its sender learns of tiers from the map; those of release 1.3 and older do not.</summary>
     public bool KnowsTiers => Connection.Peer.Level >= FormatLevel.Tiers;
 
@@ -72,7 +75,10 @@ internal sealed class ClientOperation : ILinked<ClientOperation>
     public OperationCode FirstCode => (OperationCode)_steps[0];
 
     /// <summary>False if it certainly leaves a missing object missing: a read, or a mere removal.</summary>
-    public bool MayCreate => IsWrite && !(StepCount == 1 && FirstCode == OperationCode.Remove);
+    public bool MayCreate => IsWrite && !IsRemoval;
+
+    /// <summary>Whether it removes its object and does nothing else.</summary>
+    public bool IsRemoval => IsWrite && StepCount == 1 && FirstCode == OperationCode.Remove;
 
     /// <summary>For reads: the object that shows what is asked for. Set when the read begins to run.</summary>
     public ObjectId Target { get; set; } = null!;

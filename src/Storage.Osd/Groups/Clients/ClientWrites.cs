@@ -215,6 +215,10 @@ internal sealed class ClientWrites
             _state.Pool.Tiering is null || operation.IsMover
                 ? head.Record
                 : _snapshots.RecordAfterWrite(in head, evaluation.Prior == PgVersion.Zero, version);
+        Invariant.Holds(
+            _state.Pool.Tiering is null || TierGate.MayChange(operation, head.Record),
+            "a write changes an object that has left this tier, or a copy that does not count yet"
+        );
         operation.Place = record.Generation == 0 ? operation.Place : new ObjectPlace(_state.Pool.Id, record.Generation);
         bool stands =
             head.Packed.IsEmpty && newest == 0 && record == default

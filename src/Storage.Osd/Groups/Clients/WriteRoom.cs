@@ -19,8 +19,11 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
     /// <summary>Whether all members have room for a few more bytes of metadata.</summary>
     public bool TakesNotes => LeastRoom().TakesNotes;
 
-    /// <summary>Whether all members have room for so many more bytes of objects.</summary>
-    public bool Takes(long bytes) => LeastRoom().Growth > Math.Max(0, bytes) / (state.Layout?.DataShards ?? 1);
+    /// <summary>Whether all members have room for so many more bytes of objects, below the limit for clients or that
+    /// for background work.</summary>
+    public bool Takes(long bytes, bool isBackground) =>
+        (isBackground ? LeastBackgroundRoom() : LeastRoom().Growth)
+        > Math.Max(0, bytes) / (state.Layout?.DataShards ?? 1);
 
     /// <summary>A write that would not fit on some member goes to none.</summary>
     public bool IsEnough(ClientOperation operation, Transaction transaction, in WriteEvaluation evaluation, bool clones)
@@ -28,6 +31,11 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
         MayFitSoon = false;
         DiskRoom room = LeastRoom();
         int bytes = transaction.DataLength;
+        if (operation.IsBackgroundMove && bytes > 0 && !Takes(bytes, isBackground: true))
+        {
+            return false; // the move began with room, but its clones or other moves have taken that
+        }
+
         bool isAtQuota = state.Pool.IsFull && !operation.IsMover; // a move adds nothing to a pool
         if (room.Growth > 0 && bytes < room.Reserve && !isAtQuota)
         {
@@ -45,11 +53,14 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
             return false;
         }
 
-        SpaceUse growth = GrowthOf(transaction, clones && evaluation.Existed);
-        MayFitSoon = state.Layout is not null && growth.DiskBytes == 0;
-        return (growth.DataBytes == 0 || !isAtQuota)
-            && (growth.DiskBytes == 0 || (room.Growth > 0 && growth.DiskBytes <= room.Reserve))
-            && (bytes == 0 || room.Reserve > 0);
+        if (isAtQuota && FillsHoles(transaction))
+        {
+            return false;
+        }
+
+        long growth = GrowthOf(transaction, clones && evaluation.Existed);
+        MayFitSoon = state.Layout is not null && growth == 0;
+        return (growth == 0 || (room.Growth > 0 && growth <= room.Reserve)) && (bytes == 0 || room.Reserve > 0);
     }
 
     private DiskRoom LeastRoom()
@@ -63,25 +74,56 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
         return least;
     }
 
-    // As this disk has the object; others may share less with clones.
-    private SpaceUse GrowthOf(Transaction transaction, bool clones)
+    private long LeastBackgroundRoom()
     {
-        long data = 0,
-            disk = 0;
+        long least = host.BackgroundRoomOf(state.Self);
+        foreach (PeerState peer in state.Peers.Values)
+        {
+            least = peer.IsActivated ? Math.Min(least, host.BackgroundRoomOf(peer.Osd)) : least;
+        }
+
+        return least;
+    }
+
+    // A quota does not stop a write over blocks that a snapshot keeps. A file system rewrites its journal and its
+    // metadata to delete a file, and shuts down if it cannot. The monitors bound the excess by refusing snapshots.
+    private bool FillsHoles(Transaction transaction)
+    {
+        foreach (ref readonly TransactionStep step in transaction.Steps)
+        {
+            if (step.Code == TransactionCode.Write && step.Length > 0)
+            {
+                long blocks =
+                    ((step.Offset + step.Length - 1) / StoreLimits.BlockSize)
+                    - (step.Offset / StoreLimits.BlockSize)
+                    + 1;
+                StoredSize held = state.Content.Measure(state.Collection, step.Object!, null, step.Offset, step.Length);
+                if (held.Bytes < blocks * StoreLimits.BlockSize)
+                {
+                    return true;
+                }
+            }
+        }
+
+        return false;
+    }
+
+    // Bytes of the disk, as this one has the object; others may share less with clones.
+    private long GrowthOf(Transaction transaction, bool clones)
+    {
+        long growth = 0;
         foreach (ref readonly TransactionStep step in transaction.Steps)
         {
             clones |= step.Code == TransactionCode.Clone; // all that is written over belongs to a clone as well
             if (step.Code == TransactionCode.Write && step.Length > 0)
             {
-                SpaceUse growth = clones
-                    ? new SpaceUse(step.Length, step.Length)
-                    : state.Content.GetGrowth(state.Collection, step.Object!, step.Offset, step.Length);
-                data += growth.DataBytes;
-                disk += growth.DiskBytes;
+                growth += clones
+                    ? step.Length
+                    : state.Content.GetGrowth(state.Collection, step.Object!, step.Offset, step.Length).DiskBytes;
             }
         }
 
-        return new SpaceUse(data, disk);
+        return growth;
     }
 
     private bool GrowsMetadata(ObjectId id, Transaction transaction, in WriteEvaluation evaluation)

@@ -12,10 +12,10 @@ internal interface ITierServices
     /// <param name="from">The tier that has it, or the directory.</param>
     /// <param name="id">The object.</param>
     /// <param name="to">The pool of the other tier.</param>
-    /// <param name="isNew">Whether the object is missing.</param>
+    /// <param name="newBytes">For a missing object, the data for which its place must have room; else null.</param>
     /// <param name="done">Called later, whatever has come of it, and within seconds; with true if the other tier
     /// has refused the object.</param>
-    void MoveNow(PoolInfo from, ObjectId id, long to, bool isNew, Action<bool> done);
+    void MoveNow(PoolInfo from, ObjectId id, long to, long? newBytes, Action<bool> done);
 
     /// <summary>Settles an object for which a client waits.</summary>
     /// <param name="pool">One of its tiers.</param>

@@ -50,7 +50,7 @@ internal sealed class MoverSteps(
             case OperationCode.OutlineObject:
                 Outline(operation, in step);
                 return true;
-            case OperationCode.SwapTierRecord when RecordSwap.Decode(step.Value) is { } swap:
+            case OperationCode.SwapTierRecord when RecordSwap.Decode(step.Value) is { KeepsRules: true } swap:
                 Swap(operation, swap);
                 return true;
             case OperationCode.KeepClone when step.Value.Length % sizeof(ulong) == 0:
@@ -89,7 +89,7 @@ internal sealed class MoverSteps(
     {
         ObjectId id = operation.Object;
         SnapSet set = SetOf(id, out long size);
-        if (Judge(id, set, swap) is not ResultCode.Ok and ResultCode refusal)
+        if (Judge(operation, set, swap) is not ResultCode.Ok and ResultCode refusal)
         {
             replication.Answer(operation, refusal, store.VersionOf(id), 0, default, default);
             return;
@@ -123,8 +123,9 @@ internal sealed class MoverSteps(
         }
     }
 
-    private ResultCode Judge(ObjectId id, SnapSet set, RecordSwap swap)
+    private ResultCode Judge(ClientOperation operation, SnapSet set, RecordSwap swap)
     {
+        ObjectId id = operation.Object;
         PoolTiering tiering = state.Pool.Tiering!;
         if (
             swap.Planned != tiering.Changed
@@ -139,10 +140,18 @@ internal sealed class MoverSteps(
 
         // Changes of a record that is there take no room worth speaking of, and are what frees a full tier.
         bool hasRoom = swap.Begins
-            ? tiering.IsOpen(state.Pool.Id) && _room.Takes(swap.Bytes) && host.Tiers.Policy.Admits(state, id, swap)
+            ? tiering.IsOpen(state.Pool.Id) && TakesCopy(operation, swap)
             : set.Record != default || _room.TakesNotes;
         return hasRoom ? ResultCode.Ok : ResultCode.NoSpace;
     }
+
+    // While the directory drains, a write to a missing object needs an empty place here before anybody can judge it.
+    // That write may be one which a full disk still takes, such as a discard or a gateway's sign of life.
+    private bool TakesCopy(ClientOperation operation, RecordSwap begin) =>
+        begin is { Bytes: 0, Claim.Reason: MoveReason.Placement } && !state.Pool.Tiering!.IsOpen(state.Pool.DirectoryId)
+            ? _room.TakesNotes
+            : _room.Takes(begin.Bytes, operation.IsBackgroundMove)
+                && host.Tiers.Policy.Admits(state, operation.Object, begin);
 
     private bool WaitsForClones(ClientOperation operation, SnapClone[] clones)
     {

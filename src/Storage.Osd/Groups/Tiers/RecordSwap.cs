@@ -31,6 +31,28 @@ internal readonly record struct RecordSwap(TierRecord Expected, TierRecord Next)
     /// <summary>Whether a copy begins to arrive.</summary>
     public bool Begins => Next.IsArriving && Next.Generation != Expected.Generation;
 
+    /// <summary>Whether the rules of moves allow it. Movers assert this, and tiers refuse any other swap.</summary>
+    public bool KeepsRules =>
+        Next.Generation == Expected.Generation ? KeepsStay
+        : Next.Generation != 0 ? BeginsStay
+        : EndsStay;
+
+    // A copy that counts never becomes an arriving one again, and only an object at rest begins to leave.
+    private bool KeepsStay =>
+        (Expected.IsArriving || !Next.IsArriving)
+        && (Next.Leaving == 0 || (Expected.IsAtRest && Next.Leaving != Next.Generation));
+
+    // A generation enters a tier as an arriving copy, and never in place of another.
+    private bool BeginsStay => Expected.Generation == 0 && Next is { IsArriving: true, Leaving: 0 };
+
+    // A copy that counts goes only under a guard against a client's write. It is handed over only to the copy that its
+    // record has announced.
+    private bool EndsStay =>
+        Expected.IsArriving
+        || (
+            (IfVersion != 0 || OnlyIfEmpty) && (Next.Forward == default || Next.Forward.Generation == Expected.Leaving)
+        );
+
     public byte[] Encode()
     {
         var writer = new WireWriter(128);

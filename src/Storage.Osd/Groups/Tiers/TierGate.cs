@@ -86,6 +86,11 @@ internal sealed class TierGate(
         return !read.IsMover && read.MapEpoch >= Tiering.Changed && IsHere(read, record);
     }
 
+    /// <summary>What must hold for each write that is committed. Movers write only to arriving copies, and a client
+    /// only if the source has told it their generation. Nobody writes where the object was handed over.</summary>
+    public static bool MayChange(ClientOperation write, TierRecord record) =>
+        record.IsArriving ? write.Generation == record.Generation : !write.IsMover && record.Forward == default;
+
     /// <summary>Makes a write that creates its object wait while the object gets a place in another tier, if it
     /// belongs there.</summary>
     public bool TryPlaceElsewhere(ClientOperation operation)
@@ -211,7 +216,11 @@ internal sealed class TierGate(
 
         if (operation.MayWaitForMover)
         {
-            WaitForMove(operation, successor);
+            WaitForMove(
+                operation,
+                successor,
+                (operation.Flags & OperationFlags.FullTry) == 0 ? operation.Data.Length : 0
+            );
             return false;
         }
 
@@ -224,10 +233,10 @@ internal sealed class TierGate(
         return Redirect(operation, default);
     }
 
-    private void WaitForMove(ClientOperation operation, long tier)
+    private void WaitForMove(ClientOperation operation, long tier, long bytes = 0)
     {
         bool isNew = snapshots.RecordOf(operation.Object) == default;
-        host.Tiers.MoveNow(state.Pool, operation.Object, tier, isNew, Park(operation));
+        host.Tiers.MoveNow(state.Pool, operation.Object, tier, isNew ? bytes : null, Park(operation));
     }
 
     private Action<bool> Park(ClientOperation operation)
