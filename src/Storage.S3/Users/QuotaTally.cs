@@ -1,4 +1,5 @@
 using System.Diagnostics.CodeAnalysis;
+using Storage.Invariants;
 using Storage.Reactor;
 using Storage.S3.Backend;
 using Storage.S3.Protocol;
@@ -144,7 +145,7 @@ internal sealed class QuotaTally(QuotaLedger ledger, TimeProvider time)
         {
             await ReadAsync(read, settled);
         }
-        catch (Exception error) when (error is S3Exception or MalformedDataException)
+        catch (Exception error) when (error is not InvariantException)
         {
             // The next write waits for another reading, and reports why that fails.
         }
