@@ -49,7 +49,7 @@ internal sealed class MonitorLink(ObjectClient client, ClientOptions options, Ra
         if (_open)
         {
             _body.Clear();
-            new MapSubscribe(client.Map?.Epoch ?? Epoch.None).Encode(_body);
+            new MapClaim(client.Map?.Stamp ?? default).Encode(_body);
             _connection!.Send(MessageType.MapSubscribe, _body.WrittenSpan);
         }
     }

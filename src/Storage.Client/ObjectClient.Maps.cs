@@ -43,7 +43,7 @@ public sealed partial class ObjectClient
                 );
             }
 
-            if (map is null || full.Epoch > map.Epoch)
+            if (map is null || (full.Epoch > map.Epoch && !full.Contradicts(map.Stamp)))
             {
                 FollowAll(full, begins: true, skips: map is not null && full.Epoch > map.Epoch.Next);
                 map = full;
@@ -65,7 +65,7 @@ public sealed partial class ObjectClient
                 break;
             }
 
-            if (increment.Epoch == map.Epoch.Next)
+            if (increment.Epoch == map.Epoch.Next && map.Lineage.Accepts(increment))
             {
                 bool begins = ReferenceEquals(map, _map);
                 map = map.Apply(increment);

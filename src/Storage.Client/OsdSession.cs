@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Reactor;
+using Storage.Wire;
 
 namespace Storage.Client;
 
@@ -13,6 +14,7 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
     private TimeSpan _pause;
     private bool _congested;
     private bool _retired;
+    private ulong _toldBranch;
 
     /// <summary>Whether reads of erasure-coded pools may go to this OSD as the holder of a shard.</summary>
     public DirectReadBackoff Backoff { get; } = new();
@@ -32,12 +34,18 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
     public void Dial()
     {
         _retry = null;
+        _toldBranch = 0;
         _congested = false;
         _connection = client.Transport.Connect(osd.Address, this);
     }
 
     public void Send(ReadOnlySpan<byte> body, ReadOnlySpan<BufferSegment> data)
     {
+        if (client.Map is { } map && map.Lineage.Branch != _toldBranch)
+        {
+            TellMap(map);
+        }
+
         _connection!.Send(MessageType.Operation, body, data);
         _congested = _connection.QueuedBytes > _connection.HighWatermark;
     }
@@ -111,6 +119,15 @@ internal sealed class OsdSession(ObjectClient client, OsdInfo osd) : IConnection
             _connection = null;
             Lost();
         }
+    }
+
+    // In a map of another history, a pool's id may stand for another pool. The OSD then refuses this client.
+    private void TellMap(ClusterMap map)
+    {
+        _toldBranch = map.Lineage.Branch;
+        var claim = new WireWriter(32);
+        new MapClaim(map.Stamp).Encode(claim);
+        _connection!.Send(MessageType.MapClaim, claim.WrittenSpan);
     }
 
     private void EndSilence()

@@ -44,6 +44,7 @@ public sealed class ClusterMap
             Blocklist = from.Blocklist;
             Configuration = from.Configuration;
             Security = from.Security;
+            Lineage = from.Lineage;
             LastPoolId = from.LastPoolId;
         }
     }
@@ -53,6 +54,12 @@ public sealed class ClusterMap
 
     /// <summary>This map's version.</summary>
     public Epoch Epoch { get; private init; }
+
+    /// <summary>The history that this map comes from.</summary>
+    public MapLineage Lineage { get; private init; } = MapLineage.None;
+
+    /// <summary>What tells this map from another one of the same epoch.</summary>
+    public MapStamp Stamp => new(Epoch, ModifiedUnixMilliseconds, Lineage.Branch);
 
     /// <summary>Which formats daemons write: see <see cref="FormatLevel"/>.</summary>
     public byte Level { get; private init; } = FormatLevel.First;
@@ -147,6 +154,12 @@ public sealed class ClusterMap
             ModifiedUnixMilliseconds = createdUnixMilliseconds,
             Monitors = [.. monitors.OrderBy(monitor => monitor.Id)],
         };
+
+    /// <summary>Whether another map is known to be neither this one nor its ancestor; false for a newer map.</summary>
+    public bool Contradicts(MapStamp other) =>
+        other.Epoch == Epoch
+            ? other.WasNotMadeAt(ModifiedUnixMilliseconds)
+            : other.Epoch < Epoch && Lineage.Excludes(other);
 
     /// <summary>Finds an OSD.</summary>
     /// <param name="id">Its number.</param>
@@ -431,6 +444,7 @@ public sealed class ClusterMap
                 )
                 .RemoveRange(increment.Configuration.Where(entry => entry.Value is null).Select(entry => entry.Key)),
             Security = Security.Apply(increment.Security),
+            Lineage = Lineage.After(increment),
             LastPoolId = increment.Pools.Select(pool => pool.Id).Append(LastPoolId).Max(),
         };
         return next.Inherit(this, increment);
@@ -499,6 +513,11 @@ public sealed class ClusterMap
             writer.WriteBytes(Security.ChangesSince(ClusterSecurity.None));
         }
 
+        if (form >= FormatLevel.SickDisks)
+        {
+            Lineage.Encode(writer);
+        }
+
         return writer.ToArray();
     }
 
@@ -553,6 +572,7 @@ public sealed class ClusterMap
         }
 
         ClusterSecurity security = ClusterSecurity.None.Apply(form >= FormatLevel.Identities ? reader.ReadBytes() : []);
+        MapLineage lineage = form >= FormatLevel.SickDisks ? MapLineage.Decode(ref reader) : MapLineage.None;
         MapCodec.ExpectEnd(in reader, form);
 
         return new ClusterMap(null, osds, pools, crush)
@@ -565,6 +585,7 @@ public sealed class ClusterMap
             Flags = flags,
             LastPoolId = lastPool,
             Security = security,
+            Lineage = lineage,
             Monitors = monitors,
             PgTemp = temp.ToImmutableDictionary(),
             UpmapItems = upmap.ToImmutableDictionary(),

@@ -60,6 +60,9 @@ public sealed class ClusterMapIncrement
     /// <summary>What changes in who may do what (<see cref="ClusterSecurity.ChangesSince"/>).</summary>
     public byte[] Security { get; set; } = [];
 
+    /// <summary>The history that it builds on; see <see cref="MapLineage.Seal"/>.</summary>
+    public LineageLink Link { get; internal set; }
+
     /// <summary>Writes the increment.</summary>
     /// <param name="writer">Where to.</param>
     public void Encode(WireWriter writer)
@@ -124,6 +127,13 @@ public sealed class ClusterMapIncrement
         if (Level >= FormatLevel.Identities)
         {
             writer.WriteBytes(Security);
+        }
+
+        if (Level >= FormatLevel.SickDisks)
+        {
+            writer.WriteUInt64(Link.Parent);
+            writer.WriteUInt64(Link.Hash);
+            writer.WriteBoolean(Link.BeginsBranch);
         }
     }
 
@@ -223,6 +233,11 @@ public sealed class ClusterMapIncrement
         if (form >= FormatLevel.Identities)
         {
             increment.Security = reader.ReadBytes().ToArray();
+        }
+
+        if (form >= FormatLevel.SickDisks)
+        {
+            increment.Link = new LineageLink(reader.ReadUInt64(), reader.ReadUInt64(), reader.ReadBoolean());
         }
 
         MapCodec.ExpectEnd(in reader, form);

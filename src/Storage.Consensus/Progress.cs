@@ -59,6 +59,13 @@ internal sealed class Progress(NodeId node, ulong next, int maxInflight)
         Next = next;
     }
 
+    /// <summary>The member may have lost entries that it had confirmed: finds out anew where the logs meet.</summary>
+    public void ForgetMatch()
+    {
+        Reset(ProgressState.Probe);
+        (Next, Match) = (Match + 1, 0);
+    }
+
     public void RetryAfterSnapshotLoss()
     {
         Reset(ProgressState.Probe);

@@ -3,7 +3,40 @@ namespace Storage.Consensus;
 // Elections: pre-vote, vote, and the hand-over of leadership.
 public sealed partial class RaftNode
 {
+    private const int ReluctanceFactor = 3;
+
     private readonly SortedList<NodeId, bool> _votes = [];
+
+    /// <summary>While this is set, the node neither votes nor campaigns.</summary>
+    public bool Abstains { get; set; }
+
+    /// <summary>While this is set, the node campaigns only after the others have had their turn.</summary>
+    public bool IsReluctant { get; set; }
+
+    /// <summary>An entry that the host knows to be committed. The node votes for no log that lacks it, not even for
+    /// its own. Such a log could only win if a disk has forgotten a promise.</summary>
+    public LogPosition CommittedElsewhere { get; set; }
+
+    /// <summary>Whether this node's log lacks <see cref="CommittedElsewhere"/>.</summary>
+    public bool IsBehind => LacksCommitted(_log.LastIndex, _log.LastTerm);
+
+    /// <summary>Tells a node that <see cref="Abstains"/> of another member's term. It may have voted in that term and
+    /// forgotten it, so it gives no further vote there.</summary>
+    /// <param name="term">The term.</param>
+    public void ForfeitVote(ulong term)
+    {
+        if (!Abstains || term == 0 || term < _term || term - _term > MostTermsAhead)
+        {
+            return;
+        }
+
+        if (term > _term)
+        {
+            BecomeFollower(term, NodeId.None);
+        }
+
+        _vote = _vote.IsNone ? Self : _vote;
+    }
 
     /// <summary>Starts an election at once instead of after a timeout, for the first start of a group or by an
     /// operator's order.</summary>
@@ -15,8 +48,17 @@ public sealed partial class RaftNode
         }
     }
 
+    private bool LacksCommitted(ulong lastIndex, ulong lastTerm) =>
+        lastIndex < CommittedElsewhere.Index || lastTerm < CommittedElsewhere.Term;
+
     private void Campaign(bool preVote, bool transfer)
     {
+        if (Abstains || IsBehind)
+        {
+            BecomeFollower(_term, NodeId.None);
+            return;
+        }
+
         if (preVote)
         {
             // Neither term nor vote move: a node that cannot win must not disturb those who can.
@@ -65,6 +107,7 @@ public sealed partial class RaftNode
         bool preVote = message.Kind == RaftMessageKind.PreVote;
         bool free = _vote == message.From || (_vote.IsNone && _leader.IsNone) || (preVote && message.Term > _term);
         bool granted = free && _log.IsUpToDate(message.Index, message.LogTerm);
+        granted &= !Abstains && !LacksCommitted(message.Index, message.LogTerm);
         if (granted && !preVote)
         {
             _vote = message.From;

@@ -6,6 +6,7 @@ namespace Storage.Consensus;
 public sealed partial class RaftNode
 {
     private RaftSnapshot? _snapshotToPersist;
+    private ulong _acknowledged; // by this process, to the leader of this term
 
     private void HandleAppend(RaftMessage message)
     {
@@ -61,15 +62,14 @@ public sealed partial class RaftNode
 
     private void HandleHeartbeat(RaftMessage message)
     {
-        if (message.Commit > _log.LastIndex)
+        // The leader names only an index that this node has acknowledged. But an earlier process may have done that,
+        // and the disk may have gone back since: then the entry is missing, or is one that the leader had replaced.
+        bool isKnown = message.Commit <= Math.Max(_commit, _acknowledged) || _log.Matches(message.Commit, _term);
+        if (isKnown)
         {
-            Invariant.Fail(
-                $"node {Self} has acknowledged index {message.Commit} and its log ends at {_log.LastIndex}: its disk "
-                    + "forgot a promise"
-            );
+            CommitTo(message.Commit);
         }
 
-        CommitTo(message.Commit);
         Send(
             new RaftMessage
             {
@@ -78,6 +78,9 @@ public sealed partial class RaftNode
                 To = message.From,
                 Term = _term,
                 Context = message.Context,
+                Reject = !isKnown,
+                Index = isKnown ? 0 : message.Commit,
+                RejectHint = isKnown ? 0 : _log.LastIndex,
             }
         );
     }
@@ -111,7 +114,9 @@ public sealed partial class RaftNode
         Acknowledge(message.From, snapshot.Index);
     }
 
-    private void Acknowledge(NodeId leader, ulong index) =>
+    private void Acknowledge(NodeId leader, ulong index)
+    {
+        _acknowledged = Math.Max(_acknowledged, index);
         Send(
             new RaftMessage
             {
@@ -122,6 +127,7 @@ public sealed partial class RaftNode
                 Index = index,
             }
         );
+    }
 
     private void CommitTo(ulong index)
     {

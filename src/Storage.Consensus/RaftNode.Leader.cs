@@ -424,6 +424,11 @@ public sealed partial class RaftNode
 
         progress.RecentActive = true;
         progress.ProbeSent = false;
+        if (message.Reject && message.Index <= progress.Match)
+        {
+            progress.ForgetMatch();
+        }
+
         switch (progress.State)
         {
             case ProgressState.Replicate when progress.IsPaused:

@@ -133,7 +133,7 @@ public sealed partial class RaftNode
         {
             TickLeader();
         }
-        else if (_electionElapsed >= _electionTimeout)
+        else if (_electionElapsed >= _electionTimeout * (IsReluctant ? ReluctanceFactor : 1))
         {
             _electionElapsed = 0;
             if (Configuration.IsVoter(Self))
@@ -391,6 +391,7 @@ public sealed partial class RaftNode
         {
             _term = term;
             _vote = NodeId.None;
+            _acknowledged = 0;
         }
 
         _leader = NodeId.None;

@@ -4,6 +4,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Logging;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Consensus;
 using Storage.Daemons.Flight;
 using Storage.Daemons.Monitors;
@@ -37,6 +38,7 @@ public sealed class MonitorProcess(
     private IdentityKeeper? _keeper;
     private LoopThread? _thread;
     private IRaftStorage? _storage;
+    private DiskThread? _disk;
     private MonitorDaemon? _daemon;
     private MonitorAdminServer? _admin;
 
@@ -50,6 +52,7 @@ public sealed class MonitorProcess(
         var joining = new StartupAdmission(context, options.Fsid);
         _thread = new LoopThread(context.Name, context.Fail, context.Warn);
         _storage = MonitorStore.OpenRaft(folder, options);
+        _disk = new DiskThread(_thread.Loop);
         context.Web = WebPort.Open(
             context,
             options.Self.AdminAddress,
@@ -69,6 +72,8 @@ public sealed class MonitorProcess(
                     options with
                     {
                         Label = context.Label,
+                        Place = $"host {context.Label.Host}, folder {folder}",
+                        DiskWorker = _disk,
                     },
                     ClientSession.NewRandom(),
                     TimeProvider.System,
@@ -79,7 +84,7 @@ public sealed class MonitorProcess(
                     Mirrors = Monitor.Status.MirrorHealth.Unchecked,
                 };
                 transport.Map = () => daemon.Map;
-                daemon.Start();
+                Start(daemon);
                 new MonitorSampler(context.Recorder, _thread.Loop, daemon).Start();
                 return Task.FromResult(daemon);
             })
@@ -152,8 +157,25 @@ public sealed class MonitorProcess(
             await _thread!.InvokeAsync(_daemon.StopAsync).ConfigureAwait(false);
         }
 
+        _disk?.Dispose();
         _thread?.Dispose();
         (_storage as IDisposable)?.Dispose();
+    }
+
+    private static void Start(MonitorDaemon daemon)
+    {
+        try
+        {
+            daemon.Start();
+        }
+        catch (RaftStorageCorruptException e)
+        {
+            throw new OperatorException(
+                $"{e.Message} If the other monitors have a quorum, run 'storage mon rm {daemon.Name}' and add a new "
+                    + "monitor. Otherwise stop them, and run 'storage mon rebuild --from-osds'.",
+                e
+            );
+        }
     }
 
     private void ServeWeb(MonitorDaemon daemon, LoopThread thread)

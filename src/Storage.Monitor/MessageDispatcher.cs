@@ -14,6 +14,7 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
 {
     public void OnPeerOpened(MonitorPeer peer)
     {
+        parts.Bulletins.SendTo(peer);
         if (peer.Info.Id == context.Raft.Leader.Value)
         {
             parts.Reports.FlushHeld();
@@ -88,7 +89,8 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
 
     public void OnSessionMessage(NodeSession session, MessageType type, ReadOnlySpan<byte> body)
     {
-        if (context.IsStopped)
+        // What a node of another history reports is about other OSDs and PGs than those of this map.
+        if (context.IsStopped || session.IsForked)
         {
             return;
         }
@@ -97,6 +99,9 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
         {
             case MessageType.Raft:
                 OnRaftMessage(session.Peer, body);
+                break;
+            case MessageType.MonitorBulletin when session.Peer.Kind == EntityKind.Monitor:
+                parts.Bulletins.OnBulletin(session.Peer, MonitorBulletin.Decode(body));
                 break;
             case MessageType.RaftPart when session.Peer.Kind == EntityKind.Monitor:
                 if (session.Parts.TryComplete(body, out byte[]? message))
@@ -118,15 +123,16 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
                 parts.Sites.OnProbe(session, body);
                 break;
             case MessageType.MapSubscribe:
-                parts.Publisher.Subscribe(session, MapSubscribe.Decode(body).Have);
+                parts.Publisher.Subscribe(session, MapClaim.Decode(body).Stamp);
+                parts.Watcher.ReportUnknownMap(session);
                 break;
             case MessageType.GatewayReport when session.Peer.Kind == EntityKind.Client:
                 _ = GatewayReport.Decode(body); // a malformed one ends its own connection, and never reaches the leader
-                parts.Reports.SubmitGatewayReport(session, type, body);
+                parts.Reports.SubmitRepeated(session, type, body, FormatLevel.Gateways);
                 goto case MessageType.MonitorPing;
             case MessageType.MonitorPing:
-                // A monitor that is cut off, removed or catching up stays silent, so that its clients turn to another.
-                if (context.IsInTouch)
+                // A monitor that is cut off, removed, behind or sick stays silent, so that its clients turn to another.
+                if (context.IsInTouch && session.UnknownMap is null && !parts.Fitness.SendsClientsAway)
                 {
                     session.Connection?.Send(MessageType.MonitorPong, [1]);
                 }
@@ -156,7 +162,7 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
 
     private void OnRaftMessage(PeerIdentity from, ReadOnlySpan<byte> body)
     {
-        if (parts.Messenger.TryReceive(from, body))
+        if (!parts.Driver.IsStalled && !parts.Bulletins.IsForked(from.Id) && parts.Messenger.TryReceive(from, body))
         {
             parts.Driver.SchedulePump();
         }

@@ -56,7 +56,7 @@ public sealed class MonitorDaemon : IDisposable
             logger ?? NullLogger.Instance
         );
         _parts = new MonitorParts(_context, storage, random);
-        _parts.Driver.Failed += Fail;
+        _parts.Disk.Failed += OnDiskFailed;
         _parts.Membership.Removed += Fail;
     }
 
@@ -132,6 +132,7 @@ public sealed class MonitorDaemon : IDisposable
             connection => _context.IsStopped ? null : new NodeSession(dispatcher, connection.Peer, connection.Principal)
         );
         _parts.Peers.Start(dispatcher);
+        _parts.Bulletins.Start();
         if (_context.Raft.Configuration.Voters.Length == 1)
         {
             _context.Raft.Campaign();
@@ -241,7 +242,9 @@ public sealed class MonitorDaemon : IDisposable
         page.Gauge("storage_raft_term", "Grows with each election").Add(_context.Raft.Term);
         page.Gauge("storage_raft_commit_index", "Entries that a majority has").Add(_context.Raft.CommitIndex);
         page.Gauge("storage_raft_applied_index", "Entries that are in its map").Add(_parts.Driver.AppliedIndex);
-        page.Histogram("storage_raft_persist_seconds", "Synced writes of its log").Add(_parts.Driver.PersistLatency);
+        page.Histogram("storage_raft_persist_seconds", "Synced writes of its log").Add(_parts.Disk.PersistLatency);
+        page.Gauge("storage_mon_sick", "Whether it avoids leading because of its disk or links")
+            .Add(_parts.Fitness.IsSick);
         page.Gauge("storage_mon_sessions", "Daemons and clients that are connected").Add(SessionCount);
     }
 
@@ -267,7 +270,14 @@ public sealed class MonitorDaemon : IDisposable
         }
 
         ScheduleRaftTick();
-        _context.Raft.Tick();
+        _parts.Bulletins.EndAbstentionIfDue();
+
+        // While the disk hangs, a leader still has to step down, but requests for votes would only pile up.
+        if (!_parts.Driver.IsStalled || !_context.Raft.Leader.IsNone)
+        {
+            _context.Raft.Tick();
+        }
+
         _parts.Sites.Tick();
         _parts.Driver.SchedulePump();
         _parts.AdminCalls.Tick();
@@ -283,10 +293,21 @@ public sealed class MonitorDaemon : IDisposable
         SchedulePolicyTick();
         _context.Leader.Tick(_context.Loop.Now, _context.UnixMilliseconds);
         _parts.Membership.Tick();
+        _parts.Disk.Tick();
+        _parts.Fitness.Tick();
+        _parts.Bulletins.Tick();
+        _parts.History.Judge();
         _parts.Clocks.Tick();
         _parts.Watcher.Tick();
         _parts.Reports.DropHeld();
         _parts.Driver.SchedulePump();
+    }
+
+    // The disk may have lost what this monitor has promised. The other monitors go on without it.
+    private void OnDiskFailed(Exception failure)
+    {
+        _context.Log.LogCritical(failure, "mon.{Name}: Raft storage failed, the monitor stops", Name);
+        Fail(failure);
     }
 
     private void Fail(Exception failure)

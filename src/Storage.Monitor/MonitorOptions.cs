@@ -30,6 +30,12 @@ public sealed record MonitorOptions
     /// <summary>Its program and machine, for operators to read.</summary>
     public Messaging.DaemonLabel? Label { get; init; }
 
+    /// <summary>Its host, folder and device, by which health names its disk.</summary>
+    public string Place { get; init; } = "";
+
+    /// <summary>Makes the calls to its storage; null to make them on its loop.</summary>
+    public IDiskWorker? DiskWorker { get; init; }
+
     /// <summary>Rules of map changes: when an OSD is marked down, out, full.</summary>
     public MonitorPolicy Policy { get; init; } = new();
 

@@ -24,14 +24,19 @@ internal sealed class MonitorParts
         Roster = new MonitorRoster(context);
         Peers = new PeerTable(context, Roster, random);
         Messenger = new RaftMessenger(context, Roster, Peers, Sessions);
-        Driver = new RaftDriver(context, Roster, storage, Messenger);
+        Disk = new MonitorDisk(context, storage);
+        Driver = new RaftDriver(context, Roster, Disk, Messenger);
         Membership = new Membership(context, Roster, Peers, Sessions, Messenger, Driver);
+        Bulletins = new BulletinExchange(context, Roster, Peers, Driver, Disk);
+        Fitness = new MonitorFitness(context, Disk, Driver, Bulletins, Membership, Roster);
+        links.IsSick = () => Fitness.IsSick;
+        History = new HistoryGuard(context, Driver);
         Clocks = new ClockSkew(context, Peers);
         Sites = new SiteProbes(context, Peers, links);
         Publisher = new MapPublisher(context, Sessions);
-        Reports = new ReportRouter(context, Peers, Driver, new ReportHandler(context, exposed));
+        Reports = new ReportRouter(context, Peers, Driver, new ReportHandler(context, exposed, History));
         Watcher = new SessionWatcher(context, Sessions, Reports);
-        Status = new QuorumStatus(context, Roster, Peers, Messenger, Clocks, exposed);
+        Status = new QuorumStatus(context, Roster, Peers, Messenger, Clocks, exposed, Bulletins, History);
         OsdRequests = new OsdRequests(context, Sessions);
         Executor = new AdminExecutor(context, Driver, verbs);
         AdminCalls = new AdminRouter(context, Roster, Peers, Driver, Executor, Status, random);
@@ -68,6 +73,14 @@ internal sealed class MonitorParts
     public RaftDriver Driver { get; }
 
     public Membership Membership { get; }
+
+    public MonitorDisk Disk { get; }
+
+    public BulletinExchange Bulletins { get; }
+
+    public MonitorFitness Fitness { get; }
+
+    public HistoryGuard History { get; }
 
     public ClockSkew Clocks { get; }
 

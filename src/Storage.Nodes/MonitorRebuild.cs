@@ -18,7 +18,7 @@ namespace Storage.Nodes;
 public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<string> report)
 {
     private readonly NodeDaemons _daemons = new(request.Folder, report);
-    private readonly Dictionary<NodeAddress, Epoch?> _asked = [];
+    private readonly Dictionary<NodeAddress, MapStamp?> _asked = [];
 
     /// <param name="authorities">Those of recovery files or of an export, beside those that the machine holds.</param>
     /// <param name="exported">A map from before; may be null.</param>
@@ -153,7 +153,7 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
         {
             throw new OperatorException(
                 $"mon.{map.Monitors[alive].Name} still runs, at {map.Monitors[alive].Address}. If a majority "
-                    + "can come back, start those instead; else stop it for good first."
+                    + "can come back with its newest state, start those instead; else stop it for good first."
             );
         }
     }
@@ -180,7 +180,7 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
                 )
             )
             {
-                _asked[address] = map?.Epoch;
+                _asked[address] = map?.Stamp;
                 newest = map is not null && (newest is null || map.Epoch >= newest.Epoch) ? map : newest;
             }
         }
@@ -193,13 +193,14 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
             );
         }
 
+        RefuseForks(newest);
         string[] silent =
         [
             .. newest
                 .Osds.Where(osd => (osd.IsUp || osd.IsIn) && _asked.GetValueOrDefault(osd.Address) is null)
                 .Select(osd => $"{osd.Id} at {osd.Address}"),
         ];
-        if (!confirmed && (silent.Length > 0 || _asked.Values.All(epoch => epoch is null)))
+        if (!confirmed && (silent.Length > 0 || _asked.Values.All(stamp => stamp is null)))
         {
             throw new OperatorException(
                 $"no answer from {(silent.Length > 0 ? string.Join(", ", silent) : "any OSD")}, which may know "
@@ -209,10 +210,31 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
         }
 
         report(
-            $"{_asked.Values.Count(epoch => epoch is not null)} OSDs have answered; the newest map has epoch "
+            $"{_asked.Values.Count(stamp => stamp is not null)} OSDs have answered; the newest map has epoch "
                 + $"{newest.Epoch}"
         );
         return newest;
+    }
+
+    // The higher epoch need not be the better history: a restored monitor may have made many epochs with few OSDs.
+    private void RefuseForks(ClusterMap newest)
+    {
+        ILookup<bool, string> byDissent = _asked
+            .Where(osd => osd.Value is not null)
+            .ToLookup(
+                osd => newest.Contradicts(osd.Value!.Value),
+                osd =>
+                    $"{newest.Osds.FirstOrDefault(one => one.Address == osd.Key)?.Id.ToString() ?? "an OSD"} at {osd.Key}"
+            );
+        if (byDissent.Contains(true))
+        {
+            throw new OperatorException(
+                $"there are two histories of the map. {string.Join(", ", byDissent[true])} cannot follow epoch "
+                    + $"{newest.Epoch} of {string.Join(", ", byDissent[false].DefaultIfEmpty("the export"))}. Keep the side "
+                    + "that has served your clients: stop the other side's OSDs, run 'storage mon rebuild --from-osds "
+                    + "--yes-i-really-mean-it', and then replace those OSDs."
+            );
+        }
     }
 
     private async Task ReplaceMonitorsAsync(

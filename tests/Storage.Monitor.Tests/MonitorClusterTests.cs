@@ -538,7 +538,10 @@ public sealed partial class MonitorClusterTests : IDisposable
             _loop,
             node.Transport,
             node.Storage,
-            node.Options,
+            node.Options with
+            {
+                DiskWorker = node.Disk,
+            },
             new Random((int)node.Options.Id)
         );
         node.Daemon.Start();
@@ -591,7 +594,9 @@ public sealed partial class MonitorClusterTests : IDisposable
     {
         public MonitorOptions Options { get; } = options;
 
-        public MemoryRaftStorage Storage { get; } = new();
+        public MemoryRaftStorage Storage { get; set; } = new();
+
+        public SickDisk? Disk { get; set; }
 
         public MemoryTransport? Transport { get; set; }
 

@@ -25,7 +25,8 @@ public enum RaftMessageKind : byte
     /// <summary>The leader is alive; <see cref="RaftMessage.Context"/> confirms reads.</summary>
     Heartbeat = 7,
 
-    /// <summary>Answer to <see cref="Heartbeat"/>, with its context.</summary>
+    /// <summary>Answer to <see cref="Heartbeat"/>, with its context. It rejects a commit index that the sender cannot
+    /// vouch for, and then has the sender's last index as its hint.</summary>
     HeartbeatResponse = 8,
 
     /// <summary>A snapshot for a follower whose next entry the leader no longer has.</summary>

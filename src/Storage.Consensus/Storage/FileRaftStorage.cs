@@ -21,6 +21,9 @@ public sealed class FileRaftStorage : IRaftStorage
 
     private const string SegmentPrefix = "log-";
     private const string TemporarySuffix = ".tmp";
+    private const int ProbeBytes = 4096;
+    private const int NoSpace = 28; // ENOSPC
+    private const int OverQuota = 122; // EDQUOT
     private static readonly byte[] s_zeros = new byte[64 << 10];
 
     private readonly string _directory;
@@ -206,6 +209,27 @@ public sealed class FileRaftStorage : IRaftStorage
     }
 
     /// <inheritdoc/>
+    public long Probe()
+    {
+        CheckUsable();
+        long free = 0;
+        Guard("probe the disk", () =>
+        {
+            // Zeros over the zeros at the segment's end, in a page that no record shares. A full file system that
+            // copies on write could refuse even that.
+            free = new DriveInfo(_directory).AvailableFreeSpace;
+            int at = ((_activeBytes / ProbeBytes) - 1) * ProbeBytes;
+            if (at >= _activeOffset && free >= _segmentBytes)
+            {
+                _files.Write(_active!, s_zeros.AsSpan(0, ProbeBytes), at);
+            }
+
+            _files.Sync(_active!);
+        });
+        return free;
+    }
+
+    /// <inheritdoc/>
     public void Dispose()
     {
         _active?.Dispose();
@@ -229,7 +253,7 @@ public sealed class FileRaftStorage : IRaftStorage
         {
             action();
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        catch (Exception e) when (e is (IOException and not RaftStorageFullException) or UnauthorizedAccessException)
         {
             _failed = true;
             throw new RaftStorageFailedException($"{_directory}: cannot {what}: {e.Message}", e);
@@ -410,13 +434,11 @@ public sealed class FileRaftStorage : IRaftStorage
     {
         ulong number = _segments.Count == 0 ? 1 : _segments[^1].Number + 1;
         string path = Path.Combine(_directory, $"{SegmentPrefix}{number:x16}.raft");
-        string temporary = path + TemporarySuffix;
         int fileBytes = Math.Max(_segmentBytes, checked(LogSegment.HeaderBytes + recordBytes));
         var head = new byte[LogSegment.HeaderBytes + recordBytes];
         uint checksum = LogSegment.WriteHeader(head, _node, number, fileBytes, _nextSequence);
         LogSegment.WriteRecord(head.AsSpan(LogSegment.HeaderBytes), checksum, _nextSequence, _payload.WrittenSpan);
-        SafeFileHandle file = File.OpenHandle(temporary, FileMode.Create, FileAccess.ReadWrite, FileShare.Read);
-        try
+        CreateFile(path, file =>
         {
             _files.Write(file, head, 0);
             for (int at = head.Length; at < fileBytes; )
@@ -425,19 +447,10 @@ public sealed class FileRaftStorage : IRaftStorage
                 _files.Write(file, s_zeros.AsSpan(0, count), at);
                 at += count;
             }
-
-            _files.Sync(file);
-            File.Move(temporary, path, overwrite: true);
-            _files.SyncDirectory(_directory);
-        }
-        catch (IOException)
-        {
-            file.Dispose();
-            throw;
-        }
+        });
 
         _active?.Dispose();
-        _active = file;
+        _active = File.OpenHandle(path, FileMode.Open, FileAccess.ReadWrite, FileShare.Read);
         _activeChecksum = checksum;
         _activeBytes = fileBytes;
         _activeOffset = LogSegment.HeaderBytes;
@@ -446,20 +459,31 @@ public sealed class FileRaftStorage : IRaftStorage
 
     private void WriteSnapshot(RaftSnapshot snapshot)
     {
+        string path = Path.Combine(_directory, SnapshotFile.Name(snapshot));
         Guard("write the snapshot", () =>
-        {
-            string path = Path.Combine(_directory, SnapshotFile.Name(snapshot));
-            string temporary = path + TemporarySuffix;
-            using (SafeFileHandle file = File.OpenHandle(temporary, FileMode.Create, FileAccess.Write, FileShare.None))
-            {
-                _files.Write(file, SnapshotFile.Encode(_node, snapshot), 0);
-                _files.Sync(file);
-            }
-
-            File.Move(temporary, path, overwrite: true);
-            _files.SyncDirectory(_directory);
-        });
+            CreateFile(path, file => _files.Write(file, SnapshotFile.Encode(_node, snapshot), 0))
+        );
         _snapshot = snapshot;
+    }
+
+    // The file appears whole and durable, or not at all.
+    private void CreateFile(string path, Action<SafeFileHandle> fill)
+    {
+        string temporary = path + TemporarySuffix;
+        try
+        {
+            using SafeFileHandle file = File.OpenHandle(temporary, FileMode.Create, FileAccess.Write, FileShare.Read);
+            fill(file);
+            _files.Sync(file);
+        }
+        catch (IOException e) when (e.HResult is NoSpace or OverQuota)
+        {
+            File.Delete(temporary);
+            throw new RaftStorageFullException($"{path}: the file system is full", e);
+        }
+
+        File.Move(temporary, path, overwrite: true);
+        _files.SyncDirectory(_directory);
     }
 
     private void RemoveSuperseded()

@@ -10,7 +10,8 @@ public sealed record RaftStartState(HardState HardState, RaftSnapshot Snapshot, 
 /// <summary>
 /// Where one node keeps its promises. Calls are synchronous and come one at a time; what they took is durable when they
 /// return. When a call throws <see cref="RaftStorageFailedException"/> nothing is known about the disk any more: the
-/// process must end without sending a message (a later sync may lie).
+/// process must end without sending a message (a later sync may lie). A call that throws
+/// <see cref="RaftStorageFullException"/> may be repeated.
 /// </summary>
 public interface IRaftStorage : IDisposable
 {
@@ -36,4 +37,8 @@ public interface IRaftStorage : IDisposable
     /// <summary>Saves a snapshot made on this node and forgets what it replaces.</summary>
     /// <param name="snapshot">What <see cref="RaftNode.Compact"/> returned.</param>
     void SaveSnapshot(RaftSnapshot snapshot);
+
+    /// <summary>Makes a synced write that changes nothing, so that the caller can time the disk.</summary>
+    /// <returns>The bytes that are free for further files.</returns>
+    long Probe();
 }

@@ -116,6 +116,17 @@ public sealed class MemoryRaftStorage : IRaftStorage
     }
 
     /// <inheritdoc/>
+    public long Probe() => long.MaxValue;
+
+    /// <summary>Returns a copy of what is durable, as a backup would hold it.</summary>
+    public MemoryRaftStorage Copy()
+    {
+        var copy = new MemoryRaftStorage { _hardState = _hardState, _snapshot = _snapshot };
+        copy._entries.AddRange(_entries);
+        return copy;
+    }
+
+    /// <inheritdoc/>
     public void Dispose()
     {
         // Nothing to release: the content stays for the next start.

@@ -20,8 +20,8 @@ internal partial class RaftFiles
     {
         if (FDataSync(file) != 0)
         {
-            string reason = Marshal.GetLastPInvokeErrorMessage(); // before the text, which may call the system too
-            throw new IOException($"fdatasync failed: {reason}");
+            int error = Marshal.GetLastPInvokeError();
+            throw new IOException($"fdatasync failed: {Marshal.GetPInvokeErrorMessage(error)}", error);
         }
     }
 

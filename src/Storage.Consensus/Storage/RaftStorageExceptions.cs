@@ -40,6 +40,11 @@ public sealed class RaftStorageCorruptException : Exception
     public long Offset { get; }
 }
 
+/// <summary>A new file has found no room. Nothing is lost, and the call may be repeated.</summary>
+/// <param name="message">Which file.</param>
+/// <param name="inner">The cause, if any.</param>
+public sealed class RaftStorageFullException(string message, Exception? inner = null) : IOException(message, inner);
+
 /// <summary>A write or sync failed. What the disk holds is unknown: the process must end and start again from
 /// disk.</summary>
 public sealed class RaftStorageFailedException : Exception

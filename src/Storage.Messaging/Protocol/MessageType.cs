@@ -25,6 +25,10 @@ public enum MessageType : ushort
     /// subscription.</summary>
     NewestEpochReply = 0x105,
 
+    /// <summary>Client → OSD before its operations, or within a <see cref="MonitorForward"/> for an OSD whose map a
+    /// monitor does not know: <see cref="Messaging.MapClaim"/>.</summary>
+    MapClaim = 0x106,
+
     /// <summary>OSD → monitor: <see cref="OsdBoot"/>.</summary>
     OsdBoot = 0x110,
 
@@ -84,6 +88,10 @@ public enum MessageType : ushort
     /// <summary>Within a <see cref="MonitorForward"/>: a <see cref="Messaging.GatewayReport"/> that a monitor has made
     /// for a gateway of an older release.</summary>
     OlderGateway = 0x18B,
+
+    /// <summary>Between monitors of <see cref="Cluster.FormatLevel.SickDisks"/> or later: how far the sender has come,
+    /// and how well it is.</summary>
+    MonitorBulletin = 0x18C,
 
     /// <summary>Client → OSD: <see cref="OperationRequest"/>.</summary>
     Operation = 0x200,

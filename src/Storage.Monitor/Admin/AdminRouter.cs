@@ -155,7 +155,7 @@ internal sealed class AdminRouter(
         const string Unknown = "a change may or may not have been made, and may still be: 'storage log last' tells";
         string reachable =
             $"reachable monitors are {string.Join(", ", status.View().InQuorum.Select(name => "mon." + name))} of "
-            + $"{roster.Monitors.Count}";
+            + $"{roster.Monitors.Count}{status.Ailments()}";
         call.Complete(
             !call.WasSent && (context.Raft.Leader.IsNone || !call.IsAtLeader)
                 ? new Refusal(RefusalReason.Unavailable, $"no quorum: {reachable}")
@@ -166,6 +166,7 @@ internal sealed class AdminRouter(
                             + $"{Unknown}"
                         : $"mon.{roster.NameOf(context.Raft.Leader.Value)} did not answer {call.Method} in time; "
                             + Unknown
+                            + status.Ailments()
                 ),
             default
         );

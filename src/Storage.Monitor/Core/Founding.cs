@@ -31,7 +31,9 @@ public sealed record Founding(ClusterMap Map, byte[] Change)
     {
         var draft = new MapDraft(map, unixMilliseconds, unixMilliseconds) { Security = security };
         draft.SetMonitors([monitor with { Id = MonitorInfo.FirstAddedId + draft.Epoch.Value }]);
-        return new Founding(map, draft.Build()!.ToArray());
+        ClusterMapIncrement change = draft.Build()!;
+        map.Lineage.Seal(change, beginsBranch: true);
+        return new Founding(map, change.ToArray());
     }
 
     internal byte[] Encode()

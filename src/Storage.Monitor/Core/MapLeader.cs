@@ -26,6 +26,7 @@ public sealed partial class MapLeader
     private bool _isInFlight;
     private bool _isOneByOne;
     private Epoch _proposed;
+    private ulong? _ownBranch;
 
     /// <summary>Creates the leader's side.</summary>
     /// <param name="state">The replicated state; changed by nobody but the host's <see cref="MapState.Apply"/>.</param>
@@ -50,6 +51,9 @@ public sealed partial class MapLeader
 
     /// <summary>Whether this monitor leads.</summary>
     public bool IsLeading { get; private set; }
+
+    /// <summary>While this is set, the map does not change, and all requests get this answer.</summary>
+    internal Refusal? Halt { get; set; }
 
     /// <summary>Whether a proposal waits to be decided.</summary>
     public bool IsInFlight => _isInFlight;
@@ -106,6 +110,11 @@ public sealed partial class MapLeader
     {
         IsLeading = false;
         _events.Clear();
+        RefuseWaiting(failure);
+    }
+
+    private void RefuseWaiting(Refusal failure)
+    {
         _queued.Clear();
         MapChange[] waiting = [.. _waiting];
         _waiting.Clear();
@@ -168,6 +177,11 @@ public sealed partial class MapLeader
                 [.. TakeEvents(), (EventLevel.Info, _name, $"cluster {first.Fsid} founded")],
                 []
             ).Encode();
+        }
+
+        if (Halt is { } halt)
+        {
+            RefuseWaiting(halt);
         }
 
         bool isClockDue = IsClockDue(_state.Map);
@@ -323,6 +337,12 @@ public sealed partial class MapLeader
 
         ClusterMapIncrement? made = draft.Build();
         Invariant.Holds(made is not null || _inFlight.Count == 0);
+        if (made is not null)
+        {
+            draft.Base.Lineage.Seal(made, beginsBranch: draft.Base.Lineage.Branch != _ownBranch);
+            _ownBranch = made.Link is { BeginsBranch: true } link ? link.Hash : _ownBranch;
+        }
+
         increment = made?.ToArray();
         again.ForEach(_waiting.Enqueue);
         if (made is not null && _inFlight.Exists(change => change.IsAsked) && IsTooMuch(made, increment) is { } why)

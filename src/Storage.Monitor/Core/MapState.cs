@@ -30,7 +30,7 @@ public sealed class MapState
     private const int MostEventsInSnapshot = 2000;
     private const int MostEventBytesInSnapshot = 4 << 20;
     private const int MostPastGroups = 4_000_000;
-    private readonly Queue<(Epoch Epoch, byte[] Data)> _increments = new();
+    private readonly Queue<(long ModifiedUnixMilliseconds, byte[] Data)> _increments = new();
     private readonly SortedDictionary<int, long> _downSince = [];
     private readonly Queue<ClusterLogEntry> _events = new();
     private readonly LinkedList<ClusterMap> _past = new();
@@ -67,7 +67,7 @@ public sealed class MapState
         ClusterMapIncrement? increment = command.Increment.IsEmpty
             ? null
             : ClusterMapIncrement.Decode(command.Increment.Span);
-        if (founds ? Map is not null : increment is not null && increment.Epoch != Epoch.Next)
+        if (founds ? Map is not null : increment is not null && !IsNext(increment))
         {
             return false;
         }
@@ -85,7 +85,7 @@ public sealed class MapState
             Map = Map.Apply(increment);
             _mapBytes += command.Increment.Length;
             NoteDown(Map, command.ClockMilliseconds);
-            NoteIncrement(increment.Epoch, command.Increment.ToArray());
+            NoteIncrement(increment, command.Increment.ToArray());
         }
 
         foreach ((RequestId id, ReadOnlyMemory<byte> reply) in command.Requests)
@@ -103,6 +103,24 @@ public sealed class MapState
         }
 
         return founds || increment is not null;
+    }
+
+    /// <summary>Like <see cref="ClusterMap.Contradicts"/>, but also compares the kept increments. These show a fork
+    /// at any format level, and one by a machine that was set back together with its memory.</summary>
+    public bool Contradicts(MapStamp other)
+    {
+        if (Map is null || other.Epoch > Epoch)
+        {
+            return false;
+        }
+
+        long at = _increments.Count - 1L - (Epoch.Value - other.Epoch.Value);
+        return Map.Contradicts(other)
+            || (
+                other.Epoch < Epoch
+                && at >= 0
+                && other.WasNotMadeAt(_increments.ElementAt((int)at).ModifiedUnixMilliseconds)
+            );
     }
 
     /// <summary>What an admin request that was carried out is answered.</summary>
@@ -196,7 +214,7 @@ public sealed class MapState
         writer.WriteByte(FormatVersion);
         writer.WriteBytes(Map?.Encode());
         writer.WriteInt32(_increments.Count);
-        foreach ((Epoch _, byte[] data) in _increments)
+        foreach ((long _, byte[] data) in _increments)
         {
             writer.WriteBytes(data);
         }
@@ -227,6 +245,9 @@ public sealed class MapState
         writer.WriteInt64(ClockMilliseconds);
         return writer.ToArray();
     }
+
+    private bool IsNext(ClusterMapIncrement increment) =>
+        increment.Epoch == Epoch.Next && (increment.Link == default || Map?.Lineage.Accepts(increment) != false);
 
     // How many of the last events go into a snapshot.
     private int NewestEvents()
@@ -278,7 +299,7 @@ public sealed class MapState
         for (int i = reader.ReadCount(4); i > 0; i--)
         {
             byte[] increment = reader.ReadBytes().ToArray();
-            NoteIncrement(ClusterMapIncrement.Decode(increment).Epoch, increment);
+            NoteIncrement(ClusterMapIncrement.Decode(increment), increment);
         }
 
         for (int i = reader.ReadCount(12); i > 0; i--)
@@ -307,9 +328,9 @@ public sealed class MapState
     }
 
     // What is kept is the longest row of the newest ones within the limits: the same wherever a monitor began.
-    private void NoteIncrement(Epoch epoch, byte[] data)
+    private void NoteIncrement(ClusterMapIncrement increment, byte[] data)
     {
-        _increments.Enqueue((epoch, data));
+        _increments.Enqueue((increment.ModifiedUnixMilliseconds, data));
         _incrementBytes += data.Length;
         while (_increments.Count > MostIncrements || _incrementBytes > MostIncrementBytes)
         {

@@ -44,6 +44,14 @@ internal sealed class LinearizableReads
         }
     }
 
+    /// <summary>Completes the reads that wait for a majority; for a leader that is the only voter.</summary>
+    public void CompleteUnconfirmed()
+    {
+        Action<bool>[] waiting = [.. _unconfirmed.OrderBy(read => read.Key).Select(read => read.Value)];
+        _unconfirmed.Clear();
+        Array.ForEach(waiting, done => done(true));
+    }
+
     /// <summary>Completes the confirmed reads that need no entry after an index.</summary>
     public void CompleteUpTo(ulong appliedIndex)
     {

@@ -69,12 +69,14 @@ internal sealed class Membership(
     }
 
     /// <summary>Begins to hand leadership to the voter with the longest log.</summary>
+    /// <param name="isFit">Whether the monitor with an id may be chosen; null if any may.</param>
     /// <returns>False if there is no such voter, or Raft refuses.</returns>
-    public bool TransferLeadership()
+    public bool TransferLeadership(Func<ulong, bool>? isFit = null)
     {
         ulong successor = peers
             .All.Where(peer =>
                 peer.IsOpen
+                && isFit?.Invoke(peer.Info.Id) != false
                 && context.Raft.Configuration.IsVoter(new NodeId(peer.Info.Id))
                 && roster.Monitors.Any(monitor => monitor.Id == peer.Info.Id)
             )

@@ -44,6 +44,9 @@ internal sealed class MonitorPeer : IConnectionHandler
 
     public bool IsOpen { get; private set; }
 
+    /// <summary>Whether the last attempt to connect has found no process.</summary>
+    public bool IsRefused { get; private set; }
+
     /// <summary>The newest formats that the other one reads; 0 while it is not connected.</summary>
     public byte Level => IsOpen ? _connection!.Peer.Level : (byte)0;
 
@@ -99,6 +102,7 @@ internal sealed class MonitorPeer : IConnectionHandler
         }
 
         IsOpen = true;
+        IsRefused = false;
         _pause = _longestPause / 20;
         _listener.OnPeerOpened(this);
     }
@@ -112,6 +116,7 @@ internal sealed class MonitorPeer : IConnectionHandler
     {
         _connection = null;
         _parts.Stop();
+        IsRefused = reason == CloseReason.Refused;
         bool wasOpen = IsOpen;
         IsOpen = false;
         if (_stopped)

@@ -3,7 +3,6 @@ using Storage.Cluster;
 using Storage.Consensus;
 using Storage.Messaging.Tcp;
 using Storage.Monitor.Core;
-using Storage.Reactor.Metrics;
 
 namespace Storage.Monitor.Quorum;
 
@@ -12,7 +11,7 @@ namespace Storage.Monitor.Quorum;
 internal sealed class RaftDriver(
     MonitorContext context,
     MonitorRoster roster,
-    IRaftStorage storage,
+    MonitorDisk disk,
     RaftMessenger messenger
 )
 {
@@ -22,7 +21,10 @@ internal sealed class RaftDriver(
     // Heartbeats are most of what an idle cluster costs, and a connection loses none of them alone.
     private const int HeartbeatsPerElection = 5;
 
+    private static readonly TimeSpan s_stall = TimeSpan.FromSeconds(2);
+
     private readonly LinearizableReads _reads = new();
+    private TimeSpan? _writingSince;
     private LogPosition? _inFlight; // the proposed change that is not decided yet
     private ulong _leadingTerm;
     private NodeId _knownLeader;
@@ -38,23 +40,21 @@ internal sealed class RaftDriver(
     /// <summary>Raised when this monitor learns of a new leader, which may be itself.</summary>
     public event Action? LeaderFound;
 
-    /// <summary>Raised when the log cannot be written. The monitor must stop before it sends anything more.</summary>
-    public event Action<Exception>? Failed;
-
     /// <summary>The index of the last entry that was applied to the map.</summary>
     public ulong AppliedIndex { get; private set; }
 
     /// <summary>The loop's time when this monitor started, or last lost its leader.</summary>
     public TimeSpan LeaderlessSince { get; private set; }
 
-    /// <summary>How long synced writes of the log took.</summary>
-    public LatencyBuckets PersistLatency { get; } = new();
+    /// <summary>Whether Raft has waited long for the disk. It can send nothing meanwhile, so it must not be given
+    /// messages, whose answers would pile up.</summary>
+    public bool IsStalled => context.Loop.Now - _writingSince > s_stall;
 
     /// <summary>Reads the log, restores the map from its snapshot, and creates the Raft node.</summary>
     /// <exception cref="InvalidOperationException">The storage is empty, or this monitor was removed.</exception>
     public void Load(Random random)
     {
-        RaftStartState start = storage.Load()
+        RaftStartState start = disk.Load()
             ?? throw new InvalidOperationException(
                 $"the Raft storage of mon.{context.Name} is empty: format it first; a monitor that lost its disk "
                     + "comes back under a new id"
@@ -109,20 +109,27 @@ internal sealed class RaftDriver(
             return;
         }
 
-        try
+        Propose();
+        while (context.Raft.HasReady && !context.IsStopped)
         {
+            CarryOut(context.Raft.TakeReady());
             Propose();
-            while (context.Raft.HasReady && !context.IsStopped)
-            {
-                CarryOut(context.Raft.TakeReady());
-                Propose();
-            }
         }
-        catch (RaftStorageFailedException e)
+
+        if (_writingSince is null)
         {
-            // The disk may have lost what this monitor has promised. The other monitors go on without it.
-            context.Log.LogCritical(e, "mon.{Name}: Raft storage failed, the monitor stops", context.Name);
-            Failed?.Invoke(e);
+            return;
+        }
+
+        FollowLeader();
+        if (
+            IsStalled
+            && context.Leader.IsLeading
+            && context.Raft is { Configuration.Voters.Length: 1, IsConfigurationCommitted: true }
+        )
+        {
+            // Nobody else can lead, and all that was answered is applied. So health can name a disk that hangs.
+            _reads.CompleteUnconfirmed();
         }
     }
 
@@ -161,11 +168,22 @@ internal sealed class RaftDriver(
 
         if (ready.MustPersist)
         {
-            long began = context.Time.GetTimestamp();
-            storage.Persist(ready);
-            PersistLatency.Add(context.Time.GetElapsedTime(began));
+            _writingSince = context.Loop.Now;
+            disk.Persist(ready, () =>
+            {
+                _writingSince = null;
+                Finish(ready);
+                SchedulePump();
+            });
         }
+        else
+        {
+            Finish(ready);
+        }
+    }
 
+    private void Finish(Ready ready)
+    {
         messenger.Send(ready.MessagesAfterPersist);
 
         Epoch before = context.State.Epoch;
@@ -266,13 +284,14 @@ internal sealed class RaftDriver(
     {
         if (
             AppliedIndex > context.Raft.Snapshot.Index
+            && disk.HasRoomForSnapshot
             && (
                 AppliedIndex - context.Raft.Snapshot.Index >= (ulong)context.Options.SnapshotEntries
                 || context.Raft.Snapshot.Data.Length > LongestPayload
             )
         )
         {
-            storage.SaveSnapshot(
+            disk.SaveSnapshot(
                 context.Raft.Compact(AppliedIndex, context.State.Encode(), (ulong)context.Options.RetainedEntries)
             );
         }

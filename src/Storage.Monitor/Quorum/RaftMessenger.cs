@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Storage.Consensus;
 using Storage.Messaging;
 using Storage.Messaging.Tcp;
+using Storage.Monitor.Core;
 using Storage.Monitor.Sessions;
 using Storage.Wire;
 
@@ -80,8 +81,26 @@ internal sealed class RaftMessenger(
             _matched[from.Id] = message.Index;
         }
 
+        if (message is { Kind: RaftMessageKind.HeartbeatResponse, Reject: true })
+        {
+            NoteLostEntries(from.Id, last: message.RejectHint);
+        }
+
         context.Raft.Step(message);
         return true;
+    }
+
+    private void NoteLostEntries(ulong monitor, ulong last)
+    {
+        if (context.Leader.IsLeading && last < MatchedIndexOf(monitor))
+        {
+            context.Leader.Log(
+                EventLevel.Warn,
+                $"mon.{roster.NameOf(monitor)} had confirmed entry {MatchedIndexOf(monitor)}, and its log ends at "
+                    + $"{last}: its folder is an older copy, or its disk loses writes. It gets the entries again"
+            );
+            _matched.Remove(monitor);
+        }
     }
 
     // Only a snapshot made by a release without a limit can be too long. RaftDriver makes a new snapshot as soon as

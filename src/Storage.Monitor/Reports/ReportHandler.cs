@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Monitor.Quorum;
 using Storage.Monitor.Sessions;
 using Storage.Monitor.Status;
 using Storage.Wire;
@@ -9,7 +10,7 @@ namespace Storage.Monitor.Reports;
 
 /// <summary>On the leader, checks who has sent a report of an OSD or a gateway, and hands it to the map's
 /// leader.</summary>
-internal sealed class ReportHandler(MonitorContext context, ExposedDaemons exposed)
+internal sealed class ReportHandler(MonitorContext context, ExposedDaemons exposed, HistoryGuard history)
 {
     private TimeSpan _nextGatewayWarning;
 
@@ -62,8 +63,17 @@ internal sealed class ReportHandler(MonitorContext context, ExposedDaemons expos
         ReadOnlySpan<byte> body = message.Body.Span;
         switch (message.Type)
         {
+            case MessageType.MapClaim:
+                history.OnUnknownMap(sender, MapClaim.Decode(body).Stamp);
+                break;
             case MessageType.OsdBoot when OsdBoot.Decode(body) is var boot && boot.Osd == sender:
-                context.Leader.HandleBoot(boot, context.Loop.Now);
+                // An OSD with a newer map may be about to show that this leader is out of date. It asks again.
+                if (boot.NewestMap <= context.State.Epoch)
+                {
+                    history.OnHeard(sender);
+                    context.Leader.HandleBoot(boot, context.Loop.Now);
+                }
+
                 break;
             case MessageType.OsdFailure:
                 context.Leader.HandleFailure(
@@ -80,6 +90,11 @@ internal sealed class ReportHandler(MonitorContext context, ExposedDaemons expos
                 break;
             case MessageType.OsdStatistics
                 when OsdStatistics.Decode(body) is var statistics && statistics.Osd == sender:
+                if (statistics.Epoch <= context.State.Epoch)
+                {
+                    history.OnHeard(sender);
+                }
+
                 context.Leader.HandleStatistics(statistics, context.Loop.Now);
                 break;
             case MessageType.DaemonExposed:

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.Logging;
-using Storage.Cluster;
 using Storage.Consensus;
 using Storage.Messaging;
 using Storage.Monitor.Quorum;
@@ -35,16 +34,16 @@ internal sealed class ReportRouter(MonitorContext context, PeerTable peers, Raft
         }
     }
 
-    /// <summary>Submits a gateway's report. Gateways repeat theirs, so none is held for a later leader. A leader of an
-    /// older release gets none, because it would log each one as an error.</summary>
-    public void SubmitGatewayReport(NodeSession session, MessageType type, ReadOnlySpan<byte> body)
+    /// <summary>Submits a report that its sender repeats, so it is not held for a later leader. A leader below the
+    /// given format level gets none, because it would log each one as an error.</summary>
+    public void SubmitRepeated(NodeSession session, MessageType type, ReadOnlySpan<byte> body, byte level)
     {
         var message = new MonitorForward(session.Peer, session.Principal, type, body.ToArray());
         if (context.Leader.IsLeading)
         {
             Submit(message, mayForward: false);
         }
-        else if (peers.Leader?.Level >= FormatLevel.Gateways)
+        else if (peers.Leader?.Level >= level)
         {
             _ = TryForward(message);
         }

@@ -1,4 +1,5 @@
 using System.Text;
+using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Monitor.Sessions;
@@ -7,9 +8,11 @@ using Storage.Wire;
 namespace Storage.Monitor.Reports;
 
 /// <summary>Reports to the leader what this monitor sees on its own sessions: daemons that listen unprotected,
-/// gateways of releases that send no reports, and OSDs whose process has died.</summary>
+/// gateways of releases that send no reports, and OSDs that have an unknown map or whose process has died.</summary>
 internal sealed class SessionWatcher(MonitorContext context, SessionTable sessions, ReportRouter router)
 {
+    private TimeSpan _nextForkWarning;
+
     /// <summary>Repeats the reports on all sessions.</summary>
     public void Tick()
     {
@@ -17,6 +20,29 @@ internal sealed class SessionWatcher(MonitorContext context, SessionTable sessio
         foreach (NodeSession session in sessions.All)
         {
             ReportOlderGateway(session, hasLeft: false);
+            ReportUnknownMap(session);
+        }
+    }
+
+    /// <summary>Reports an OSD whose map this monitor does not know. A client's word only goes to the log.</summary>
+    public void ReportUnknownMap(NodeSession session)
+    {
+        if (session is { UnknownMap: { } stamp, Peer.Kind: EntityKind.Osd })
+        {
+            var writer = new WireWriter();
+            new MapClaim(stamp).Encode(writer);
+            router.SubmitRepeated(session, MessageType.MapClaim, writer.WrittenSpan, FormatLevel.SickDisks);
+        }
+        else if (session.IsForked && context.Loop.Now >= _nextForkWarning)
+        {
+            _nextForkWarning = context.Loop.Now + TimeSpan.FromMinutes(1);
+            context.Log.LogWarning(
+                "mon.{Name}: {Client} at {Address} has a map of another history, and gets no maps. Unless health "
+                    + "says MON_STATE_OLD, restart it",
+                context.Name,
+                session.Connection?.Label?.Name ?? session.Peer.ToString(),
+                session.Connection?.RemoteAddress
+            );
         }
     }
 
@@ -30,7 +56,7 @@ internal sealed class SessionWatcher(MonitorContext context, SessionTable sessio
         {
             var writer = new WireWriter(256);
             (report with { IsStopping = hasLeft }).Encode(writer);
-            router.SubmitGatewayReport(session, MessageType.OlderGateway, writer.WrittenSpan);
+            router.SubmitRepeated(session, MessageType.OlderGateway, writer.WrittenSpan, FormatLevel.Gateways);
         }
     }
 

@@ -21,10 +21,11 @@ internal sealed class MapPublisher(MonitorContext context, SessionTable sessions
     }
 
     /// <summary>Begins a subscription after the epoch that the subscriber has.</summary>
-    public void Subscribe(NodeSession session, Epoch have)
+    public void Subscribe(NodeSession session, MapStamp have)
     {
         session.IsSubscribed = true;
-        session.Sent = have;
+        session.Sent = have.Epoch;
+        session.UnknownMap = have;
         SendMap(session);
     }
 
@@ -32,7 +33,13 @@ internal sealed class MapPublisher(MonitorContext context, SessionTable sessions
     /// up: it would take an old map for the current one, and report newer pools as missing.</summary>
     public void SendMap(NodeSession session)
     {
-        if (session.Sent == Epoch.None && context.IsCatchingUp)
+        if (session.UnknownMap is { } stamp && stamp.Epoch <= context.State.Epoch)
+        {
+            session.IsForked |= context.State.Contradicts(stamp);
+            session.UnknownMap = session.IsForked ? stamp : null;
+        }
+
+        if (session.IsForked || (session.Sent == Epoch.None && context.IsCatchingUp))
         {
             return;
         }

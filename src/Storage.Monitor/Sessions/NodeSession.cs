@@ -22,6 +22,12 @@ internal sealed class NodeSession(ISessionListener listener, PeerIdentity peer, 
     /// <summary>The newest epoch sent to it.</summary>
     public Epoch Sent { get; set; }
 
+    /// <summary>The subscriber's map, until this monitor has found it in its own history.</summary>
+    public MapStamp? UnknownMap { get; set; }
+
+    /// <summary>Whether <see cref="UnknownMap"/> is of another history, and not merely newer.</summary>
+    public bool IsForked { get; set; }
+
     public void OnOpened(IConnection connection)
     {
         Connection = connection;

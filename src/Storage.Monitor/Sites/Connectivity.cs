@@ -30,6 +30,9 @@ internal sealed class Connectivity(ulong self, Func<TimeSpan> clock)
     /// <summary>Somebody wants it measured, though the cluster is not stretched.</summary>
     public bool IsWanted => clock() - _askedAt < s_onRequest || clock() - _toldAt < s_onRequest;
 
+    /// <summary>Whether this monitor is sick, so that leadership must not be handed to it.</summary>
+    public Func<bool> IsSick { get; set; } = static () => false;
+
     /// <summary>Lets all monitors measure for a while.</summary>
     /// <returns>For how long they have.</returns>
     public TimeSpan Measure() =>
@@ -55,7 +58,7 @@ internal sealed class Connectivity(ulong self, Func<TimeSpan> clock)
         return new MonitorReach(
             clock(),
             clock() - _askedAt < s_onRequest,
-            2 * (reached.Length + 1) > map.Monitors.Count,
+            2 * (reached.Length + 1) > map.Monitors.Count && !IsSick(),
             reached
         );
     }

@@ -61,6 +61,9 @@ public sealed record QuorumView(
     /// <summary>Now, by the clock that monitors keep in common.</summary>
     public long ClockMilliseconds { get; init; }
 
+    /// <summary>What the leader has found out about the monitors' disks and histories.</summary>
+    public IReadOnlyList<HealthFinding> Findings { get; init; } = [];
+
     /// <summary>Daemons that serve plain text to other machines.</summary>
     public IReadOnlyList<string> Exposed { get; init; } = [];
 

@@ -28,7 +28,11 @@ public static class HealthReport
         "MIRROR_SPLIT",
         "MIRROR_UNCHECKED",
         "MON_CLOCK_SKEW",
+        "MON_DISK_FULL",
+        "MON_DISK_SLOW",
         "MON_DOWN",
+        "MON_FORKED",
+        "MON_STATE_OLD",
         "MON_TOO_FEW",
         "NETWORK_INSECURE",
         "OBJECT_UNFOUND",
@@ -39,6 +43,7 @@ public static class HealthReport
         "OSD_DISK_FAILING",
         "OSD_DOWN",
         "OSD_FULL",
+        "OSD_MAP_FORKED",
         "OSD_NEARFULL",
         "OSD_OUT",
         "OSD_READ_CACHE_FAILING",
@@ -93,6 +98,7 @@ public static class HealthReport
         var findings = new List<HealthFinding>();
         JudgeMonitors(findings, quorum, policy);
         JudgeMonitorCount(findings, map);
+        findings.AddRange(quorum.Findings);
         var domains = new Lazy<FailureDomains>(() => new FailureDomains(map.Crush));
         JudgeOsds(
             findings,

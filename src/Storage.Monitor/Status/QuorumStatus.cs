@@ -12,7 +12,9 @@ internal sealed class QuorumStatus(
     PeerTable peers,
     RaftMessenger messenger,
     ClockSkew clocks,
-    ExposedDaemons exposed
+    ExposedDaemons exposed,
+    BulletinExchange bulletins,
+    HistoryGuard history
 )
 {
     /// <summary>See <see cref="MonitorDaemon.Mirrors"/>.</summary>
@@ -29,6 +31,9 @@ internal sealed class QuorumStatus(
     {
         RaftConfiguration members = context.Raft.Configuration;
         bool leads = context.Leader.IsLeading;
+        var findings = new List<HealthFinding>();
+        MonitorHealth.Judge(findings, roster, bulletins);
+        history.AddFindings(findings);
         return new QuorumView(
             [.. roster.Monitors.Select(monitor => monitor.Name)],
             [
@@ -47,6 +52,7 @@ internal sealed class QuorumStatus(
             Mirrors = Mirrors,
             UncountedBuckets = UncountedBuckets,
             Jobs = Jobs,
+            Findings = findings,
             Skews = clocks
                 .ByMonitor.Where(entry => roster.Monitors.Any(monitor => monitor.Id == entry.Key))
                 .ToDictionary(entry => roster.NameOf(entry.Key), entry => entry.Value),
@@ -57,6 +63,15 @@ internal sealed class QuorumStatus(
             ),
         };
     }
+
+    /// <summary>Returns what is wrong with the monitors, as the end of a message; empty if nothing is.</summary>
+    public string Ailments() =>
+        string.Concat(
+            from monitor in roster.Monitors
+            let bulletin = bulletins.Of(monitor.Id)
+            where bulletin is { Ailments: not MonitorAilments.None }
+            select $"; mon.{monitor.Name}: {MonitorHealth.Describe(bulletin)}"
+        );
 
     /// <summary>Returns the state of each monitor; works without a quorum too.</summary>
     public MonStatusReply MonStatus()

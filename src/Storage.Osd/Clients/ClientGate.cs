@@ -356,7 +356,11 @@ internal sealed partial class ClientGate(
             return;
         }
 
-        if (operation.Session.IsFirstRefusal())
+        if (operation.Session.IsForked && operation.Session.IsFirstRefusal())
+        {
+            Log.ForkedClient(state.Logger, state.Id, operation.Connection.Peer);
+        }
+        else if (operation.Session.IsFirstRefusal())
         {
             string what = operation.IsWrite ? "write to" : "read from";
             string client = operation.Connection.Peer.ToString();
@@ -368,6 +372,13 @@ internal sealed partial class ClientGate(
 
     private static partial class Log
     {
+        [LoggerMessage(
+            41,
+            LogLevel.Warning,
+            "{Osd} refuses operations of {Client}, whose map is of another history: see 'storage health'"
+        )]
+        public static partial void ForkedClient(ILogger logger, OsdId osd, PeerIdentity client);
+
         [LoggerMessage(
             8,
             LogLevel.Warning,

@@ -20,12 +20,16 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
     private bool _isPaused;
     private bool _isCongested;
     private bool _wasRefused;
+    private MapStamp _clientMap;
 
     /// <summary>The oldest map that is sure to know the client's identity.</summary>
     public Epoch KnownFrom { get; } = connection.Principal.Since;
 
     /// <summary>Whether it is the first time that something of this client is refused, which is worth a word.</summary>
     public bool IsFirstRefusal() => !_wasRefused && (_wasRefused = true);
+
+    /// <summary>Whether <see cref="May"/> has found that the client's map is of another history.</summary>
+    public bool IsForked { get; private set; }
 
     /// <summary>Whether the client may do an operation. Notes in it if it is allowed only as a tenant's.</summary>
     public bool May(ClientOperation operation, PoolInfo pool, ClusterMap map)
@@ -36,6 +40,12 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
             _access.Clear();
             _isOperator = connection.Principal.RightsIn(map)?.IsOperator ?? false;
             _runsOsds = connection.Principal.RightsIn(map)?.RunsOsds ?? false;
+            IsForked |= map.Contradicts(_clientMap);
+        }
+
+        if (IsForked)
+        {
+            return false;
         }
 
         if (operation.IsMover)
@@ -106,6 +116,9 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
         {
             case MessageType.Operation:
                 gate.Take(this, connection, in message);
+                break;
+            case MessageType.MapClaim:
+                (_clientMap, _judgedBy) = (MapClaim.Decode(message.Body).Stamp, null);
                 break;
             case MessageType.MapSubscribe
                 when state.Map is { } map && map.Epoch >= KnownFrom && connection.Principal.RightsIn(map) is null:

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.ObjectStore;
@@ -7,7 +8,7 @@ namespace Storage.Osd;
 
 /// <summary>Takes new cluster maps over, one epoch after the other, keeps them on the disk, and passes them
 /// on.</summary>
-internal sealed class MapFollower(
+internal sealed partial class MapFollower(
     OsdState state,
     MapStore maps,
     HostedGroups groups,
@@ -20,6 +21,7 @@ internal sealed class MapFollower(
 
     private readonly Transaction _transaction = new();
     private Epoch _trimmedAt;
+    private TimeSpan _nextForkWarning;
 
     /// <summary>Somebody has sent maps.</summary>
     /// <param name="update">They; what is here already does no harm.</param>
@@ -38,6 +40,12 @@ internal sealed class MapFollower(
             if (state.Map is not { } map || change.Epoch > map.Epoch.Next)
             {
                 monitor.Subscribe(); // something between is missing
+                break;
+            }
+
+            if (change.Epoch == map.Epoch.Next && !map.Lineage.Accepts(change))
+            {
+                RefuseFork(change.Epoch);
                 break;
             }
 
@@ -87,6 +95,12 @@ internal sealed class MapFollower(
             );
         }
 
+        if (state.Map is not null && whole.Contradicts(state.Map.Stamp))
+        {
+            RefuseFork(whole.Epoch);
+            return;
+        }
+
         if (state.Map is not null && !fromMonitor)
         {
             // A peer that has no increments at hand, such as one with a new disk; monitors keep them. What lies between
@@ -99,6 +113,17 @@ internal sealed class MapFollower(
         maps.AddWhole(_transaction, bytes);
         Submit();
         groups.Skip(state.Map!);
+    }
+
+    // A map of another history may lack pools and snapshots that exist, and PGs would delete their data.
+    private void RefuseFork(Epoch offered)
+    {
+        if (state.Now >= _nextForkWarning)
+        {
+            _nextForkWarning = state.Now + TimeSpan.FromMinutes(1);
+            Log.Forked(state.Logger, state.Id, offered, state.Epoch);
+            monitor.Subscribe(); // shows the monitors which map is here
+        }
     }
 
     private void TakeNext(ClusterMap before, ClusterMap next)
@@ -158,5 +183,16 @@ internal sealed class MapFollower(
         maps.Trim(_transaction, new Epoch(newest.Value - (uint)kept));
         state.Store.Submit(_transaction, null, 0);
         _transaction.Clear();
+    }
+
+    private static partial class Log
+    {
+        [LoggerMessage(
+            40,
+            LogLevel.Error,
+            "{Osd} refuses map {Offered}, which does not build on its map {Own}: monitors have run from an older "
+                + "copy of their folders. See 'storage health'"
+        )]
+        public static partial void Forked(ILogger logger, OsdId osd, Epoch offered, Epoch own);
     }
 }

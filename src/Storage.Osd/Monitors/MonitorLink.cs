@@ -74,7 +74,7 @@ internal sealed class MonitorLink(OsdState state, ITransport transport, Random r
     public void Subscribe()
     {
         WireWriter body = state.Body();
-        new MapSubscribe(state.Epoch).Encode(body);
+        new MapClaim(state.Map?.Stamp ?? default).Encode(body);
         Send(MessageType.MapSubscribe, body.WrittenSpan);
     }
 

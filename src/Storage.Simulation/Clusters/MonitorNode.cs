@@ -40,6 +40,9 @@ internal sealed class MonitorNode : SimulatedNode
     /// <summary>Its Raft log, as it is durable.</summary>
     public MemoryRaftStorage Disk => _disk;
 
+    /// <summary>How its disk behaves; this outlives its processes.</summary>
+    public MonitorDiskState DiskState { get; set; }
+
     /// <summary>Raft messages that reached it, in all its lives.</summary>
     public long Heard { get; private set; }
 
@@ -74,11 +77,15 @@ internal sealed class MonitorNode : SimulatedNode
     protected override void Boot(NodeLoop loop, NodeTransport transport, ulong instance, ILogger logger)
     {
         _loop = loop;
+        var storage = new NodeRaftStorage(loop, _disk, Cluster.Coverage, () => DiskState);
         Daemon = new MonitorDaemon(
             loop,
             transport,
-            new NodeRaftStorage(loop, _disk, Cluster.Coverage),
-            Options(),
+            storage,
+            Options() with
+            {
+                DiskWorker = storage,
+            },
             Cluster.NextRandom(),
             loop.TimeProvider,
             logger

@@ -1,13 +1,26 @@
 using Storage.Consensus;
+using Storage.Monitor;
 using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Processes;
 
 /// <summary>A monitor's log: a process that dies while it writes leaves it to the crash what of the batch is found
 /// again.</summary>
-internal sealed class NodeRaftStorage(NodeLoop loop, MemoryRaftStorage inner, Coverage coverage) : IRaftStorage
+internal sealed class NodeRaftStorage(
+    NodeLoop loop,
+    MemoryRaftStorage inner,
+    Coverage coverage,
+    Func<MonitorDiskState> state
+) : IRaftStorage, IDiskWorker
 {
+    // As long as a message takes, so that messages arrive while a write is under way.
+    private static readonly TimeSpan s_usual = TimeSpan.FromMicroseconds(300);
+    private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(100);
+
     private ulong _lastIndex;
+
+    public void Run(Action work, Action<Exception?> done) =>
+        loop.Schedule(s_usual + state().Delay, _ => End(work, done), null);
 
     public RaftStartState? Load() => inner.Load();
 
@@ -15,6 +28,11 @@ internal sealed class NodeRaftStorage(NodeLoop loop, MemoryRaftStorage inner, Co
 
     public void Persist(Ready ready)
     {
+        if (state().IsFull)
+        {
+            throw new RaftStorageFullException("the simulated disk is full");
+        }
+
         if (loop.TryAct())
         {
             inner.Persist(ready);
@@ -47,8 +65,31 @@ internal sealed class NodeRaftStorage(NodeLoop loop, MemoryRaftStorage inner, Co
         }
     }
 
+    public long Probe() => state().IsFull ? 0 : inner.Probe();
+
     public void Dispose()
     {
         // The content outlives the process.
+    }
+
+    private void End(Action work, Action<Exception?> done)
+    {
+        if (state().Hangs)
+        {
+            loop.Schedule(s_poll, _ => End(work, done), null);
+            return;
+        }
+
+        Exception? failure = null;
+        try
+        {
+            work();
+        }
+        catch (RaftStorageFullException e)
+        {
+            failure = e;
+        }
+
+        done(failure);
     }
 }

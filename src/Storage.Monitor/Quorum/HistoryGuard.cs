@@ -1,0 +1,108 @@
+using Microsoft.Extensions.Logging;
+using Storage.Cluster;
+using Storage.Monitor.Core;
+using Storage.Monitor.Status;
+
+namespace Storage.Monitor.Quorum;
+
+/// <summary>
+/// Stops a leader whose state is older than the cluster's. An OSD <em>dissents</em> if it has a map that the monitors
+/// have not made. While as many OSDs dissent as follow, the monitors are taken to be wrong, and change nothing. Fewer
+/// dissenters are only kept out, so that one stray disk cannot stop a cluster. What clients claim never counts.
+/// </summary>
+internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
+{
+    private const string Rebuild = "stop all monitors, start all OSDs, and run 'storage mon rebuild --from-osds'";
+
+    private static readonly TimeSpan s_remembered = TimeSpan.FromSeconds(10);
+
+    // A new leader may hear of a stray OSD before the others have reported.
+    private static readonly TimeSpan s_firstReports = TimeSpan.FromSeconds(3);
+
+    private readonly SortedDictionary<int, (Epoch Epoch, TimeSpan At)> _dissenters = [];
+    private readonly Dictionary<int, TimeSpan> _heard = [];
+    private bool _isLogged;
+
+    private string Summary =>
+        $"the monitors' state (epoch {context.State.Epoch}) is older than the cluster's, as after a restore, so "
+        + "they change nothing";
+
+    /// <summary>An OSD has reported to this leader.</summary>
+    public void OnHeard(OsdId osd)
+    {
+        if (context.Map?.FindOsd(osd) is not null)
+        {
+            _heard[osd.Value] = context.Loop.Now;
+        }
+    }
+
+    /// <summary>An OSD has a map that its monitor does not know.</summary>
+    public void OnUnknownMap(OsdId osd, MapStamp stamp) =>
+        // A leader that was deposed without knowing it is behind too. After a confirmed read, this monitor has every
+        // epoch that was committed before the OSD spoke.
+        driver.Read(confirmed =>
+        {
+            if (confirmed && (stamp.Epoch > context.State.Epoch || context.State.Contradicts(stamp)))
+            {
+                _dissenters[osd.Value] = (stamp.Epoch, context.Loop.Now);
+                Judge();
+            }
+        });
+
+    /// <summary>Halts the map or lets it go on. Called with each tick.</summary>
+    public void Judge()
+    {
+        TimeSpan now = context.Loop.Now;
+        MapLeader leader = context.Leader;
+        int followers =
+            _dissenters.Count == 0
+                ? 0
+                : _heard.Count(osd => now - osd.Value < s_remembered && !_dissenters.ContainsKey(osd.Key));
+
+        // Without followers nothing is forgotten: to stop all OSDs does not make the monitors right.
+        foreach ((int osd, (Epoch _, TimeSpan at)) in _dissenters.ToArray())
+        {
+            if (!leader.IsLeading || (followers > 0 && now - at > s_remembered))
+            {
+                _dissenters.Remove(osd);
+            }
+        }
+
+        bool halts = _dissenters.Count > 0 && _dissenters.Count >= followers;
+        bool isSure = halts && now - leader.LeadingSince >= s_firstReports;
+        leader.Halt = halts
+            ? new Refusal(isSure ? RefusalReason.NotAllowedNow : RefusalReason.Unavailable, $"{Summary}: {Rebuild}")
+            : null;
+        if (isSure && !_isLogged)
+        {
+            string text = $"{Describe().First()}; {Summary}: {Rebuild}";
+            leader.Log(EventLevel.Error, text);
+            context.Log.LogError("mon.{Name}: {Text}", context.Name, text);
+        }
+
+        _isLogged = isSure;
+    }
+
+    /// <summary>Adds the health check for the dissenters, if there are any.</summary>
+    public void AddFindings(List<HealthFinding> findings)
+    {
+        if (context.Leader.Halt is not null)
+        {
+            HealthReport.Add(findings, "MON_STATE_OLD", HealthLevel.Error, Summary, [.. Describe()], Rebuild);
+            return;
+        }
+
+        HealthReport.Add(
+            findings,
+            "OSD_MAP_FORKED",
+            HealthLevel.Error,
+            $"{HealthReport.Plural(_dissenters.Count, "osd")} with maps of another history cannot join",
+            [.. Describe()],
+            "stop each of them, and replace it (osd replace). If they have the history that you want, stop all "
+                + "monitors and the other OSDs instead, and run 'storage mon rebuild --from-osds'"
+        );
+    }
+
+    private IEnumerable<string> Describe() =>
+        _dissenters.Select(osd => $"osd.{osd.Key} has a map of epoch {osd.Value.Epoch} that the monitors do not know");
+}
