@@ -27,6 +27,7 @@ public sealed class NodeUpgrade(
         "NETWORK_INSECURE",
         "HOST_LOSS_NO_ROOM",
         "MON_TOO_FEW",
+        "POOL_FAILURE_DOMAIN",
         "POOL_UNPROTECTED",
     ];
 

@@ -33,6 +33,7 @@ public sealed class HealthTests
             { "PORTAL_UNAVAILABLE", "nbd.a:10809: port 3260 is taken" },
             { "FAST_DEVICE_DOWN", "(NVMe 7) on host1 holds the journals and databases of osd.1, osd.2" },
             { "PG_SHARED_DEVICE", "pool 'p' has fewer devices than copies for 4 pgs" },
+            { "PG_PLACEMENT", "pool 'p' has 4 pgs with too many copies on one host" },
             { "POOL_FAILURE_DOMAIN", "pool 'cold' (2+1) has too many shards on one host" },
             { "HOST_LOSS_NO_ROOM", "would be 96 % full" },
             { "JOB_FAILED", "job 1-a: no room" },
@@ -312,6 +313,19 @@ public sealed class HealthTests
             case "HOST_LOSS_NO_ROOM":
                 ErasurePoolUpkeepTests.AddOsd(_core, 3, "host3");
                 HealingRoomTests.Examine(_core, poolBytes: 960);
+                break;
+            case "PG_PLACEMENT":
+                ErasurePoolUpkeepTests.AddOsd(_core, 3, "host3");
+                _core.Admin(
+                    "PoolSet",
+                    new PoolSetRequest
+                    {
+                        Name = "p",
+                        Key = "failure_domain",
+                        Value = "host",
+                    }
+                );
+                PoolPromiseTests.Move(_core, "osd.1", "host", "host0");
                 break;
             case "POOL_FAILURE_DOMAIN":
                 ErasurePoolUpkeepTests.AddOsd(_core, 3, "host0");

@@ -100,7 +100,7 @@ internal static class TierCommands
             HelpName = "TIER",
         };
         var pgs = new Option<uint>("--pg-num") { Description = "Placement groups; default 32, and more as it fills." };
-        var domain = new Option<string?>("--failure-domain") { Description = "As in 'pool create'." };
+        var domain = new Option<string?>("--failure-domain") { Description = "Default: that of the pool." };
         var rule = new Option<string?>("--rule") { Description = "A CRUSH rule of that class, by name." };
         var sure = new Option<bool>("--yes-i-really-mean-it")
         {

@@ -46,6 +46,18 @@ public sealed class FailureDomains
         return domain;
     }
 
+    /// <summary>The bucket of a type above an OSD; the OSD's own number if there is none.</summary>
+    internal int DomainOf(OsdId osd, int type)
+    {
+        CrushBucket? bucket = ParentOf(osd.Value);
+        while (bucket is not null && bucket.Type != type)
+        {
+            bucket = ParentOf(bucket.Id);
+        }
+
+        return bucket?.Id ?? osd.Value;
+    }
+
     /// <summary>The bucket that holds an item, or null.</summary>
     /// <param name="item">A device or bucket.</param>
     /// <returns>The bucket.</returns>

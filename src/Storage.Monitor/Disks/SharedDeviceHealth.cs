@@ -16,11 +16,15 @@ internal static class SharedDeviceHealth
         }
     }
 
-    private static int CountCrowded(ClusterMap map, PoolInfo pool, Dictionary<int, SharedDevice> devices) =>
-        Enumerable
+    // A code with several shards on a host has too many on a device only if that device's OSDs are under several hosts.
+    private static int CountCrowded(ClusterMap map, PoolInfo pool, Dictionary<int, SharedDevice> devices)
+    {
+        int most = CopyChooser.NeedsOwnDevices(map.Crush, pool) ? 1 : pool.SurvivedLosses;
+        return Enumerable
             .Range(0, pool.PgCount)
-            .Select(seed => map.Locate(new PgId(pool.Id, (uint)seed)).Up)
-            .Count(up => SharedDevice.IsSharedAmong(Array.ConvertAll(up, osd => osd.Value), devices));
+            .Select(seed => map.Locate(new PgId(pool.Id, (uint)seed)).Up.Where(osd => devices.ContainsKey(osd.Value)))
+            .Count(sharing => sharing.CountBy(osd => devices[osd.Value].Id).Any(device => device.Value > most));
+    }
 
     // OSDs that were stopped in order count only once they are out: their node may have come back without the device.
     private static void JudgeFastDevices(
@@ -63,10 +67,9 @@ internal static class SharedDeviceHealth
         (string Pool, int Groups)[] crowded =
         [
             .. from pool in map.Pools
-            where CopyChooser.NeedsOwnDevices(map.Crush, pool)
             let groups = CountCrowded(map, pool, devices)
             where groups > 0
-            select (pool.Name, groups),
+            select (Tiers.TierNames.LabelOf(map, pool), groups),
         ];
         HealthReport.Add(
             findings,

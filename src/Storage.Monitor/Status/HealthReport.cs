@@ -55,6 +55,7 @@ public static class HealthReport
         "PG_BACKFILL_FULL",
         "PG_DAMAGED",
         "PG_DEGRADED",
+        "PG_PLACEMENT",
         "PG_RECOVERY_FULL",
         "PG_SHARED_DEVICE",
         "POOL_FAILURE_DOMAIN",
@@ -110,7 +111,6 @@ public static class HealthReport
             osd => PlaceOf(osd, domains.Value, statistics)
         );
         Disks.SharedDeviceHealth.Judge(findings, map);
-        Pools.ShardSpreadHealth.Judge(findings, map);
         Gateways.GatewayHealth.Judge(findings, map);
         SecurityHealth.Judge(findings, map, quorum);
         quorum.Mirrors?.Judge(findings, map);
@@ -133,6 +133,8 @@ public static class HealthReport
         PgView[] views = [.. statistics.Views(map, now, policy.StaleAfter)];
         JudgeGroups(findings, views);
         JudgePools(findings, map, views, full, AreOnlyDatabasesFull(statistics, full));
+        new Pools.FailureDomainHealth(map, domains.Value).Judge(findings, views);
+        new Pools.PlacementHealth(map, domains.Value).Judge(findings, views);
         JudgeGroupCounts(findings, map, statistics, views, policy);
         Tiers.TierHealth.Judge(findings, map, statistics, views, policy);
         return

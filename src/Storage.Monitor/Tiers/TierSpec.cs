@@ -26,6 +26,9 @@ internal sealed record TierSpec(string DeviceClass, int Size, StripeLayout? Layo
     /// <summary>As <see cref="PoolInfo.Redundancy"/>.</summary>
     public string Redundancy => Layout?.ToString() ?? Size.ToString(CultureInfo.InvariantCulture);
 
+    // What a refusal says about a failure domain that the operator has not named.
+    private string DomainHint { get; init; } = "";
+
     /// <summary>Checks a request.</summary>
     /// <exception cref="RefusedException">It is wrong.</exception>
     public static TierSpec Of(PoolTierSpec? request)
@@ -83,6 +86,22 @@ internal sealed record TierSpec(string DeviceClass, int Size, StripeLayout? Layo
     public bool Describes(CrushMap crush, PoolInfo store) =>
         store.Redundancy == Redundancy && PoolRules.ClassOf(crush, store) == DeviceClass;
 
+    /// <summary>This tier in a pool that has others. It takes their failure domain, unless it names its own.</summary>
+    public TierSpec Beside(CrushMap crush, IEnumerable<PoolInfo> others)
+    {
+        int widest = PoolPromise.WidestDomain(crush, others);
+        string domain = PoolPromise.NameOf(crush, widest);
+        return widest == 0 || FailureDomain.Length + Rule.Length > 0
+            ? this
+            : this with
+            {
+                FailureDomain = domain,
+                DomainHint =
+                    $". The tier is spread over {domain}s, as its pool is; with a narrower --failure-domain, "
+                    + $"the pool no longer survives the loss of a {domain}",
+            };
+    }
+
     /// <summary>Makes the record of the pool that is to store the tier, and adds its rule to the draft.</summary>
     /// <param name="draft">The map; it gets no pool yet.</param>
     /// <param name="name">The pool's name.</param>
@@ -116,7 +135,7 @@ internal sealed record TierSpec(string DeviceClass, int Size, StripeLayout? Layo
             ? throw new RefusedException(
                 RefusalReason.NotAllowedNow,
                 $"as {this}, {shortage.Text}; take "
-                    + $"fewer {store.PartsName}, add OSDs or hosts, or confirm (--yes-i-really-mean-it)"
+                    + $"fewer {store.PartsName}, add OSDs or hosts, or confirm (--yes-i-really-mean-it){DomainHint}"
             )
             : store;
     }

@@ -38,7 +38,10 @@ internal static class TierTexts
         }
 
         return tiering.Tiers.SelectMany(tier =>
-            Describe(map, map.FindPool(tier.Pool)!).Warn().Select(warning => $"Tier {tier.Name}: {warning}")
+            Describe(map, map.FindPool(tier.Pool)!)
+                .Warn()
+                .Concat(WarnOfDomain(map, map.FindPool(tier.Pool)!))
+                .Select(warning => $"Tier {tier.Name}: {warning}")
         );
     }
 
@@ -53,6 +56,18 @@ internal static class TierTexts
                     ? $"converts from {from.Redundancy} to {to.Redundancy}"
                     : $"drains its tier {tiering.NameOf(store.Id)}"
             ) + (tiering.IsPaused ? " (paused)" : "");
+    }
+
+    // Of hosts, each tier's own description warns.
+    private static IEnumerable<string> WarnOfDomain(ClusterMap map, PoolInfo store)
+    {
+        int widest = PoolPromise.WidestDomain(map.Crush, map.TiersOf(store));
+        if (widest > Math.Max(map.Crush.FindType("host"), PoolPromise.WidestDomain(map.Crush, [store])))
+        {
+            string domain = PoolPromise.NameOf(map.Crush, widest);
+            yield return $"It is not spread over {domain}s as another tier is, so the pool may not survive the loss of "
+                + $"a {domain}. Run 'storage pool set {TierNames.LabelOf(map, store)} failure_domain {domain}'.";
+        }
     }
 
     // Its advice names the tier as 'pool set' finds it.
