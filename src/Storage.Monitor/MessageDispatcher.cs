@@ -90,7 +90,7 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
     public void OnSessionMessage(NodeSession session, MessageType type, ReadOnlySpan<byte> body)
     {
         // What a node of another history reports is about other OSDs and PGs than those of this map.
-        if (context.IsStopped || session.IsForked)
+        if (context.IsStopped || (session.IsForked && type != MessageType.MapSubscribe))
         {
             return;
         }

@@ -221,18 +221,14 @@ public sealed class MonitorRebuild(NodeRequest request, bool confirmed, Action<s
     {
         ILookup<bool, string> byDissent = _asked
             .Where(osd => osd.Value is not null)
-            .ToLookup(
-                osd => newest.Contradicts(osd.Value!.Value),
-                osd =>
-                    $"{newest.Osds.FirstOrDefault(one => one.Address == osd.Key)?.Id.ToString() ?? "an OSD"} at {osd.Key}"
-            );
+            .ToLookup(osd => newest.Contradicts(osd.Value!.Value), osd => $"the OSD at {osd.Key}");
         if (byDissent.Contains(true))
         {
             throw new OperatorException(
                 $"there are two histories of the map. {string.Join(", ", byDissent[true])} cannot follow epoch "
-                    + $"{newest.Epoch} of {string.Join(", ", byDissent[false].DefaultIfEmpty("the export"))}. Keep the side "
-                    + "that has served your clients: stop the other side's OSDs, run 'storage mon rebuild --from-osds "
-                    + "--yes-i-really-mean-it', and then replace those OSDs."
+                    + $"{newest.Epoch} of {string.Join(", ", byDissent[false].DefaultIfEmpty("the export"))}. "
+                    + "Keep the side that has served your clients: stop the other side's OSDs, run 'storage mon "
+                    + "rebuild --from-osds --yes-i-really-mean-it', and then replace those OSDs."
             );
         }
     }

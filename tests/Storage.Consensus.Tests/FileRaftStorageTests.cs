@@ -258,6 +258,42 @@ public sealed class FileRaftStorageTests : IDisposable
     }
 
     [Fact]
+    public void A_write_that_finds_no_room_for_a_segment_can_be_repeated()
+    {
+        Write(Batch(new(1, default, 0), [Entry(1, 1)]));
+        var files = new FailingFiles { Error = 28 }; // ENOSPC
+        Ready large = Batch(new(1, default, 0), [Entry(2, 1, 5000)]);
+        using (FileRaftStorage storage = Open(files))
+        {
+            storage.Load();
+            files.Fail = true;
+            Assert.Throws<RaftStorageFullException>(() => storage.Persist(large));
+            Assert.Empty(Directory.GetFiles(_directory, "*.tmp"));
+            files.Fail = false;
+            storage.Persist(large);
+        }
+
+        Assert.Equal(2, Reload().Entries.Count);
+    }
+
+    [Fact]
+    public void Probes_change_no_record_however_full_the_segment_is()
+    {
+        Write(Batch(new(1, default, 0), [Entry(1, 1)]));
+        using (var storage = new FileRaftStorage(_directory, s_node, 3 * 4096))
+        {
+            storage.Load();
+            for (ulong index = 2; index <= 30; index++)
+            {
+                storage.Persist(Batch(new(1, default, 0), [Entry(index, 1, 700)]));
+                Assert.True(storage.Probe() > 0);
+            }
+        }
+
+        Assert.Equal(30, Reload().Entries.Count);
+    }
+
+    [Fact]
     public void A_directory_has_one_owner()
     {
         using FileRaftStorage storage = Open();
@@ -268,11 +304,13 @@ public sealed class FileRaftStorageTests : IDisposable
     {
         public bool Fail { get; set; }
 
+        public int Error { get; init; } = 5; // EIO
+
         public override void Sync(SafeFileHandle file)
         {
             if (Fail)
             {
-                throw new IOException("injected");
+                throw new IOException("injected", Error);
             }
 
             base.Sync(file);

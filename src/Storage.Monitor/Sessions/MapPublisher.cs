@@ -25,7 +25,7 @@ internal sealed class MapPublisher(MonitorContext context, SessionTable sessions
     {
         session.IsSubscribed = true;
         session.Sent = have.Epoch;
-        session.UnknownMap = have;
+        (session.UnknownMap, session.IsForked) = (have, false);
         SendMap(session);
     }
 
