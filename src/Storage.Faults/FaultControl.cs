@@ -36,7 +36,14 @@ public sealed class FaultControl(ClusterFile cluster)
         }
 
         if (
-            request.Kind is FaultKind.DiskFull or FaultKind.BitFlip or FaultKind.SlowDisk or FaultKind.DiskError
+            request.Kind
+                is FaultKind.DiskFull
+                    or FaultKind.BitFlip
+                    or FaultKind.SlowDisk
+                    or FaultKind.DiskError
+                    or FaultKind.LostWrites
+                    or FaultKind.MisdirectedWrites
+                    or FaultKind.OldState
             && targets.Find(name => !name.StartsWith("osd.", StringComparison.Ordinal)) is { } wrong
         )
         {

@@ -54,6 +54,20 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
                 }
 
                 return null;
+            case FaultKind.OldState:
+                foreach (DaemonProcess target in targets)
+                {
+                    // Only a daemon that was started for faults answers.
+                    await FaultClient.SendAsync(target, command, cancellation).ConfigureAwait(false);
+                    await new StoreCopy(target).TakeAsync(cancellation).ConfigureAwait(false);
+                }
+
+                break;
+            case FaultKind.LostWrites or FaultKind.MisdirectedWrites:
+                // Healing kills the targets, so they have to refuse the fault before it is noted.
+                await Task.WhenAll(targets.Select(target => FaultClient.SendAsync(target, command, cancellation)))
+                    .ConfigureAwait(false);
+                break;
             case FaultKind.BitFlip when targets.Any(target => target.Daemon.Host is not null):
                 throw new OperatorException(
                     "a host's disks are not seen from here: run this on it (cluster/hosts exec)."
@@ -75,7 +89,9 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
         // First the note and the healer: whatever happens next is healed.
         int[] pids =
             request.Kind == FaultKind.Pause ? [.. targets.Select(target => target.Pid ?? 0).Where(pid => pid > 0)] : [];
-        bool needsHealer = request.Kind is FaultKind.Kill or FaultKind.Pause or FaultKind.DiskError;
+        bool needsHealer =
+            FaultRequest.LosesWrites(request.Kind)
+            || request.Kind is FaultKind.Kill or FaultKind.Pause or FaultKind.DiskError;
         long now = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
         var fault = new ActiveFault
         {
@@ -99,6 +115,8 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
                 case FaultKind.Pause:
                     Array.ForEach(targets, target => target.Pause());
                     break;
+                case FaultKind.OldState:
+                    break;
                 case FaultKind.Cut when cutsHosts:
                     _hosts.Cut(id, request);
                     break;
@@ -118,6 +136,8 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
                                     {
                                         FaultKind.DiskFull => FaultAction.DiskFull,
                                         FaultKind.SlowDisk => FaultAction.SlowDisk,
+                                        FaultKind.LostWrites => FaultAction.LostWrites,
+                                        FaultKind.MisdirectedWrites => FaultAction.MisdirectedWrites,
                                         _ => FaultAction.DiskError,
                                     },
                                     DelayMs = (long)request.Delay.TotalMilliseconds,
@@ -148,6 +168,19 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
             foreach (string name in fault.Targets)
             {
                 Process(name).Resume();
+            }
+        }
+        else if (FaultRequest.LosesWrites(fault.Kind))
+        {
+            foreach (DaemonProcess osd in fault.Targets.Select(Process))
+            {
+                await osd.KillAsync(cancellation).ConfigureAwait(false);
+                if (fault.Kind == FaultKind.OldState)
+                {
+                    new StoreCopy(osd).Restore();
+                }
+
+                osd.Start();
             }
         }
         else if (CutsHosts(fault.Kind, fault.Targets))

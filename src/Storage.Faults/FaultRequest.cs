@@ -30,6 +30,15 @@ public enum FaultKind
 
     /// <summary>Daemons do not hear each other.</summary>
     Cut,
+
+    /// <summary>An OSD's disk confirms writes and drops them. In the end the OSD is killed and started again.</summary>
+    LostWrites,
+
+    /// <summary>An OSD's disk puts some writes in the wrong place. It ends as <see cref="LostWrites"/> does.</summary>
+    MisdirectedWrites,
+
+    /// <summary>An OSD's store is copied. In the end the OSD is killed, and started from that copy.</summary>
+    OldState,
 }
 
 /// <summary>A fault to inject, its daemons named.</summary>
@@ -70,11 +79,17 @@ public sealed record FaultRequest
         kind switch
         {
             FaultKind.Kill or FaultKind.DiskError => TimeSpan.FromSeconds(20),
+            FaultKind.LostWrites or FaultKind.MisdirectedWrites => TimeSpan.FromSeconds(5),
+            FaultKind.OldState => TimeSpan.FromSeconds(15),
             FaultKind.Pause => TimeSpan.FromSeconds(10),
             FaultKind.Cut => TimeSpan.FromSeconds(15),
             FaultKind.DiskFull or FaultKind.SlowDisk => TimeSpan.FromSeconds(30),
             _ => TimeSpan.Zero,
         };
+
+    /// <summary>Whether a fault takes confirmed writes from an OSD, which finds that out at its next start.</summary>
+    internal static bool LosesWrites(FaultKind kind) =>
+        kind is FaultKind.LostWrites or FaultKind.MisdirectedWrites or FaultKind.OldState;
 
     /// <summary>Refuses numbers that are out of range.</summary>
     /// <exception cref="OperatorException">The duration or the count is.</exception>
@@ -105,6 +120,9 @@ public sealed record FaultRequest
             FaultKind.Kill => $"kill {targets}",
             FaultKind.Pause => $"pause {targets}",
             FaultKind.Restart => $"restart {targets}",
+            FaultKind.LostWrites => $"lost writes on {targets}",
+            FaultKind.MisdirectedWrites => $"misdirected writes on {targets}",
+            FaultKind.OldState => $"return of {targets} to an older state",
             FaultKind.DiskFull => $"disk full on {targets}",
             FaultKind.BitFlip => string.Create(CultureInfo.InvariantCulture, $"flip {Count} bits on {targets}"),
             FaultKind.SlowDisk => string.Create(
@@ -125,6 +143,9 @@ public sealed record FaultRequest
             FaultKind.BitFlip => "bit-flip",
             FaultKind.SlowDisk => "slow-disk",
             FaultKind.DiskError => "disk-error",
+            FaultKind.LostWrites => "lost-writes",
+            FaultKind.MisdirectedWrites => "misdirected-writes",
+            FaultKind.OldState => "old-state",
             _ => kind.ToString().ToLowerInvariant(),
         };
 

@@ -30,10 +30,32 @@ internal static class FaultCommands
                 "storage fault pause osd.primary --for 10s"
             ),
             Restart(),
-            DiskFull(),
+            OneDisk(
+                FaultKind.DiskFull,
+                "Makes an OSD behave as if its disk were full: it reports it, and takes no more data.",
+                "storage fault disk-full osd.1 --for 20s"
+            ),
             BitFlip(),
             SlowDisk(),
             DiskError(),
+            OneDisk(
+                FaultKind.LostWrites,
+                "Makes an OSD's disk confirm writes and drop them. When the time is up, the OSD is killed and "
+                    + "started again, as after a power cut.",
+                "storage fault lost-writes osd.1 --for 10s"
+            ),
+            OneDisk(
+                FaultKind.MisdirectedWrites,
+                "Makes an OSD's disk put every eighth write in the wrong place. When the time is up, the OSD is "
+                    + "killed and started again.",
+                "storage fault misdirected-writes osd.1 --for 10s"
+            ),
+            OneDisk(
+                FaultKind.OldState,
+                "Restarts an OSD and copies its store. When the time is up, the OSD is killed and started from "
+                    + "that copy, as from a backup.",
+                "storage fault old-state osd.1 --for 10s"
+            ),
             Cut(),
             FaultRunCommand.Run(),
             FaultRunCommand.Check()
@@ -105,28 +127,20 @@ internal static class FaultCommands
         );
     }
 
-    private static Verb DiskFull()
+    private static Verb OneDisk(FaultKind kind, string description, string example)
     {
         Argument<string> osd = Osd();
-        Option<string?> duration = For(FaultKind.DiskFull);
-        return new Verb(
-            "disk-full",
-            "Makes an OSD behave as if its disk were full: it reports it, and takes no more data.",
-            "storage fault disk-full osd.1 --for 20s"
-        )
-        {
-            osd,
-            duration,
-        }.Does(
+        Option<string?> duration = For(kind);
+        return new Verb(FaultRequest.NameOf(kind), description, example) { osd, duration }.Does(
             (run, cancellation) =>
                 InjectAsync(
                     run,
                     null,
                     new FaultRequest
                     {
-                        Kind = FaultKind.DiskFull,
+                        Kind = kind,
                         Targets = [run.Get(osd)],
-                        Duration = Duration(run, duration, FaultKind.DiskFull),
+                        Duration = Duration(run, duration, kind),
                     },
                     cancellation
                 )

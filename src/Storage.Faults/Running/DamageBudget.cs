@@ -19,15 +19,17 @@ internal sealed class DamageBudget
     /// <param name="pools">The pools that its clients may write to.</param>
     public DamageBudget(Scenario scenario, IEnumerable<PoolInfo> pools)
     {
-        _hasOtherFaults = scenario.Steps.SelectMany(step => step.Among).Any(fault => fault.Kind != FaultKind.BitFlip);
+        _hasOtherFaults = scenario
+            .Steps.SelectMany(step => step.Among)
+            .Any(fault => fault.Kind != FaultKind.BitFlip && !FaultRequest.LosesWrites(fault.Kind));
         _weakest = pools.SelectMany(TiersOf).Where(pool => pool.DataChunks > 0).MinBy(SpareShardsOf);
     }
 
-    /// <summary>Counts the OSDs of a fault that flips bits.</summary>
+    /// <summary>Counts the OSDs of a fault that flips bits or loses writes.</summary>
     /// <exception cref="OperatorException">They would be too many; none is counted.</exception>
     public void Spend(FaultRequest request)
     {
-        if (request.Kind != FaultKind.BitFlip || _weakest is null)
+        if ((request.Kind != FaultKind.BitFlip && !FaultRequest.LosesWrites(request.Kind)) || _weakest is null)
         {
             return;
         }

@@ -68,6 +68,12 @@ public enum FaultAction
 
     /// <summary>Asks an OSD for places of blocks that hold data, so that the caller can damage them.</summary>
     UsedBlocks,
+
+    /// <summary>Lets an OSD's disk confirm writes and drop them.</summary>
+    LostWrites,
+
+    /// <summary>Lets an OSD's disk put some writes in the wrong place.</summary>
+    MisdirectedWrites,
 }
 
 /// <summary>A daemon's answer.</summary>

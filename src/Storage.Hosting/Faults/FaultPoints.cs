@@ -23,6 +23,9 @@ public sealed class FaultPoints(IEventLoop loop)
     /// <summary>An OSD's disk; null in other daemons.</summary>
     public FaultyBlockDevice? Device { get; set; }
 
+    /// <summary>The same disk, for the faults that it does not report; null in other daemons.</summary>
+    public LyingBlockDevice? LyingDevice { get; set; }
+
     /// <summary>An OSD's store; null in other daemons.</summary>
     public DiskObjectStore? Store { get; set; }
 
@@ -155,6 +158,8 @@ public sealed class FaultPoints(IEventLoop loop)
         string what = command.Action switch
         {
             FaultAction.DiskFull => "disk full",
+            FaultAction.LostWrites => "the disk loses writes",
+            FaultAction.MisdirectedWrites => "the disk misdirects writes",
             FaultAction.SlowDisk => string.Create(
                 CultureInfo.InvariantCulture,
                 $"every disk operation waits {command.DelayMs} ms"
@@ -170,7 +175,7 @@ public sealed class FaultPoints(IEventLoop loop)
                 loop.Schedule(duration, _ => Heal(name), null),
                 failing,
                 delay,
-                command.Action == FaultAction.DiskFull
+                command.Action
             )
         );
         ApplyDisk();
@@ -210,7 +215,9 @@ public sealed class FaultPoints(IEventLoop loop)
     {
         Device!.Delay = _disk.LastOrDefault(fault => fault.Delay > TimeSpan.Zero)?.Delay ?? TimeSpan.Zero;
         Device.Failing = _disk.Aggregate(BlockOperations.None, (all, fault) => all | fault.Failing);
-        Store!.WithholdSpace(_disk.Any(fault => fault.Full) ? long.MaxValue : 0);
+        LyingDevice!.LosesWrites = _disk.Any(fault => fault.Action == FaultAction.LostWrites);
+        LyingDevice.MisdirectsWrites = _disk.Any(fault => fault.Action == FaultAction.MisdirectedWrites);
+        Store!.WithholdSpace(_disk.Any(fault => fault.Action == FaultAction.DiskFull) ? long.MaxValue : 0);
     }
 
     private List<FaultInForce> Active() =>
@@ -234,6 +241,6 @@ public sealed class FaultPoints(IEventLoop loop)
         ILoopTimer Timer,
         BlockOperations Failing,
         TimeSpan Delay,
-        bool Full
+        FaultAction Action
     );
 }

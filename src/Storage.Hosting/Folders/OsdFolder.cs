@@ -112,6 +112,7 @@ public static class OsdFolder
         opened?.Invoke(device);
         if (faults is not null)
         {
+            device = faults.LyingDevice = new LyingBlockDevice(loop, device);
             device = faults.Device = new FaultyBlockDevice(loop, device);
         }
 

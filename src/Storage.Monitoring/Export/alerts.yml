@@ -93,7 +93,7 @@ groups:
           summary: "The disk of {{ $labels.daemon }} takes {{ $value | humanizeDuration }}, far longer than others"
           description: All writes to its PGs wait for it. Compare with 'storage osd perf'; 'storage osd out' ends that.
       - alert: StorageDiskDamage
-        expr: increase(storage_osd_read_errors_total[10m]) > 0
+        expr: increase(storage_osd_read_errors_total[10m]) > 0 or increase(storage_osd_write_losses_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.daemon }} has found damaged data on its disk"

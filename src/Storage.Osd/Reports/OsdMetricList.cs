@@ -33,7 +33,7 @@ internal static class OsdMetricList
             .Add(counted.RecoveryObjects);
         page.Counter("storage_osd_read_errors_total", "Objects found damaged on this disk").Add(counted.ReadErrors);
         page.Counter("storage_osd_repairs_total", "Damaged objects that were repaired").Add(counted.RepairedErrors);
-        page.Gauge("storage_osd_write_losses", "Times that this disk was found to have lost confirmed writes")
+        page.Counter("storage_osd_write_losses_total", "Times that this disk was found to have lost confirmed writes")
             .Add(state.Losses.Count);
         page.Counter("storage_osd_scrubs_total", "Scrubs led to their end").Add(counted.Scrubs);
         page.Counter("storage_osd_scrub_bytes_total", "Data read to compare copies").Add(counted.ScrubbedBytes);
