@@ -366,6 +366,9 @@ public enum RarePath
 
     /// <summary>The record of an object without data or clones was given up.</summary>
     RemovalForwarded,
+
+    /// <summary>The destroyed blocks of an object were given up, and its other blocks kept.</summary>
+    ObjectSalvaged,
 }
 
 /// <summary>Counts of <see cref="RarePath"/>.</summary>

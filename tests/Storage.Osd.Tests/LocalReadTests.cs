@@ -98,13 +98,35 @@ public sealed class LocalReadTests
         Assert.Equal(0, Offered);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_copy_that_a_scrub_has_blamed_is_not_read(bool isPrimary)
+    {
+        Start();
+        byte[] content = [.. Enumerable.Range(0, 9000).Select(i => (byte)i)];
+        Assert.Equal(ResultCode.Ok, _cluster.Write(Name, content));
+        _cluster.RunFor(2);
+        ScrubTests.Harm(
+            _cluster,
+            isPrimary ? _cluster.Primary(_cluster.Group) : _local,
+            Name,
+            ScrubTests.Damage.ChangedData
+        );
+        Assert.NotEqual(content, isPrimary ? _cluster.Read(Name) : Read());
+
+        ScrubTests.Scrub(_cluster, deep: true);
+        Assert.Equal(content, Read());
+        Assert.Equal(content, _cluster.Read(Name));
+    }
+
     private long LocalReads => _cluster.Reached(_local, RarePath.DirectRead);
 
     private long Offered => LocalReads + _cluster.Reached(_local, RarePath.DirectReadRefused);
 
     private void Start(byte level = FormatLevel.Newest)
     {
-        _cluster = new OsdCluster(3, level: level);
+        _cluster = new OsdCluster(3, configure: options => options with { ScrubAutoRepair = false }, level: level);
         _cluster.WaitClean();
         _local = _cluster.Monitor.Map.Locate(_cluster.Group).Acting[2].Value;
         _near = _cluster.NewClient(8, location: $"host{_local}");

@@ -52,7 +52,7 @@ public sealed class MendingTests
     }
 
     [Fact]
-    public void ARepairMendsWhatIsDamagedInAllCopies()
+    public void ADeepScrubMendsWhatIsDamagedInAllCopies()
     {
         OsdCluster cluster = Filled(3, 3, 2, out OsdId[] acting, out byte[] data);
         for (int i = 0; i < 3; i++)
@@ -61,8 +61,6 @@ public sealed class MendingTests
         }
 
         ScrubTests.Scrub(cluster, deep: true);
-        Assert.Equal(1, ScrubTests.Status(cluster).Errors);
-        ScrubTests.Scrub(cluster, deep: true, repair: true);
         cluster.WaitClean();
         cluster.AssertCopiesEqual(cluster.Group, ["object"]);
         Assert.Equal(0, ScrubTests.Status(cluster).Errors);

@@ -389,7 +389,6 @@ public sealed class ScrubTests
         }
 
         Scrub(cluster, deep: true);
-        Assert.Equal("active+clean+inconsistent", cluster.StateOf(cluster.Group));
         int primary = cluster.Primary(cluster.Group);
         Assert.Throws<InvalidOperationException>(() => cluster.Read("object7"));
         cluster.Crash(primary);
@@ -397,7 +396,7 @@ public sealed class ScrubTests
         cluster.Start(primary);
         cluster.RunFor(10);
         Assert.Throws<InvalidOperationException>(() => cluster.Read("object7"));
-        Assert.Contains("inconsistent", cluster.StateOf(cluster.Group), StringComparison.Ordinal);
+        Assert.Equal(1, cluster.Daemon(primary).FindGroup(cluster.Group)!.Report.Statistics().LostObjects);
     }
 
     [Fact]

@@ -110,6 +110,33 @@ public sealed class ShardScrubTests
     }
 
     [Fact]
+    public void AMemberDoesNotServeItsShardOnceAScrubHasBlamedIt()
+    {
+        Fill(3, 2, autoRepair: false);
+        for (int i = 0; i < 5; i++)
+        {
+            ReadUnit();
+            _cluster.RunFor(1);
+        }
+
+        Assert.True(_cluster.Reached(Holder(1), RarePath.DirectRead) > 0);
+        Harm(1, Damage.SwappedBlocks);
+        Assert.NotEqual(_content[(2 * Block)..(3 * Block)], ReadUnit());
+
+        ScrubTests.Scrub(_cluster, deep: true);
+        Assert.Equal(_content[(2 * Block)..(3 * Block)], ReadUnit());
+
+        byte[] ReadUnit()
+        {
+            using OperationResult result = _cluster.Execute(
+                Name,
+                new ObjectOperation().Add(OperationCode.Read, 2 * Block, Block)
+            );
+            return result.DataOf(0).Span.ToArray();
+        }
+    }
+
+    [Fact]
     public void WithOneParityOnlyTheOperatorDecidesAndOnlyForTheDataShards()
     {
         Fill(2, 1);
@@ -135,7 +162,6 @@ public sealed class ShardScrubTests
     }
 
     [Theory]
-    [InlineData(Damage.FlippedBit, Damage.FlippedBit, Damage.FlippedBit)]
     [InlineData(Damage.FlippedBit, Damage.Lost, Damage.Omap)]
     [InlineData(Damage.FlippedBit, Damage.ChangedData, null)]
     public void NothingIsMarkedWhereKSoundShardsAreNotKnown(Damage first, Damage second, Damage? third)

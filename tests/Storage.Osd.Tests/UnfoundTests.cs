@@ -117,8 +117,7 @@ public sealed class UnfoundTests
         Assert.True(daemon.TryGiveUpUnfound(cluster.Group, revert: true, out string text), text);
         Assert.Contains("repeat the command", text, StringComparison.Ordinal);
         cluster.RunFor(1);
-        Assert.True(daemon.TryGiveUpUnfound(cluster.Group, revert: true, out text), text);
-        Assert.Contains("1 objects are back at an older version, 0 are gone", text, StringComparison.Ordinal);
+        Assert.DoesNotContain("unfound", cluster.StateOf(cluster.Group), StringComparison.Ordinal);
         Assert.Equal("two", Encoding.UTF8.GetString(cluster.Read("a")!));
         Assert.Equal(1, cluster.Reached(first, RarePath.LeftOverFetched));
         cluster.Start(holder.Value);

@@ -281,6 +281,9 @@ public sealed record PgStatistics(
     /// <summary>Whether its copies are known to be equal. Stands at the end of the whole report.</summary>
     public PgProof Proof { get; init; }
 
+    /// <summary>Objects with bytes that were given up and not written since. Stands there too.</summary>
+    public long LostObjects { get; init; }
+
     internal void Encode(WireWriter writer)
     {
         writer.WriteInt64(Group.Pool);
@@ -500,6 +503,10 @@ public sealed record OsdStatistics(
             TierStatistics.EncodeAll(writer, Tiers);
             EmptyDisk.EncodeAll(writer, EmptyDisks);
             Durability.Encode(writer);
+            foreach (PgStatistics group in Groups)
+            {
+                writer.WriteInt64(group.LostObjects);
+            }
         }
     }
 
@@ -594,7 +601,6 @@ public sealed record OsdStatistics(
         return this with
         {
             Traffic = traffic,
-            Groups = groups,
             RecoveryObjects = reader.ReadCounter(),
             Device = reader.ReadString(),
             Database = reader.Remaining > 0 ? DatabaseSpace.Decode(ref reader) : null,
@@ -603,6 +609,17 @@ public sealed record OsdStatistics(
             Tiers = reader.Remaining > 0 ? TierStatistics.DecodeAll(ref reader) : Tiers,
             EmptyDisks = reader.Remaining > 0 ? EmptyDisk.DecodeAll(ref reader) : [],
             Durability = reader.Remaining > 0 ? DiskDurability.Decode(ref reader) : default,
+            Groups = reader.Remaining > 0 ? WithLosses(groups, ref reader) : groups,
         };
+    }
+
+    private static PgStatistics[] WithLosses(PgStatistics[] groups, ref WireReader reader)
+    {
+        for (int i = 0; i < groups.Length; i++)
+        {
+            groups[i] = groups[i] with { LostObjects = reader.ReadTally() };
+        }
+
+        return groups;
     }
 }

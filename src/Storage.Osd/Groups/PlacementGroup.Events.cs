@@ -51,6 +51,7 @@ internal sealed partial class PlacementGroup
 
     void IPeeringEvents.OnSourceFound()
     {
+        _salvage.Salvager.ForgetAll();
         _recovery.Fill();
         _recovery.Continue();
     }
@@ -89,7 +90,8 @@ internal sealed partial class PlacementGroup
     // All copies there are cannot be read. While another one may come back, operations wait for it.
     void IRecoveryEvents.OnUnfound(ObjectId id)
     {
-        if (_state.Damaged.Contains(id) && _state.UnaskedHolders().Count == 0)
+        bool isDamaged = _state.Damaged.Contains(id) || _salvage.Reads.Find(id) is { MetDamage: true };
+        if (!_salvage.Salvager.Urge(id) && isDamaged && _state.UnaskedHolders().Count == 0)
         {
             _operations.Fail(id, ResultCode.IoError);
         }

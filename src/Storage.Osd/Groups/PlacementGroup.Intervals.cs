@@ -236,6 +236,7 @@ internal sealed partial class PlacementGroup
         _backfiller.Reservation.Abandon();
         _shardRepairs.Abandon();
         _store.Erasure?.Abandon();
+        _salvage.Abandon();
         _trimming.Abandon();
         _tierGate.Abandon();
     }

@@ -97,6 +97,7 @@ internal sealed partial class PlacementGroup
 
         _log.Load();
         _store.Usage.Load();
+        _store.Losses.Load();
         _recount.OnLoaded();
         _receipts.LoadDoubt();
         _receiver.DropParts();

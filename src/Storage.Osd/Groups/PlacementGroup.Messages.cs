@@ -140,6 +140,12 @@ internal sealed partial class PlacementGroup
                 Doubt(reader, ReceiptCause.Repair);
                 _recoveries.Mender.Copies.HandleMend(from, ref reader, data);
                 break;
+            case OsdMessageType.SalvageRead:
+                _salvage.Server.HandleRead(from, ref reader);
+                break;
+            case OsdMessageType.SalvageReply:
+                _salvage.Collector.HandleReply(from, ref reader, data);
+                break;
             case >= OsdMessageType.Committed and <= OsdMessageType.Rewind when _store.Erasure is { } erasure:
                 HandleShardMessage(erasure, from, type, ref reader, data);
                 break;
@@ -312,7 +318,7 @@ internal sealed partial class PlacementGroup
     public bool TryReadDirectly(ClientOperation operation)
     {
         _directReads.OnOffered();
-        if (!_directReads.MayAnswer(operation))
+        if (!_directReads.MayAnswer(operation) || _faults.IsSuspected(operation.Object))
         {
             return false;
         }

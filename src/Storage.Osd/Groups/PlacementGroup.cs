@@ -68,6 +68,7 @@ internal sealed partial class PlacementGroup
     private readonly Recovery _recovery;
     private readonly Backfiller _backfiller;
     private readonly UnfoundObjects _unfound;
+    private readonly SalvageParts _salvage;
     private readonly ReadLease _lease;
     private readonly DirectReads _directReads;
     private readonly LogMerger _merger;
@@ -127,6 +128,19 @@ internal sealed partial class PlacementGroup
         _shardRepairs = new ShardRepairs(_state, _store, _faults, _recoveries, _scrubber, this);
         var gate = new WriteGate(_state, _scrubber, _recoveries, _store.Erasure?.Reader);
         _trimming = new SnapshotTrimming(host, _state, _store, _snapshots, gate, _replication);
+        _salvage = new SalvageParts(
+            host,
+            _state,
+            _store,
+            _faults,
+            diskReads,
+            _snapshots,
+            _findings,
+            _recoveries,
+            gate,
+            _replication,
+            this
+        );
         _unfound = new UnfoundObjects(
             host,
             _state,
@@ -136,6 +150,7 @@ internal sealed partial class PlacementGroup
             _findings,
             _recoveries,
             _recovery,
+            _salvage.Salvager,
             gate,
             _replication,
             this
@@ -170,6 +185,7 @@ internal sealed partial class PlacementGroup
             _lease,
             _operationFetches,
             _store.Erasure?.Writes,
+            _salvage.Reads,
             CarryOut
         )
         {
@@ -190,7 +206,17 @@ internal sealed partial class PlacementGroup
             _operations,
             _tierGate
         );
-        _clientReads = new ClientReads(host, _state, _store, _reads, _faults, _snapshots, _replication, _operations);
+        _clientReads = new ClientReads(
+            host,
+            _state,
+            _store,
+            _reads,
+            _faults,
+            _snapshots,
+            _salvage.Reads,
+            _replication,
+            _operations
+        );
         _report = new GroupReport(
             host,
             _state,
@@ -203,6 +229,7 @@ internal sealed partial class PlacementGroup
             _peering,
             _replication,
             _operations,
+            _salvage.Report,
             _receipts
         );
     }
@@ -287,9 +314,18 @@ internal sealed partial class PlacementGroup
             return;
         }
 
+        if (_state.IsPrimary && !_recoveries.Operations.ContainsKey(used) && _faults.MarkIfBlamed(used))
+        {
+            _findings.ShareSoon();
+            _operations.WaitFor(operation, used);
+            return;
+        }
+
+        // SalvageReads has judged the tier of an object that is missing here.
         if (
             _state.Pool.Tiering is not null
             && _state.IsPrimary
+            && !_state.Missing.ContainsKey(operation.Object)
             && (!_tierGate.Admits(operation) || (operation.IsMover && _moverSteps.TryRun(operation)))
         )
         {
@@ -329,8 +365,11 @@ internal sealed partial class PlacementGroup
 
         if (_state.Unfound.Count == 0)
         {
-            text = $"pg {_state.Id} has no unfound objects";
-            return false;
+            bool hasLosses = _store.Losses.Count > 0;
+            text =
+                $"pg {_state.Id} has no unfound objects"
+                + (hasLosses ? ": what was destroyed has been given up already" : "");
+            return hasLosses;
         }
 
         return _unfound.TryGiveUp(revert, out text);
@@ -340,6 +379,7 @@ internal sealed partial class PlacementGroup
     public void Tick()
     {
         _recount.Tick();
+        _store.Losses.Tick(_store);
         _store.Erasure?.Tick();
         if (_state.IsPrimary)
         {
@@ -347,6 +387,8 @@ internal sealed partial class PlacementGroup
             _lease.Tick();
             _replication.Tick();
             _shardRepairs.Tick();
+            _unfound.Tick();
+            _salvage.Salvager.Tick();
             _recovery.Reservation.Tick();
             _backfiller.Reservation.Tick();
             TickRecovery();

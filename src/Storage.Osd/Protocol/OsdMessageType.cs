@@ -163,6 +163,14 @@ public static class OsdMessageType
     /// <see cref="DamageReply"/> once durable.</summary>
     public const MessageType Mend = (MessageType)0x3A8;
 
+    /// <summary>Primary → anybody with a copy: what can be read of an unfound object; object, version, request (i32),
+    /// first row (i32), rows (u8; 0 asks for the object's metadata).</summary>
+    public const MessageType SalvageRead = (MessageType)0x3AC;
+
+    /// <summary>Answer: request, the version and shard (u8) that are here, sound rows (u64), metadata if any; the rows
+    /// as data.</summary>
+    public const MessageType SalvageReply = (MessageType)0x3AD;
+
     /// <summary>First of the further messages that carry a <see cref="GroupHeader"/>.</summary>
     public const MessageType FirstOfGroupMore = (MessageType)0x3A0;
 

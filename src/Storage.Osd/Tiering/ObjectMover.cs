@@ -203,7 +203,8 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
         }
     }
 
-    private ulong NewGeneration() => (ulong)random.NextInt64((long)ObjectPlace.Missing + 1, long.MaxValue);
+    private ulong NewGeneration() =>
+        (ulong)random.NextInt64((long)TierRecord.Placeholder.Generation + 1, long.MaxValue);
 
     private async Task<TierObject?> FindAsync(long owner, string name, CancellationToken cancellation) =>
         (await client.WaitForMapAsync(Epoch.None, cancellation)).FindPool(owner)?.Tiering is { } tiering

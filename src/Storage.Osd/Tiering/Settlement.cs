@@ -53,7 +53,7 @@ internal sealed class Settlement(long directory, SortedDictionary<long, TierReco
                 tier != holder
                 && tier != directory
                 && record != default
-                && (record.Generation == 0 || record.IsArriving)
+                && (record.Generation == 0 || record.IsArriving || record == TierRecord.Placeholder)
             )
             {
                 return (tier, new RecordSwap(record, default), RarePath.LeftoverRemoved);
@@ -94,6 +94,15 @@ internal sealed class Settlement(long directory, SortedDictionary<long, TierReco
     // The tier whose copy counts; 0 if the object does not exist.
     private long FindHolder()
     {
+        if (
+            records.ContainsValue(TierRecord.Placeholder)
+            && records.FirstOrDefault(one => one.Value != TierRecord.Placeholder && Counts(one.Key, one.Value))
+                is { Key: not 0 } survivor
+        )
+        {
+            return survivor.Key;
+        }
+
         TierRecord entry = records[directory];
         if (entry is { Generation: not 0, IsArriving: false })
         {

@@ -52,7 +52,14 @@ internal static class DecodeCheck
                     && StoredGroups.StayOf(first.Store, collection, id)?.Record.IsArriving != true
                 )
                 {
-                    reads.Add(CompareAsync(reader, cluster.Pool, id, content));
+                    long from = 0;
+                    foreach (DataExtent lost in StoredGroups.LostRangesOf(first.Store, collection, id))
+                    {
+                        reads.Add(CompareAsync(reader, cluster.Pool, id, content, from, lost.Offset - from));
+                        from = lost.Offset + lost.Length;
+                    }
+
+                    reads.Add(CompareAsync(reader, cluster.Pool, id, content, from, Math.Max(0, size + 1 - from)));
                 }
             }
         }
@@ -61,9 +68,17 @@ internal static class DecodeCheck
         await Task.WhenAll(reads);
     }
 
-    private static async Task CompareAsync(IObjectClient reader, long pool, ObjectId id, byte[] content)
+    private static async Task CompareAsync(
+        IObjectClient reader,
+        long pool,
+        ObjectId id,
+        byte[] content,
+        long offset,
+        long length
+    )
     {
-        ObjectOperation read = new ObjectOperation().Add(OperationCode.Read, 0, content.Length + 1);
+        content = content[(int)Math.Min(offset, content.Length)..(int)Math.Min(offset + length, content.Length)];
+        ObjectOperation read = new ObjectOperation().Add(OperationCode.Read, offset, length);
         using OperationResult result = await reader.ExecuteAsync(pool, id.Name, read, default, CancellationToken.None);
         if (!result.IsOk || !result.DataOf(0).Span.SequenceEqual(content))
         {

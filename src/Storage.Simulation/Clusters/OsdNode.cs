@@ -377,6 +377,7 @@ internal sealed class OsdNode : SimulatedNode
 
         Cluster.Damaged.Add((Id, id.Name));
         Cluster.Receipts.OnDamaged(Id, id.Name);
+        Cluster.Losses.OnDamaged(collection, id, offset);
         Note($"{id} at {offset} is {(damage == BlockDamage.Flipped ? "corrupt" : "unreadable")}");
         return true;
     }
@@ -404,6 +405,7 @@ internal sealed class OsdNode : SimulatedNode
             FreedAfter = Cluster.Scenario.FreedAfter,
         };
         Store = new NodeStore(loop, new MemoryObjectStore(loop, random, Disk, options), Durable);
+        Store.Submitted = Cluster.Losses.OnSubmitted;
         IsFailing = false;
         _daemon = OsdProcess.Start(this, loop, transport, instance, logger);
     }

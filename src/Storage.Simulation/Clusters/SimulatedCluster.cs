@@ -97,6 +97,9 @@ internal sealed class SimulatedCluster
     /// <summary>Whether an operator declared disks lost, and what was acknowledged with them.</summary>
     public bool IsDataGivenUp { get; set; }
 
+    /// <summary>Knows which blocks may be given up without an operator.</summary>
+    public LossCheck Losses => field ??= new(this);
+
     /// <summary>Whether a disk had no room at any time.</summary>
     public bool WasFull { get; set; }
 

@@ -165,6 +165,7 @@ internal sealed partial class FaultDriver
                     or FaultKind.DestroyDisks
                     or FaultKind.MarkDown
                     or FaultKind.DamageCopies
+                    or FaultKind.DestroyBlock
                     or FaultKind.RestartOsd
         )
         {
@@ -306,6 +307,9 @@ internal sealed partial class FaultDriver
                     fault.Kind == FaultKind.FlipBit ? BlockDamage.Flipped : BlockDamage.Unreadable,
                     name => _budget.MayDamage(name, osd)
                 );
+                break;
+            case FaultKind.DestroyBlock:
+                done = BlockDestruction.TryInject(_cluster, osd!, fault.Targets[1]);
                 break;
             case FaultKind.DamageCopies:
                 done = _budget.DamageAll(fault.Targets[1], osd!);

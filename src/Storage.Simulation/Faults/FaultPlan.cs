@@ -104,6 +104,9 @@ public enum FaultKind
     /// <summary>All copies of an object are damaged at once, each in another block.</summary>
     DamageCopies,
 
+    /// <summary>One block is damaged in all copies, or in more shards than the code survives.</summary>
+    DestroyBlock,
+
     /// <summary>All that a daemon sends to another one takes longer by up to a second; the other way is as fast as
     /// ever.</summary>
     SlowLink,

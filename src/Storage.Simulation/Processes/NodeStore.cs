@@ -43,6 +43,9 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
     /// <summary>Asked of each write whether its block is to land elsewhere; forgotten once it said so.</summary>
     public Func<CollectionId, ObjectId, long, bool>? MisdirectNext { get; set; }
 
+    /// <summary>Sees each transaction that the disk has taken.</summary>
+    public Action<Transaction>? Submitted { get; set; }
+
     public StoreUsage Usage => _inner.Usage;
 
     public IMetadataFetcher Fetcher => _inner.Fetcher;
@@ -63,6 +66,7 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
             _pending.Enqueue((completion, token)); // after Submit, which may refuse; it never completes inside the call
             _undurable.Enqueue(groups);
             NoteChanges(transaction);
+            Submitted?.Invoke(transaction);
             if (MisdirectNext is { } misdirect)
             {
                 foreach (ref readonly TransactionStep step in transaction.Steps)

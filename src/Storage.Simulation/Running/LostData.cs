@@ -12,10 +12,10 @@ internal sealed class LostData(SimulatedCluster cluster, History history, RunClo
 {
     private TimeSpan? _outrunSince;
 
-    /// <summary>Whether damage has reached every copy of an object, and waiting has not helped.</summary>
+    /// <summary>Whether damage has left an object that only an operator may give up, and waiting has not helped.</summary>
     public bool IsOutrun()
     {
-        if (cluster.IsDataGivenUp || !OutrunDamage.Exists(cluster))
+        if (cluster.IsDataGivenUp || !OutrunDamage.NeedsOperator(cluster))
         {
             _outrunSince = null;
             return false;

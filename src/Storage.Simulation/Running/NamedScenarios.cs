@@ -487,6 +487,23 @@ internal static class NamedScenarios
         },
         new Scenario
         {
+            Name = "salvage",
+            Objects = 6,
+            Duration = TimeSpan.FromSeconds(30),
+            FaultInterval = TimeSpan.FromSeconds(1.2),
+            FaultLength = 0.3,
+            Faults = Mix(
+                (FaultKind.DestroyBlock, 12),
+                (FaultKind.CrashAtEffect, 2),
+                (FaultKind.CrashOsd, 1),
+                (FaultKind.PowerLoss, 0.5),
+                (FaultKind.BreakConnections, 1),
+                (FaultKind.OsdOut, 1),
+                (FaultKind.PoolSplit, 0.3)
+            ),
+        },
+        new Scenario
+        {
             Name = "beyond",
             BeyondRedundancy = true,
             FaultInterval = TimeSpan.FromSeconds(4),

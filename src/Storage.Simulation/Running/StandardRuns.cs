@@ -43,6 +43,7 @@ public static class StandardRuns
         ("rebalance", 1, 100),
         ("disks", 1, 100),
         ("mending", 1, 60),
+        ("salvage", 1, 60),
         ("clocks", 1, 60),
         ("full", 1, 60),
         ("databases", 1, 40),

@@ -3,6 +3,7 @@ using Storage.Fuzz.Tests.Input;
 using Storage.Fuzz.Tests.Kit;
 using Storage.Invariants;
 using Storage.Messaging;
+using Storage.ObjectStore;
 using Storage.ObjectStore.Transactions;
 using Storage.Osd.Protocol;
 using Storage.Tests.Kit.Osd;
@@ -71,12 +72,28 @@ internal sealed class OsdPeerFuzzer(StripeLayout? layout = null) : IFuzzer
             cluster.RunFor(10);
         }
 
-        void Write(int count)
+        // A block that is bad everywhere brings the messages of mending and salvage.
+        Write(1, "rotten");
+        written.Remove("rotten");
+        for (int osd = 0; osd < 4; osd++)
+        {
+            cluster.Store(osd).FlipBit(new CollectionId(cluster.GroupOf("rotten")), Placement.ObjectOf("rotten"), 0);
+        }
+
+        PgId group = cluster.GroupOf("rotten");
+        if (cluster.Primary(group) is >= 0 and int primary)
+        {
+            cluster.Daemon(primary).RequestScrub(group, deep: true);
+        }
+
+        cluster.RunFor(10);
+
+        void Write(int count, string? only = null)
         {
             for (int i = 0; i < count; i++)
             {
-                string name = $"object{random.Next(8)}";
-                byte[] content = written[name] = random.Bytes(9000);
+                string name = only ?? $"object{random.Next(8)}";
+                byte[] content = written[name] = random.Bytes(only is null ? 9000 : 300_000);
                 Task<ResultCode>? write = null;
                 cluster.Loop.Post(_ => write = OsdCluster.WriteAsync(cluster.Client, name, content), null);
                 if (!cluster.Loop.RunUntil(() => write is { IsCompleted: true }, TimeSpan.FromSeconds(30)))

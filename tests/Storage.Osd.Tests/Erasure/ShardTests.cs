@@ -200,7 +200,7 @@ public sealed class ShardTests
     }
 
     [Fact]
-    public void ARowWithMoreThanMDamagedShardsIsAnErrorUntilTheObjectIsGivenUp()
+    public void ARowWithMoreThanMDamagedShardsIsAnErrorUntilItIsWrittenAgain()
     {
         foreach (int shard in (int[])[1, 2, 5])
         {
@@ -210,11 +210,16 @@ public sealed class ShardTests
         ObjectOperation read = new ObjectOperation().Add(OperationCode.Read, 0, Stripe);
         Assert.Equal(ResultCode.IoError, new SnapshotKit(_cluster).Run(Name, read));
 
-        OsdDaemon primary = _cluster.Daemon(Acting[0]);
-        Assert.True(primary.TryGiveUpUnfound(_cluster.Group, revert: true, out string text), text);
-        Assert.Null(_cluster.Read(Name));
         _cluster.WaitClean();
-        Assert.Equal(0, UsedBytes());
+        foreach (int block in (int[])[3, 5])
+        {
+            Assert.Equal(
+                ResultCode.Ok,
+                _cluster.Write(Name, _content[(block * Block)..((block + 1) * Block)], block * Block)
+            );
+        }
+
+        Assert.Equal(_content, _cluster.Read(Name));
     }
 
     [Fact]

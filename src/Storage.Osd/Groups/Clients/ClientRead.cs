@@ -30,6 +30,9 @@ internal sealed class ClientRead : IReadOwner
     /// <summary>In an erasure-coded PG: the pieces that wait for their turn, until all steps are known.</summary>
     public QueuedReads? Queued;
 
+    /// <summary>What is left of the object, if it is unfound.</summary>
+    public DamageSurvey? Survey;
+
     public bool LeavesHeat => (Operation.Flags & (OperationFlags.Background | OperationFlags.Stream)) == 0;
 
     public void OnRead(int index, ReadStatus status, BufferSegment data) =>

@@ -25,6 +25,7 @@ internal sealed class ClientReads
     private readonly StoreReads _reads;
     private readonly ObjectFaults _faults;
     private readonly SnapshotClones _snapshots;
+    private readonly SalvageReads _salvage;
     private readonly Replication _replication;
     private readonly IOperationWaits _waits;
     private readonly StoredListing _listing;
@@ -38,6 +39,7 @@ internal sealed class ClientReads
         StoreReads reads,
         ObjectFaults faults,
         SnapshotClones snapshots,
+        SalvageReads salvage,
         Replication replication,
         IOperationWaits waits
     )
@@ -48,6 +50,7 @@ internal sealed class ClientReads
         _reads = reads;
         _faults = faults;
         _snapshots = snapshots;
+        _salvage = salvage;
         _replication = replication;
         _waits = waits;
         _spares = host.Pools.Reads;
@@ -69,7 +72,8 @@ internal sealed class ClientReads
         read.Owner = this;
         read.Operation = operation;
         read.Interval = _state.Interval;
-        read.Version = _store.VersionOf(operation.Target);
+        read.Survey = _salvage.Find(operation.Target);
+        read.Version = read.Survey?.Version ?? _store.VersionOf(operation.Target);
         if (operation.Target.Snapshot is not (ObjectId.NoSnapshot or 0))
         {
             _host.Reached(RarePath.ReadFromClone);
@@ -117,6 +121,7 @@ internal sealed class ClientReads
                     read.Reply,
                     operation.IsMover
                 ),
+                _ when read.Survey is { } survey => _salvage.ReadMetadata(survey, in step, read.Reply),
                 _ => MetadataReads.Read(
                     _state.Content,
                     _state.Collection,
@@ -124,7 +129,8 @@ internal sealed class ClientReads
                     _state.Pool.VisibleVersion(read.Version),
                     in step,
                     read.Reply,
-                    operation.Tenant
+                    operation.Tenant,
+                    operation.IsMover
                 ),
             };
             if (read.Reply.Length > OperationLimits.LongestAnswer)
@@ -162,7 +168,9 @@ internal sealed class ClientReads
     private ResultCode ReadData(ClientRead read, in OperationStep step)
     {
         ObjectId id = read.Operation.Target;
-        if (!_state.Content.TryStat(_state.Collection, id, out long size))
+        ObjectDescription? unfound = read.Survey?.Description;
+        long size = unfound?.Size ?? 0;
+        if (unfound is null && !_state.Content.TryStat(_state.Collection, id, out size))
         {
             return ResultCode.NotFound;
         }
@@ -170,6 +178,13 @@ internal sealed class ClientReads
         if (step.Offset < 0 || step.Length < 0)
         {
             return ResultCode.Invalid;
+        }
+
+        // A mover copies the attribute that says which bytes are lost.
+        LostRanges lost = unfound?.Lost ?? LostRanges.Of(_host.Store, _state.Collection, id);
+        if (lost.Overlaps(step.Offset, step.Length) && !read.Operation.IsMover)
+        {
+            return ResultCode.IoError;
         }
 
         long length = Math.Min(step.Length, Math.Max(0, size - step.Offset));
@@ -195,7 +210,11 @@ internal sealed class ClientReads
     private void StartPiece(ClientRead read, int index, long offset, int length)
     {
         (ObjectId id, Spares<ContentRead> spares) = (read.Operation.Target, _host.Pools.Shards.Reads);
-        if (_store.Erasure is not { } erasure)
+        if (read.Survey is { } survey)
+        {
+            _salvage.Start(survey, read, index, offset, length);
+        }
+        else if (_store.Erasure is not { } erasure)
         {
             _reads.Start(read, index, id, offset, length);
         }
@@ -280,7 +299,7 @@ internal sealed class ClientReads
     {
         read.Pieces.Clear();
         read.Positions.Clear();
-        (read.Owner, read.Operation) = (null!, null!);
+        (read.Owner, read.Operation, read.Survey) = (null!, null!, null);
         _spares.Return(read);
     }
 

@@ -48,7 +48,8 @@ internal static class MetadataReads
         PgVersion version,
         in OperationStep step,
         WireWriter reply,
-        TenantRights? tenant
+        TenantRights? tenant,
+        bool isMover
     )
     {
         bool exists = store.TryStat(collection, id, out long size);
@@ -95,12 +96,12 @@ internal static class MetadataReads
             case OperationCode.GetOmap:
                 return Reply(store.TryGetOmap(collection, id, step.Key, out ReadOnlyMemory<byte> entry), entry, reply);
             case OperationCode.GetAttributes:
-                ListAttributes(store, collection, id, reply);
+                WriteAttributes(store.GetAttributes(collection, id), isMover, reply);
                 return ResultCode.Ok;
             case OperationCode.ListOmap:
                 return ListOmap(store, collection, id, in step, reply, tenant);
             case OperationCode.ListExtents:
-                return ListExtents(store, collection, id, in step, reply);
+                return ListExtents(store, collection, id, in step, isMover, reply);
             default:
                 return ResultCode.NotSupported;
         }
@@ -142,14 +143,18 @@ internal static class MetadataReads
         return reply.Length;
     }
 
-    private static void ListAttributes(IObjectStore store, CollectionId collection, ObjectId id, WireWriter reply)
+    internal static void WriteAttributes(
+        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> attributes,
+        bool isMover,
+        WireWriter reply
+    )
     {
         int start = BeginInline(reply);
         reply.WriteInt32(0);
         int count = 0;
-        foreach ((string name, ReadOnlyMemory<byte> value) in store.GetAttributes(collection, id))
+        foreach ((string name, ReadOnlyMemory<byte> value) in attributes)
         {
-            if (name.StartsWith(UserPrefix, StringComparison.Ordinal))
+            if (name.StartsWith(UserPrefix, StringComparison.Ordinal) && (isMover || name != LostRanges.Attribute))
             {
                 reply.WriteString(name[UserPrefix.Length..]);
                 reply.WriteBytes(value.Span);
@@ -231,6 +236,7 @@ internal static class MetadataReads
         CollectionId collection,
         ObjectId id,
         in OperationStep step,
+        bool isMover,
         WireWriter reply
     )
     {
@@ -241,6 +247,17 @@ internal static class MetadataReads
 
         var extents = new List<DataExtent>();
         store.ListExtents(collection, id, step.Offset, step.Length, extents);
+        if (!isMover)
+        {
+            LostRanges.Of(store, collection, id).AddTo(extents, step.Offset, step.Length);
+        }
+
+        WriteExtents(extents, reply);
+        return ResultCode.Ok;
+    }
+
+    internal static void WriteExtents(List<DataExtent> extents, WireWriter reply)
+    {
         int start = BeginInline(reply);
         reply.WriteInt32(extents.Count);
         foreach (DataExtent extent in extents)
@@ -250,7 +267,6 @@ internal static class MetadataReads
         }
 
         reply.PatchInt32(start - 4, reply.Length - start);
-        return ResultCode.Ok;
     }
 
     /// <summary>Lists live objects; tombstones are looked for if there may be some.</summary>

@@ -19,6 +19,7 @@ internal sealed class OperationQueue : IOperationWaits
     private readonly ReadLease _lease;
     private readonly OperationFetches _fetches;
     private readonly ShardWrites? _shardWrites;
+    private readonly SalvageReads _salvage;
     private readonly Action<ClientOperation> _carryOut;
     private readonly Action<ClientOperation, ObjectId> _fetched;
 
@@ -39,6 +40,7 @@ internal sealed class OperationQueue : IOperationWaits
         ReadLease lease,
         OperationFetches fetches,
         ShardWrites? shardWrites,
+        SalvageReads salvage,
         Action<ClientOperation> carryOut
     )
     {
@@ -51,6 +53,7 @@ internal sealed class OperationQueue : IOperationWaits
         _lease = lease;
         _fetches = fetches;
         _shardWrites = shardWrites;
+        _salvage = salvage;
         _carryOut = carryOut;
         _fetched = (_, id) => RetryObject(id);
     }
@@ -104,10 +107,11 @@ internal sealed class OperationQueue : IOperationWaits
             // no effect any more.
             _host.Drop(operation);
         }
-        else if (_forObject.TryGetValue(operation.Object, out Queue<ClientOperation>? queue) && !operation.IsMover)
+        else if (
+            _forObject.TryGetValue(operation.Object, out Queue<ClientOperation>? queue) && !MayPass(operation, queue)
+        )
         {
             // Behind those that came before, also while clients are paused: those go to the group's queue later.
-            // A mover does not line up, because those may be waiting for it.
             queue.Enqueue(operation);
             _fetches.ReadAhead(operation);
         }
@@ -124,6 +128,26 @@ internal sealed class OperationQueue : IOperationWaits
         {
             Run(operation);
         }
+    }
+
+    // A mover does not line up, because the others may be waiting for it. Nor does a read of sound bytes, while the
+    // others wait for an OSD that has the damaged ones. It only stays behind its own client's writes.
+    private bool MayPass(ClientOperation operation, Queue<ClientOperation> queue)
+    {
+        if (operation.IsMover || !_state.Unfound.Contains(operation.Object))
+        {
+            return operation.IsMover;
+        }
+
+        foreach (ClientOperation earlier in queue)
+        {
+            if (earlier.IsWrite && earlier.Id.Client == operation.Id.Client)
+            {
+                return false;
+            }
+        }
+
+        return _state.CanServe && _salvage.TryAdmit(operation);
     }
 
     private void Run(ClientOperation operation)
@@ -162,7 +186,7 @@ internal sealed class OperationQueue : IOperationWaits
             ready = !_state.Missing.ContainsKey(wanted);
         }
 
-        if (!ready)
+        if (!ready && !_salvage.TryAdmit(operation))
         {
             WaitFor(operation, wanted);
             return;
@@ -274,7 +298,7 @@ internal sealed class OperationQueue : IOperationWaits
                 // Clients are paused; nobody would look at the object's queue again.
                 _forActive.Enqueue(operation);
             }
-            else if (_forObject.TryGetValue(id, out Queue<ClientOperation>? again) && !operation.IsMover)
+            else if (_forObject.TryGetValue(id, out Queue<ClientOperation>? again) && !MayPass(operation, again))
             {
                 again.Enqueue(operation);
                 if (operation.IsWrite)

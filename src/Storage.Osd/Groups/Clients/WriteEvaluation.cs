@@ -102,6 +102,11 @@ internal struct WriteEvaluation
             }
         }
 
+        if (!_operation.IsMover && !LostRanges.TryFollowWrite(_store, _collection, _operation, _transaction))
+        {
+            return ResultCode.Invalid;
+        }
+
         return OperationLimits.AttributesFit(_store, _collection, RollbackSource ?? _operation.Object, _transaction)
             ? ResultCode.Ok
             : RefuseAsTooLarge();

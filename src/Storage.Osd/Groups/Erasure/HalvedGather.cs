@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Invariants;
 using Storage.ObjectStore;
 
 namespace Storage.Osd;
@@ -26,6 +27,7 @@ internal sealed class HalvedGather : IGatherOwner
             }
         }
 
+        Invariant.Holds(!_left.IsEmpty, "a gather is halved that lacks nothing");
         _halfRows = (_left.Count + 1) / 2;
     }
 
@@ -45,6 +47,7 @@ internal sealed class HalvedGather : IGatherOwner
 
     public void OnGathered(ShardGather gather, ReadStatus status)
     {
+        Invariant.Holds(gather.Version == _whole.Version, "rows of two versions are put together");
         for (int shard = 0; shard < _whole.Layout.Shards && status == ReadStatus.Ok; shard++)
         {
             if (gather.Wanted[shard] is { IsEmpty: false } rows)

@@ -1,6 +1,7 @@
 using System.Numerics;
 using Storage.Cluster;
 using Storage.Coding;
+using Storage.Invariants;
 using Storage.ObjectStore;
 using Storage.Reactor;
 
@@ -118,6 +119,7 @@ internal sealed class ShardGather : ILinked<ShardGather>
 
     public void Begin(StripeLayout layout, IGatherOwner owner, ObjectId id, PgVersion version, in BlockMap map)
     {
+        Invariant.Holds(PieceCount == 0, "a gather begins with pieces of another object or version");
         (Layout, Owner, Object, Version, _mapLength) = (layout, owner, id, version, map.Packed.Length);
         _map = _map.Length < _mapLength ? new byte[_mapLength] : _map;
         map.Packed.CopyTo(_map);
@@ -292,6 +294,8 @@ internal sealed class ShardGather : ILinked<ShardGather>
     private void Decode(uint here, uint wanted, RowRange rows)
     {
         int k = Layout.DataShards;
+        Invariant.Holds(BitOperations.PopCount(here) >= k, "rows are decoded from fewer than k shards");
+        Invariant.Holds((here & wanted) == 0, "a shard is decoded from itself");
         Span<int> sources = stackalloc int[k];
         for (int i = 0; i < k; i++, here &= here - 1)
         {
@@ -304,6 +308,7 @@ internal sealed class ShardGather : ILinked<ShardGather>
         {
             int shard = BitOperations.TrailingZeroCount(wanted),
                 count = 0;
+            Invariant.Holds(rows.Covers(Wanted[shard]), "rows are decoded that were not gathered");
             new ReedSolomon(k).Solve(sources, [shard], factors);
             for (int i = 0; i < k; i++)
             {
@@ -325,6 +330,10 @@ internal sealed class ShardGather : ILinked<ShardGather>
             if (Find(source, rows) is { Data.IsEmpty: false } piece)
             {
                 ShardBlocks.Verify(ShardBlocks.Slice(piece.Data, piece.Rows, rows));
+            }
+            else
+            {
+                Invariant.Holds(!Map.HasData(Layout, source, rows), "rows with data are decoded as holes");
             }
         }
     }
@@ -378,6 +387,7 @@ internal sealed class ShardGather : ILinked<ShardGather>
 
     private void AddPiece(int source, RowRange rows)
     {
+        Invariant.Holds(!Sources[source].HasFailed, "a gather counts on a source that has failed");
         if (PieceCount == _pieces.Count)
         {
             _pieces.Add(new ShardPiece { Gather = this });

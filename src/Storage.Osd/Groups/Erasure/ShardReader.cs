@@ -94,14 +94,14 @@ internal sealed class ShardReader(
     /// has found wrong is left out, because whatever is decoded from it is wrong as well.</summary>
     public void ListSources(ObjectId id, bool avoidsSlow, List<ShardSource> sources)
     {
-        if (!IsWrong(state.Self, id))
+        if (!faults.IsBlamed(state.Self, id))
         {
             sources.Add(new ShardSource(state.Self, state.Info.Shard, IsDoubtful(null, id, avoidsSlow)));
         }
 
         foreach (PeerState peer in state.Peers.Values)
         {
-            if (peer.Info.Shard != PgInfo.NoShard && state.MayHoldObjects(peer) && !IsWrong(peer.Osd, id))
+            if (peer.Info.Shard != PgInfo.NoShard && state.MayHoldObjects(peer) && !faults.IsBlamed(peer.Osd, id))
             {
                 sources.Add(new ShardSource(peer.Osd, peer.Info.Shard, IsDoubtful(peer, id, avoidsSlow)));
             }
@@ -119,9 +119,6 @@ internal sealed class ShardReader(
 
         return shards;
     }
-
-    private bool IsWrong(OsdId osd, ObjectId id) =>
-        faults.Findings.Count > 0 && faults.Findings.TryGetValue(id, out ScrubFinding? finding) && finding.Blames(osd);
 
     private bool IsDoubtful(PeerState? peer, ObjectId id, bool avoidsSlow) =>
         (
@@ -258,7 +255,7 @@ internal sealed class ShardReader(
 
         ShardGather gather = piece.Gather;
         ShardSource source = gather.Sources[piece.Source];
-        _requests.Remove(piece.Request);
+        Invariant.Holds(_requests.Remove(piece.Request), "rows are taken that nobody waits for");
         piece.Request = 0;
         if (answer == ShardAnswer.Rows)
         {
@@ -292,6 +289,15 @@ internal sealed class ShardReader(
     public void Finish(ShardGather gather, ReadStatus status)
     {
         ObjectId id = gather.Object;
+        Invariant.Holds(IsHeld(id), "an object could change while it was gathered");
+        for (int shard = 0; shard < gather.Layout.Shards && status == ReadStatus.Ok; shard++)
+        {
+            Invariant.Holds(
+                gather.Rows[shard].Length == Math.Max(0, gather.Wanted[shard].Bytes),
+                "a gather succeeds with other rows than were wanted"
+            );
+        }
+
         _gathers.Remove(gather);
         for (int i = 0; i < gather.PieceCount; i++)
         {

@@ -117,7 +117,9 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
     /// <returns>False, with nothing added, if this copy has not kept what that takes.</returns>
     public bool TryRollBack(ObjectId id, PgVersion prior, List<PgLogEntry> divergent)
     {
-        if (id.Snapshot != ObjectId.NoSnapshot)
+        // A clone that was salvaged has an entry of its own, and goes back as a live object does.
+        bool isTrimmed = id.Snapshot != ObjectId.NoSnapshot && store.VersionOf(id) == PgVersion.Zero;
+        if (isTrimmed && !divergent.Exists(entry => entry.Object == id))
         {
             bool isKept = store.VersionOf(StoredIds.UndoOfClone(id)) == prior;
             if (isKept)
@@ -130,12 +132,17 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
 
         // The newest entries may have come by the log alone.
         List<PgLogEntry> own = divergent.FindAll(entry => entry.Object == id);
-        PgVersion held = store.VersionOf(id);
+        PgVersion held = store.VersionOf(isTrimmed ? StoredIds.UndoOfClone(id) : id);
         int applied = own.FindIndex(entry => entry.VersionAfter == held) + 1;
         host.Store.TryGetAttribute(state.Collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> before);
         ReadOnlyMemory<byte> after = before;
         var steps = new Transaction();
         Invariant.Holds(own[0].Prior == prior, "an object is undone to another version than its oldest write replaced");
+        if (isTrimmed)
+        {
+            steps.Move(state.Collection, StoredIds.UndoOfClone(id), state.Collection, id);
+        }
+
         bool isWhole = applied > 0;
         for (int i = applied - 1; i >= 0 && isWhole; i--)
         {

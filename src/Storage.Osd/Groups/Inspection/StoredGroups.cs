@@ -64,6 +64,16 @@ public static class StoredGroups
     /// itself.</summary>
     public static bool IsContent(ObjectId id) => StoredIds.IsContent(id);
 
+    /// <summary>The bytes of an object that were given up, in order.</summary>
+    public static DataExtent[] LostRangesOf(IObjectStore store, CollectionId collection, ObjectId id) =>
+        [.. LostRanges.Of(store, collection, id).ExtentsWithin(0, long.MaxValue)];
+
+    /// <summary>The bytes that a step names as lost in its object; none for most steps.</summary>
+    public static DataExtent[] LostRangesSetBy(in TransactionStep step) =>
+        step is { Code: TransactionCode.SetAttribute, Name: LostRanges.Attribute }
+            ? [.. LostRanges.Decode(step.Value.Span).ExtentsWithin(0, long.MaxValue)]
+            : [];
+
     /// <summary>Where a member of an erasure-coded PG keeps an object that an entry has removed, until all members have
     /// that entry.</summary>
     public static ObjectId UndoOf(ObjectId id, PgVersion entry) => StoredIds.UndoOf(id, entry);

@@ -51,8 +51,8 @@ internal readonly record struct PgLogEntry(
     private const byte PlainBit = 0x40;
     private static readonly ObjectId s_nothing = new("", 0, 0);
 
-    /// <summary>An operator gave the object's newest version up: members get no data, and what they hold of the object
-    /// does not count.</summary>
+    /// <summary>The object's newest version was given up, whole or in part. What members hold of it counts only if
+    /// they get steps with the entry. Only such an entry may name a clone as its object.</summary>
     public bool IsLost { get; init; }
 
     /// <summary>In an erasure-coded PG: it wrote over blocks that were there, and changed no metadata but the

@@ -38,6 +38,9 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     /// <summary>What volumes take in this copy.</summary>
     public UsageCounters Usage { get; } = new(host, state);
 
+    /// <summary>Which objects of this copy have lost bytes.</summary>
+    public LossIndex Losses { get; } = new(host, state);
+
     /// <summary>What the next submission carries out. Not to be kept beyond that: it is another group's then.</summary>
     public Transaction Transaction => _open ??= _pools.TakeTransaction();
 
@@ -64,6 +67,7 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     {
         ulong token = NextToken(kind, peer, version, subject);
         Transaction transaction = Transaction;
+        Losses.BeforeSubmit(transaction);
         Usage.BeforeSubmit(transaction);
         bool applied = host.Submit(completion, transaction, token);
         Usage.AfterSubmit(applied);

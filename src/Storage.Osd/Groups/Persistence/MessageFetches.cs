@@ -34,6 +34,9 @@ internal sealed class MessageFetches(IGroupEnvironment host, GroupState state, R
                 (ObjectId id, RowRange rows) = ShardServer.ReadSubject(ref reader);
                 store.Fetcher.FetchObject(collection, id, rows.Offset, rows.Bytes, DataUse.Read, wait);
                 break;
+            case OsdMessageType.SalvageRead:
+                store.Fetcher.FetchWhole(collection, ObjectId.Decode(ref reader), DataUse.Read, wait);
+                break;
             case OsdMessageType.Pull:
                 store.Fetcher.FetchAttributes(collection, ObjectId.Decode(ref reader), wait);
                 break;

@@ -65,6 +65,62 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
         }
     }
 
+    /// <summary>The store has refused the transaction with which an object was to stop being missing.</summary>
+    public void RestoreMissing(ObjectId id, PgVersion need, bool isDamaged)
+    {
+        state.Missing[id] = need;
+        if (isDamaged)
+        {
+            TakeBackRepair(id);
+        }
+    }
+
+    /// <summary>Whether a scrub has proven that an OSD has wrong content under valid checksums.</summary>
+    public bool IsBlamed(OsdId osd, ObjectId id) =>
+        _findings.Count > 0 && _findings.TryGetValue(id, out ScrubFinding? finding) && finding.Blames(osd);
+
+    /// <summary>Whether a scrub has found anything wrong with an object. Only the primary answers for it then, so that
+    /// all clients see the same.</summary>
+    public bool IsSuspected(ObjectId id) => _findings.Count > 0 && _findings.ContainsKey(id);
+
+    /// <summary>Makes this OSD's copy count as missing if a scrub has proven it wrong and has left its repair to the
+    /// operator. Otherwise a primary would serve it until then.</summary>
+    /// <returns>Whether it does so from now on.</returns>
+    public bool MarkIfBlamed(ObjectId id) =>
+        IsBlamed(state.Self, id) && !state.IsMissedByAnyone(id) && TryMarkBlamed(id);
+
+    private bool TryMarkBlamed(ObjectId id)
+    {
+        // The finding may be older than a repair, so the copy is dropped only if others can replace it.
+        if (state.Acting.Count(osd => _findings[id].Bad.All(bad => bad.Osd != osd)) < (state.Layout?.DataShards ?? 1))
+        {
+            return false;
+        }
+
+        // The object may have been written or removed since the scrub, while this OSD was not the primary.
+        ScrubFinding finding = _findings[id];
+        PgVersion own = store.VersionOf(id);
+        bool hadNone = finding.Bad.Any(bad =>
+            bad.Osd == state.Self && (bad.Errors & (ScrubErrors.Missing | ScrubErrors.NoVersion)) != 0
+        );
+        if (finding.Version == PgVersion.Zero || own > state.Info.LastUpdate || (own == PgVersion.Zero && !hadNone))
+        {
+            return false;
+        }
+
+        RemoveFinding(id);
+        if (finding.Bad.Count > 1)
+        {
+            SetFinding(finding with { Bad = [.. finding.Bad.Where(bad => bad.Osd != state.Self)] });
+        }
+
+        UpdateScrubErrors();
+        Mark([new ScrubMark(id, own > finding.Version ? own : finding.Version, IsDamaged: false)]);
+        store.SubmitMeta();
+        host.StateChanged();
+        return true;
+    }
+
     /// <summary>An object is here now; its record went with the transaction that brought it.</summary>
     public void OnFilled(ObjectId id) => state.Missing.Remove(id);
 
@@ -72,7 +128,8 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
     /// it.</summary>
     public void MarkDamaged(ObjectId id)
     {
-        if (state.Missing.ContainsKey(id) || !host.Store.TryStat(state.Collection, id, out _))
+        // What backfill has not reached counts for nothing yet, and is compared when the PG is clean.
+        if (!state.Info.Covers(id) || state.Missing.ContainsKey(id) || !host.Store.TryStat(state.Collection, id, out _))
         {
             return;
         }

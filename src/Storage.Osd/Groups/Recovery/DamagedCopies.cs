@@ -203,7 +203,7 @@ internal sealed class DamagedCopies(
         }
 
         scan.Damaged.Sort();
-        List<uint> damaged = scan.Damaged.GetRange(0, Math.Min(scan.Damaged.Count, MostMendedBlocks * 4));
+        List<uint> damaged = scan.Damaged;
         whole = whole && !state.Missing.ContainsKey(scan.Object);
         if (scan.Asker == state.Self)
         {
@@ -414,6 +414,8 @@ internal sealed class DamagedCopies(
         List<(uint Block, BufferSegment Data)> found
     )
     {
+        // Shards are mended in the course of a survey, and the next survey sees what has come of it.
+        bool isAnswered = state.Layout is null;
         if (store.VersionOf(id) == version)
         {
             int mended = 0;
@@ -441,13 +443,16 @@ internal sealed class DamagedCopies(
             if (mended > 0)
             {
                 host.Reached(RarePath.BlocksMended);
-                if (store.TrySubmit(CommitKind.Mended, asker, version, id))
+                if (store.TrySubmit(isAnswered ? CommitKind.Mended : CommitKind.None, asker, version, id))
                 {
                     return; // how it stands is told once that is durable
                 }
             }
         }
 
-        ScanForDamage(asker, id, version);
+        if (isAnswered)
+        {
+            ScanForDamage(asker, id, version);
+        }
     }
 }

@@ -16,6 +16,7 @@ internal sealed class Mender : IMendingAnswers
 {
     private readonly IPlacementGroupHost _host;
     private readonly GroupState _state;
+    private readonly ObjectFaults _faults;
     private readonly ObjectChanges _changes;
     private readonly IMendingOrders _orders;
 
@@ -35,6 +36,7 @@ internal sealed class Mender : IMendingAnswers
     {
         _host = host;
         _state = state;
+        _faults = faults;
         _changes = changes;
         _orders = orders;
         Copies = new DamagedCopies(host, state, store, faults, reads, receiver, this);
@@ -53,16 +55,16 @@ internal sealed class Mender : IMendingAnswers
         var others = new List<OsdId>();
         foreach (PeerState peer in _state.Peers.Values)
         {
-            if (_state.MayHoldObjects(peer))
+            if (_state.MayHoldObjects(peer) && !_faults.IsBlamed(peer.Osd, id))
             {
                 others.Add(peer.Osd);
             }
         }
 
         List<OsdId> all = [_state.Self, .. others];
-        if (others.Count == 0)
+        if (others.Count == 0 && !_state.Damaged.Contains(id))
         {
-            return false; // nobody to have blocks from
+            return false; // an only copy is read again, because the error may have passed
         }
 
         recovery.Source = _state.Self;

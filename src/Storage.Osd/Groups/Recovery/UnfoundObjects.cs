@@ -7,11 +7,13 @@ namespace Storage.Osd;
 /// <summary>
 /// Objects whose newest version no copy has that is at hand. Operations on them wait, until a copy comes back or an
 /// operator gives them up: then what becomes of them is a log entry like any write, so that no member ever thinks
-/// otherwise.
+/// otherwise. An object of which some blocks are left goes to the <see cref="Salvager"/>. If nothing is left of the data
+/// of a volume or a bucket, an empty object whose bytes are all lost takes its place, because a missing one would read
+/// as zeroes.
 /// </summary>
 internal sealed class UnfoundObjects
 {
-    private readonly IGroupEnvironment _host;
+    private readonly IPlacementGroupHost _host;
     private readonly GroupState _state;
     private readonly GroupStore _store;
     private readonly ObjectFaults _faults;
@@ -22,9 +24,14 @@ internal sealed class UnfoundObjects
     private readonly WriteGate _gate;
     private readonly IEntryWriter _writer;
     private readonly IRecoveryEvents _events;
+    private readonly Salvager _salvager;
+
+    // The last order, as far as it has not been carried out. It ends with its interval.
+    private readonly HashSet<ObjectId> _ordered = [];
+    private (Epoch Interval, bool Reverts) _order;
 
     public UnfoundObjects(
-        IGroupEnvironment host,
+        IPlacementGroupHost host,
         GroupState state,
         GroupStore store,
         ObjectFaults faults,
@@ -32,6 +39,7 @@ internal sealed class UnfoundObjects
         ScrubFindings findings,
         RecoveryOperations operations,
         Recovery recovery,
+        Salvager salvager,
         WriteGate gate,
         IEntryWriter writer,
         IRecoveryEvents events
@@ -45,6 +53,7 @@ internal sealed class UnfoundObjects
         _findings = findings;
         _operations = operations;
         _recovery = recovery;
+        _salvager = salvager;
         _gate = gate;
         _writer = writer;
         _events = events;
@@ -66,41 +75,116 @@ internal sealed class UnfoundObjects
             return false;
         }
 
-        if (revert)
-        {
-            FetchLeftOvers();
-        }
-
-        var given = default(GivenUp);
-        foreach (
-            ObjectId head in _state
-                .Unfound.Select(id => id.WithSnapshot(ObjectId.NoSnapshot))
-                .Distinct()
-                .Order()
-                .ToArray()
-        )
-        {
-            GiveUp(head, revert, ref given);
-        }
-
-        _recovery.Continue();
-        _events.OnEnded(goesOn: false);
-        _host.StateChanged();
+        _ordered.UnionWith(_state.Unfound);
+        _order = (_state.Interval, revert);
+        GivenUp given = CarryOutOrder();
         text = $"pg {_state.Id}: {given.Reverted} objects are back at an older version, {given.Deleted} are gone";
         if (given.Waiting > 0)
         {
             text +=
-                $"; {given.Waiting} wait until what is left of them (the object itself, or its snapshots) is "
-                + "recovered: repeat the command then";
+                $"; {given.Waiting} follow when what is left of them has been saved: repeat the command if they "
+                + "stay unfound";
         }
 
         return true;
     }
 
-    // What goes back goes back to the newest version that any member has whole, which need not be the primary.
-    private void FetchLeftOvers()
+    /// <summary>Goes on with the objects that had to wait when they were given up.</summary>
+    public void Tick()
     {
-        foreach (ObjectId id in _state.Unfound.Order().ToArray())
+        if (_ordered.Count > 0)
+        {
+            _ordered.RemoveWhere(id => _order.Interval != _state.Interval || !_state.Unfound.Contains(id));
+        }
+
+        if (_ordered.Count > 0 && _state.CanWrite && _state.UnaskedHolders().Count == 0)
+        {
+            CarryOutOrder();
+        }
+    }
+
+    private GivenUp CarryOutOrder()
+    {
+        var given = default(GivenUp);
+        foreach (
+            IGrouping<ObjectId, ObjectId> versions in _state
+                .Unfound.Order()
+                .GroupBy(id => id.WithSnapshot(ObjectId.NoSnapshot))
+                .ToArray()
+        )
+        {
+            ObjectId[] wholly = [.. versions.Where(id => _ordered.Contains(id) && !TryLeaveToSalvager(id))];
+            if (wholly.Length < versions.Count())
+            {
+                given.Waiting++;
+                continue;
+            }
+
+            if (_order.Reverts)
+            {
+                FetchLeftOvers(wholly);
+            }
+
+            GiveUp(versions.Key, _order.Reverts, ref given);
+        }
+
+        _recovery.Continue();
+        _events.OnEnded(goesOn: false);
+        _host.StateChanged();
+        return given;
+    }
+
+    // False once it is known that the object is to be given up as a whole.
+    private bool TryLeaveToSalvager(ObjectId id)
+    {
+        if (_salvager.Find(id) is not { } survey)
+        {
+            return _salvager.Urge(id);
+        }
+
+        bool goesBack = _order.Reverts && HasOlderVersion(id);
+        bool isSalvaged =
+            survey.CanBeWritten
+            && (survey is { HasEnoughHolders: true, HasSoundData: true } || (!goesBack && LeavesMark(id)));
+        if (isSalvaged)
+        {
+            _salvager.Order(id);
+        }
+
+        return isSalvaged;
+    }
+
+    private bool HasOlderVersion(ObjectId id) =>
+        _state.Layout is not null
+            ? DecodableVersionOf(id) != PgVersion.Zero
+            : _faults.BaseVersionOf(id) != PgVersion.Zero || _state.Peers.Values.Any(peer => peer.Held.ContainsKey(id));
+
+    // Whoever reads any other object is told that it is missing, and can make it again.
+    private bool LeavesMark(ObjectId id) =>
+        _salvager.IsEnabled
+        && (
+            VolumeObjects.TryParse(id.Name, out _)
+            || id.Name.StartsWith(TierWishes.BucketDataPrefix, StringComparison.Ordinal)
+        );
+
+    private void ReplaceByMark(Storage.ObjectStore.Transaction transaction, ObjectId id)
+    {
+        transaction.Remove(_state.Collection, id);
+        transaction.Touch(_state.Collection, id);
+        transaction.SetAttribute(_state.Collection, id, LostRanges.Attribute, LostRanges.All.Encode());
+    }
+
+    // The record that this OSD has of a lost object is an older one, if there is any.
+    private TierRecord RecordOfMark(SnapSet set) =>
+        _state.Pool.Tiering is { HasSeveral: true } && Array.TrueForAll(set.Clones, clone => clone.Size == 0)
+            ? TierRecord.Placeholder
+        : set.Record.Generation != 0 ? set.Record
+        : default;
+
+    // What goes back goes back to the newest version that any member has whole, which need not be the primary.
+    private void FetchLeftOvers(ObjectId[] objects)
+    {
+        foreach (ObjectId id in objects)
         {
             if (_state.Layout is not null)
             {
@@ -189,8 +273,14 @@ internal sealed class UnfoundObjects
         bool stays = _store.VersionOf(head) != PgVersion.Zero && (!isLost || (revert && CanRevert(head)));
         var effects = new List<CloneEffect>();
         SnapSet set = WithClonesThatAreLeft(head, stays, revert, write.Transaction, version, effects);
+        bool isMarked = isLost && !stays && LeavesMark(head);
+        set = isMarked ? set.WithTombstone(false).WithRecord(RecordOfMark(set)) : set;
         bool stands = !set.IsEmpty || set.Record.OutlivesObject(_state.IsDirectory);
-        if (stands && (!stays || set.IsTombstone))
+        if (isMarked)
+        {
+            ReplaceByMark(write.Transaction, head);
+        }
+        else if (stands && (!stays || set.IsTombstone))
         {
             write.Transaction.Remove(_state.Collection, head);
             write.Transaction.Touch(_state.Collection, head);
@@ -242,36 +332,39 @@ internal sealed class UnfoundObjects
             _operations.Receiver.Forget(id); // what a source had sent before it went
         }
 
-        int gone = effects.Count(effect => effect.Kind == LogEntryKind.Delete) + (isLost && !stays ? 1 : 0);
+        int gone =
+            effects.Count(effect => effect.Kind == LogEntryKind.Delete) + (isLost && !stays && !isMarked ? 1 : 0);
         if (!_writer.TryCommit(write, -gone, 0, null))
         {
             for (int i = 0; i < lost.Length; i++)
             {
-                _faults.SetMissing(lost[i], needs[i]);
+                _faults.RestoreMissing(lost[i], needs[i], damaged[i]);
                 _state.Unfound.Add(lost[i]);
-                if (damaged[i])
-                {
-                    _faults.NoteDamaged(lost[i]);
-                }
             }
 
-            _store.SubmitMeta();
             _writer.Recycle(write);
             given.Waiting++;
             return;
         }
 
         _host.Reached(RarePath.UnfoundGivenUp);
-        NoteGivenUp(head, write.Entry.VersionAfter, entryOnly);
+        NoteGivenUp(_state, head, write.Entry.VersionAfter, entryOnly);
         foreach (CloneEffect effect in effects)
         {
             NoteGivenUp(
+                _state,
                 head.WithSnapshot(effect.Snapshot),
                 effect.Kind == LogEntryKind.Delete ? PgVersion.Zero : version,
                 entryOnly
             );
         }
 
+        if (set.Record == TierRecord.Placeholder)
+        {
+            _host.Tiers.Policy.OnEmptied(_state, head); // another tier may have the object
+        }
+
+        gone += lost.Count(id => LostRanges.Of(_host.Store, _state.Collection, id).IsSameAs(LostRanges.All));
         given.Deleted += gone;
         given.Reverted += lost.Length - Math.Min(gone, lost.Length);
         foreach (ObjectId id in lost)
@@ -323,12 +416,19 @@ internal sealed class UnfoundObjects
         {
             bool isLost = _state.Unfound.Contains(id);
             bool isThere = _store.VersionOf(id) != PgVersion.Zero && (!isLost || (revert && CanRevert(id)));
-            ulong[] shown = isThere ? SnapshotsShownBy(known, id.Snapshot, before) : [];
+            ulong[] shown = isThere || (isLost && LeavesMark(id)) ? SnapshotsShownBy(known, id.Snapshot, before) : [];
             PgVersion prior = isLost ? _state.Missing[id] : _store.VersionOf(id);
             if (shown.Length == 0)
             {
                 transaction.Remove(_state.Collection, id);
                 effects.Add(new CloneEffect(id.Snapshot, LogEntryKind.Delete, prior));
+            }
+            else if (!isThere)
+            {
+                ReplaceByMark(transaction, id);
+                _store.SetVersion(transaction, id, version);
+                left.Add(new SnapClone(id.Snapshot, 0, shown));
+                effects.Add(new CloneEffect(id.Snapshot, LogEntryKind.Modify, prior));
             }
             else
             {
@@ -408,10 +508,10 @@ internal sealed class UnfoundObjects
         return clones;
     }
 
-    // What the members hold of an object that was given up is missing, or goes.
-    private void NoteGivenUp(ObjectId id, PgVersion version, OsdId[] entryOnly)
+    /// <summary>Notes that the members which got only the entry miss an object that was given up, and no others.</summary>
+    public static void NoteGivenUp(GroupState state, ObjectId id, PgVersion version, OsdId[] entryOnly)
     {
-        foreach (PeerState peer in _state.Peers.Values)
+        foreach (PeerState peer in state.Peers.Values)
         {
             if (!peer.IsActivated)
             {
@@ -421,6 +521,7 @@ internal sealed class UnfoundObjects
             if (!peer.Info.Covers(id))
             {
                 peer.Backfill?.NoteStale(id);
+                peer.Missing.Remove(id);
             }
             else if (version != PgVersion.Zero && entryOnly.Contains(peer.Osd))
             {

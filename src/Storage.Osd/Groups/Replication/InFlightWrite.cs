@@ -21,6 +21,9 @@ internal sealed class InFlightWrite
     /// <summary>In an erasure-coded PG: what each shard does in place of the steps on data.</summary>
     public ShardSteps? Shards;
 
+    /// <summary>For a salvage: all that each member does, which depends on what it has left of the object.</summary>
+    public Dictionary<Storage.Cluster.OsdId, Transaction>? StepsByMember;
+
     /// <summary>Retries of the operation that arrived meanwhile.</summary>
     public readonly List<ClientOperation> Retries = [];
 
@@ -53,6 +56,8 @@ internal sealed class InFlightWrite
         LongAnswer = null;
         Transaction.Clear();
         Shards?.Clear();
+        StepsByMember?.Values.ToList().ForEach(static steps => steps.Clear());
+        StepsByMember = null;
         Retries.Clear();
         EntryOnly.Clear();
         Behind.Clear();

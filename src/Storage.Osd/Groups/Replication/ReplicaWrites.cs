@@ -185,27 +185,7 @@ internal sealed class ReplicaWrites(
     private bool TryApply(in StalledWrite write)
     {
         store.Erasure?.Undo.Save(write.Entry, write.Transaction);
-        if (write.Entry.IsLost)
-        {
-            // A shard cannot be copied from the primary, so its members carry the steps out themselves.
-            if (write.WithData)
-            {
-                merger.StopRecovering(write.Entry.Object);
-            }
-            else
-            {
-                merger.Require(write.Entry.Object, write.Entry.VersionAfter);
-            }
-
-            foreach (CloneEffect effect in write.Entry.Clones)
-            {
-                merger.Require(
-                    write.Entry.Object.WithSnapshot(effect.Snapshot),
-                    effect.Kind == LogEntryKind.Delete ? PgVersion.Zero : write.Entry.Version
-                );
-            }
-        }
-
+        (ObjectId Id, PgVersion Need, bool IsDamaged)[] wereMissing = write.Entry.IsLost ? TakeLoss(write) : [];
         Invariant.Holds(
             write.Entry.IsLost || !state.Missing.ContainsKey(write.Entry.Object),
             "a write reaches a copy that misses the object"
@@ -235,6 +215,11 @@ internal sealed class ReplicaWrites(
             state.Info.Objects = objects;
             state.Info.Bytes = bytes;
             state.Info.CountsEstimated = estimated;
+            foreach ((ObjectId id, PgVersion need, bool isDamaged) in wereMissing)
+            {
+                faults.RestoreMissing(id, need, isDamaged);
+            }
+
             return false;
         }
 
@@ -250,6 +235,42 @@ internal sealed class ReplicaWrites(
         log.Trim(trim);
         _pools.Return(write.Transaction);
         return true;
+    }
+
+    // With its steps, an entry that gives data up makes its objects whole. Without them, they have to be recovered.
+    // Returns what was missing of the object before.
+    private (ObjectId Id, PgVersion Need, bool IsDamaged)[] TakeLoss(StalledWrite write)
+    {
+        PgLogEntry entry = write.Entry;
+        (ObjectId Id, PgVersion Version)[] changed =
+        [
+            (entry.Object, entry.VersionAfter),
+            .. entry.Clones.Select(effect =>
+                (
+                    entry.Object.WithSnapshot(effect.Snapshot),
+                    effect.Kind == LogEntryKind.Delete ? PgVersion.Zero : entry.Version
+                )
+            ),
+        ];
+        (ObjectId, PgVersion, bool)[] wereMissing =
+        [
+            .. changed
+                .Where(one => state.Missing.ContainsKey(one.Id))
+                .Select(one => (one.Id, state.Missing[one.Id], state.Damaged.Contains(one.Id))),
+        ];
+        foreach ((ObjectId id, PgVersion version) in changed)
+        {
+            if (write.WithData)
+            {
+                merger.StopRecovering(id);
+            }
+            else
+            {
+                merger.Require(id, version);
+            }
+        }
+
+        return wereMissing;
     }
 
     // The same on the member: the objects of the entry that its cursor covers, where it gets no data.

@@ -142,7 +142,9 @@ internal sealed class Replication : IEntryWriter
             _counts.Doubt();
         }
 
-        write.Counts = new PgVersionAndCounts(ChooseTrim(), _state.Info.Objects, _state.Info.Bytes);
+        // A loss writes the whole info down, which a restart would prefer to the tail in the same entry.
+        PgVersion trimTo = write.Entry.IsLost ? PgVersion.Zero : ChooseTrim();
+        write.Counts = new PgVersionAndCounts(trimTo, _state.Info.Objects, _state.Info.Bytes);
 
         AppendOwn(write);
         SnapshotIndex.Follow(_host.Store, _store.Transaction, _state.Collection, id, write.Transaction);
@@ -199,7 +201,7 @@ internal sealed class Replication : IEntryWriter
 
     private void AppendOwn(InFlightWrite write)
     {
-        Transaction steps = StepsOf(write, _state.Info.Shard);
+        Transaction steps = write.StepsByMember?[_state.Self] ?? StepsOf(write, _state.Info.Shard);
         if (_store.Erasure is { Undo: var undo })
         {
             undo.OnCommitted(_told = CommittedTo);
@@ -321,7 +323,7 @@ internal sealed class Replication : IEntryWriter
             packed,
             System.Runtime.InteropServices.CollectionsMarshal.AsSpan(_pieces)
         );
-        packed = withData && _memberSteps is null ? packed : null;
+        packed = withData && _memberSteps is null && write.StepsByMember is null ? packed : null;
         _memberSteps?.Clear(); // the host holds the data
     }
 
@@ -350,7 +352,7 @@ internal sealed class Replication : IEntryWriter
         _pieces.Clear();
         if (withData)
         {
-            Transaction steps = StepsOf(write, peer.Info.Shard);
+            Transaction steps = write.StepsByMember?[peer.Osd] ?? StepsOf(write, peer.Info.Shard);
             steps.Encode(body);
             foreach (ref readonly TransactionStep step in steps.Steps)
             {

@@ -22,6 +22,7 @@ internal sealed class GroupReport
     private readonly Peering _peering;
     private readonly Replication _replication;
     private readonly OperationQueue _operations;
+    private readonly LossReport _losses;
     private readonly ReceiptBook _receipts;
 
     public GroupReport(
@@ -36,6 +37,7 @@ internal sealed class GroupReport
         Peering peering,
         Replication replication,
         OperationQueue operations,
+        LossReport losses,
         ReceiptBook receipts
     )
     {
@@ -51,6 +53,7 @@ internal sealed class GroupReport
         _peering = peering;
         _replication = replication;
         _operations = operations;
+        _losses = losses;
     }
 
     /// <summary>State words joined by '+', as operators know them.</summary>
@@ -185,6 +188,7 @@ internal sealed class GroupReport
             LastScrub = _state.Info.LastScrub,
             LastDeepScrub = _state.Info.LastDeepScrub,
             Proof = _receipts.Proof,
+            LostObjects = _store.Losses.Count,
         };
     }
 
@@ -440,6 +444,7 @@ internal sealed class GroupReport
 
             json.WriteEndArray();
             json.WriteNumber("not_listed", left);
+            _losses.Write(json);
             json.WriteEndObject();
         }
 

@@ -39,10 +39,16 @@ internal sealed class Scrub(ScrubWish wish, bool deep, bool requested, OsdId[] m
     public long Bytes;
     public int Found;
     public int Uncertain;
-    public int AutoRepairs;
+
+    private readonly HashSet<string> _repairedNames = new(StringComparer.Ordinal);
 
     /// <summary>It runs because objects were copied, not for the schedule or an operator.</summary>
     public bool IsVerification { get; init; }
+
+    /// <summary>Counts an object among those that it repairs unasked. An object counts once with all its clones,
+    /// because they share their bad blocks.</summary>
+    public bool TryCountRepair(ObjectId id, int most) =>
+        _repairedNames.Contains(id.Name) || (_repairedNames.Count < most && _repairedNames.Add(id.Name));
 
     /// <summary>The places that are left of those which it is about; null if it is about all objects.</summary>
     public Queue<uint>? Places { get; init; }

@@ -41,7 +41,6 @@ internal sealed class ScrubFindings(
     {
         if (_repairing.Contains(id) && !state.IsMissedByAnyone(id))
         {
-            _repairing.Remove(id);
             host.Reached(RarePath.ScrubErrorRepaired);
             host.Counters.ScrubRepairs++;
             Forget(id);
@@ -51,6 +50,7 @@ internal sealed class ScrubFindings(
     /// <summary>An object is not as it was found any more.</summary>
     public void Forget(ObjectId id)
     {
+        _repairing.Remove(id);
         if (faults.Findings.ContainsKey(id))
         {
             faults.RemoveFinding(id);
@@ -67,7 +67,6 @@ internal sealed class ScrubFindings(
         {
             if (finding.IsCertain && finding.Bad.All(bad => bad.Osd != state.Self && !state.IsTarget(bad.Osd)))
             {
-                _repairing.Remove(finding.Object);
                 Forget(finding.Object);
             }
         }
@@ -134,6 +133,7 @@ internal sealed class ScrubFindings(
     /// <returns>Whether a scrub should look again.</returns>
     public bool Learn()
     {
+        _mustShare |= faults.Findings.Count > 0; // a member may have been away when they were found
         bool missed =
             host.Options.ScrubAutoRepair
             && faults.Findings.Count <= host.Options.ScrubAutoRepairObjects

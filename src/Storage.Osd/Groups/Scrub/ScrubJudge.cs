@@ -55,13 +55,11 @@ internal sealed class ScrubJudge(IGroupEnvironment host, GroupState state)
 
         List<ScrubFinding> findings = ScrubComparison.Compare(
             copies,
-            state.Self,
-            scrub.Deep,
             expected,
             scrub.Wish.Repair ? scrub.Wish.Trusted : OsdId.None,
             state.Layout is { } layout
                 ? new ShardComparison(layout, copies, [.. scrub.Maps.Keys.Select(ShardOf)], state.Self, scrub.Deep)
-                : null
+                : new ReplicaComparison(copies, state.Self, scrub.Deep)
         );
         CountObjects(scrub, findings);
         CheckSnapshots(scrub, scrub.Maps[state.Self], findings);

@@ -540,6 +540,11 @@ internal sealed class Scrubber
         if (found.Count > 0)
         {
             _host.Reached(RarePath.ScrubErrorFound);
+
+            // At once, because members must stop answering reads of these objects. Also, this OSD may die when only
+            // some marks have arrived, and the next primary has to know which shards it must not decode from.
+            _findings.ShareSoon();
+            _findings.Share();
         }
 
         if (changed)
@@ -555,15 +560,12 @@ internal sealed class Scrubber
         scrub.Marked.Clear();
         foreach (ScrubFinding one in found)
         {
-            // Copies of one version that are damaged, all of them, may make a whole one together. Where they do not,
-            // the object is unfound, so this is for an operator to order. Shards are marked only if each row can be
-            // decoded.
+            // Damaged copies or shards of one version may make a whole object together. Where they do not, it is
+            // unfound until it is salvaged. OSDs that cannot salvage leave that risk to the operator.
             bool mends =
                 !one.IsCertain
-                && _state.Layout is null
-                && scrub.Wish.Repair
-                && one.Bad.Count == scrub.Maps.Count
-                && one.Bad.All(static bad => bad.Errors == ScrubErrors.ReadError);
+                && one.Bad.All(static bad => bad.Errors == ScrubErrors.ReadError)
+                && (_state.Map.Level >= FormatLevel.LostRanges || (_state.Layout is null && scrub.Wish.Repair));
             ScrubFinding finding = mends ? one with { Version = _store.VersionOf(one.Object) } : one;
             if (!(finding.IsCertain || mends) || !MayRepair(scrub, finding))
             {
@@ -573,11 +575,12 @@ internal sealed class Scrubber
             _findings.BeginRepair(finding.Object);
             foreach (BadCopy bad in finding.Bad)
             {
-                // Others may be rebuilt from the readable rows of a damaged shard, but never from a wrong one.
-                bool isDamaged = _state.Layout is null
-                    ? (bad.Errors & ScrubErrors.ReadError) != 0
-                    : bad.Errors == ScrubErrors.ReadError;
-                var mark = new ScrubMark(finding.Object, finding.Version, isDamaged);
+                // Blocks may be taken from a copy or a shard that is only damaged, but never from a wrong one.
+                var mark = new ScrubMark(
+                    finding.Object,
+                    finding.Version,
+                    IsDamaged: bad.Errors == ScrubErrors.ReadError
+                );
                 scrub.Marked.Add((bad.Osd, mark));
                 if (!scrub.Unmarked.TryGetValue(bad.Osd, out List<ScrubMark>? marks))
                 {
@@ -592,14 +595,6 @@ internal sealed class Scrubber
         {
             FinishRange(scrub);
             return;
-        }
-
-        if (_state.Layout is not null)
-        {
-            // This OSD may die when only some marks have arrived. The next primary rebuilds those shards, and has to
-            // know which others it must not decode from.
-            _findings.ShareSoon();
-            _findings.Share();
         }
 
         scrub.Step = ScrubStep.Marking;
@@ -627,7 +622,7 @@ internal sealed class Scrubber
             scrub.Deep
             && _host.Options.ScrubAutoRepair
             && finding.Version != PgVersion.Zero
-            && ++scrub.AutoRepairs <= _host.Options.ScrubAutoRepairObjects
+            && scrub.TryCountRepair(finding.Object, _host.Options.ScrubAutoRepairObjects)
         );
 
     private void SendMarks(Scrub scrub, OsdId osd, List<ScrubMark> marks)

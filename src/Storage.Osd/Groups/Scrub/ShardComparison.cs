@@ -19,14 +19,10 @@ internal sealed class ShardComparison(
     int[] shards,
     OsdId primary,
     bool deep
-)
+) : IObjectComparison
 {
-    /// <summary>Finds what is wrong with one object.</summary>
-    /// <param name="id">The object.</param>
-    /// <param name="row">What each member has of it; null for nothing.</param>
-    /// <param name="log">The version that the PG log names, if it knows the object.</param>
-    /// <param name="trusted">An OSD that the operator trusts where nothing is certain, or none.</param>
-    /// <returns>Null if all is right.</returns>
+    private readonly ReplicaComparison _metadata = new(copies, primary, deep);
+
     public ScrubFinding? Judge(ObjectId id, ScrubEntry?[] row, PgVersion? log, OsdId trusted)
     {
         ScrubFinding? finding = JudgeTrusting(id, row, log, trusted);
@@ -45,7 +41,7 @@ internal sealed class ShardComparison(
         ScrubEntry?[] metadata = Array.ConvertAll(row, static entry =>
             entry is { } one ? one with { Flags = one.Flags & ~ScrubEntryFlags.ReadError } : entry
         );
-        ScrubFinding? byMetadata = ScrubComparison.Judge(id, copies, metadata, primary, deep, log, trusted);
+        ScrubFinding? byMetadata = _metadata.Judge(id, metadata, log, trusted);
         if (byMetadata is { IsCertain: true } && byMetadata.Version == PgVersion.Zero)
         {
             return byMetadata; // the object should not exist

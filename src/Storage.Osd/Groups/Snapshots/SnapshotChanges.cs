@@ -65,6 +65,13 @@ internal sealed class SnapshotChanges(IGroupEnvironment host, GroupState state, 
             {
                 AddOwners(target, older, end);
             }
+
+            if (!namesClone)
+            {
+                // Lost bytes are holes in the store, which may seem not to have changed.
+                LostRanges.Of(host.Store, state.Collection, target).AddTo(_changes, 0, end);
+                LostRanges.Of(host.Store, state.Collection, older).AddTo(_changes, 0, end);
+            }
         }
 
         int start = MetadataReads.BeginInline(reply);

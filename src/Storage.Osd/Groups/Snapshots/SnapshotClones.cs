@@ -51,7 +51,7 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
     public TierRecord RecordAfterWrite(in SnapHead head, bool isNew, PgVersion version)
     {
         TierRecord record = head.Record;
-        if (record.Generation != 0)
+        if (record.Generation != 0 && record.Generation != TierRecord.Placeholder.Generation)
         {
             return record.IsArriving ? TierRecord.At(record.Generation) : record;
         }

@@ -62,7 +62,7 @@ internal sealed class TierGate(
             return false;
         }
 
-        if (IsHere(operation, record))
+        if (IsHere(state, operation, record))
         {
             operation.Place = new ObjectPlace(state.Pool.Id, record.Generation);
             return true;
@@ -79,11 +79,13 @@ internal sealed class TierGate(
     }
 
     /// <summary>Whether a member that is not the primary may answer a read.</summary>
-    public bool AdmitsDirectRead(ClientOperation read)
+    public bool AdmitsDirectRead(ClientOperation read) => AdmitsRead(state, read, snapshots.RecordOf(read.Object));
+
+    /// <summary>Whether a client's read is for the copy that has this record.</summary>
+    public static bool AdmitsRead(GroupState state, ClientOperation read, TierRecord record)
     {
-        TierRecord record = snapshots.RecordOf(read.Object);
         read.Place = new ObjectPlace(state.Pool.Id, record.Generation);
-        return !read.IsMover && read.MapEpoch >= Tiering.Changed && IsHere(read, record);
+        return !read.IsMover && read.MapEpoch >= state.Pool.Tiering!.Changed && IsHere(state, read, record);
     }
 
     /// <summary>What must hold for each write that is committed. Movers write only to arriving copies, and a client
@@ -158,7 +160,7 @@ internal sealed class TierGate(
     /// <summary>The interval is over. A move that loses its hold finds the version changed, and tries again.</summary>
     public void Abandon() => _heldUntil.Clear();
 
-    private bool IsHere(ClientOperation operation, TierRecord record) =>
+    private static bool IsHere(GroupState state, ClientOperation operation, TierRecord record) =>
         record.Generation != 0
         && (
             operation.Generation == 0

@@ -39,6 +39,10 @@ public readonly record struct TierRecord
     /// <summary>Whether it is a directory's pointer with no move under way.</summary>
     public bool IsStub => Forward != default && this == StubTo(Forward);
 
+    /// <summary>Of an object that was given up with its record, and that nobody has written since. What was lost may
+    /// have been only a stub or an arriving copy, so it gives way to the object in any other tier.</summary>
+    internal static TierRecord Placeholder => At(ObjectPlace.Missing + 1);
+
     /// <summary>Of an object that lives here.</summary>
     public static TierRecord At(ulong generation) => new() { Generation = generation };
 
