@@ -36,6 +36,7 @@ public sealed class DashboardSite(ClusterObserver view, Func<string[], string> d
         ["/targets"] = typeof(TargetList),
         ["/target"] = typeof(TargetPage),
         ["/schedules"] = typeof(ScheduleList),
+        ["/lost"] = typeof(LossPage),
         ["/backups"] = typeof(BackupList),
         ["/mirrors"] = typeof(MirrorList),
         ["/usage"] = typeof(UsagePage),

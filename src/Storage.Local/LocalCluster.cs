@@ -199,7 +199,7 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
                     || (osds == 1 && health.Checks.All(check => check.Code == "POOL_NO_REDUNDANCY"));
                 bool settled =
                     health.Checks.All(check =>
-                        check.Severity != HealthStatus.Err || check.Muted || check.Code == "MIRROR_SPLIT"
+                        check.Severity != HealthStatus.Err || check.Muted || check.Code is "MIRROR_SPLIT" or "DATA_LOST"
                     )
                     && Stopwatch.GetElapsedTime(since) > s_settling;
                 return (

@@ -137,6 +137,9 @@ public sealed class ClusterServices(ServiceContext context)
     /// <summary>Says what a change or a failure would do.</summary>
     public RehearsalService Rehearsals => field ??= new(context, S3);
 
+    /// <summary>Names the data that cannot be read.</summary>
+    public LossService Losses => field ??= new(context);
+
     /// <summary>Single objects of a pool; only commands use this.</summary>
     public ObjectService Objects => field ??= new(context);
 

@@ -146,7 +146,8 @@ internal static class ScrubCommands
         var mode = new Argument<string>("MODE")
         {
             Description =
-                "revert: back to the older version that is left, if there is one; delete: the objects are gone.",
+                "For objects of which no block is left. revert: back to an older version, if there is one; "
+                + "delete: they are gone.",
         };
         mode.AcceptOnlyFromAmong("revert", "delete");
         var sure = new Option<bool>("--yes-i-really-mean-it")
@@ -174,7 +175,16 @@ internal static class ScrubCommands
                 ChangeReply reply = await run
                     .Admin.PgMarkUnfoundLostAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);
+                var scope = new Contracts.LossRequest { Pg = request.Pgid };
                 run.Print(reply, reply.Message);
+                Contracts.LossList left = await run.CallAsync(
+                    (services, caller) => services.Losses.RepairAsync(scope, caller, cancellation),
+                    cancellation
+                );
+                if (!run.Json && left.Losses.Count > 0)
+                {
+                    run.Print(left, console => Monitoring.LossCommands.Print(console, left));
+                }
             }
         );
     }

@@ -94,6 +94,11 @@ internal static class StatusCommands
                 HealthReply reply = await run
                     .Admin.HealthAsync(new HealthRequest { Detail = run.Get(detail) }, cancellationToken: cancellation)
                     .ConfigureAwait(false);
+                if (run.Get(detail))
+                {
+                    await Monitoring.LossCommands.AddNamesAsync(run, reply, cancellation);
+                }
+
                 run.Print(reply, console =>
                 {
                     console.Write(HealthText(reply.Status));

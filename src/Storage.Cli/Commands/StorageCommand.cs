@@ -30,6 +30,7 @@ internal static class StorageCommand
         ("schedule", Jobs.ScheduleCommands.Build),
         ("mirror", MirrorCommands.Build),
         ("prove", ProveCommands.Build),
+        ("lost", LossCommands.Build),
         ("ops", OperationCommands.Build),
         ("usage", UsageCommand.Build),
         ("monitoring", MonitoringCommands.Monitoring),

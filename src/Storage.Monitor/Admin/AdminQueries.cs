@@ -182,6 +182,7 @@ internal sealed partial class AdminQueries(
             DegradedObjects = (ulong)views.Sum(pg => pg.Report?.MissingCopies ?? 0),
             MisplacedObjects = (ulong)views.Sum(pg => pg.Report?.MisplacedCopies ?? 0),
             UnfoundObjects = (ulong)views.Sum(pg => pg.Report?.UnfoundObjects ?? 0),
+            LostObjects = (ulong)views.Sum(pg => pg.Report?.LostObjects ?? 0),
             ObjectCopies = (ulong)views.Sum(pg => (pg.Report?.Objects ?? 0) * map.FindPool(pg.Group.Pool)!.Size),
             BytesPerSecond = rates.RecoveryBytes,
             RecoveringPgs = (ulong)views.Count(pg => pg.Is("recovering") || pg.Is("recovery_wait")),
@@ -276,6 +277,7 @@ internal sealed partial class AdminQueries(
             info.Degraded = (ulong)report.MissingCopies;
             info.Misplaced = (ulong)report.MisplacedCopies;
             info.Unfound = (ulong)report.UnfoundObjects;
+            info.Lost = (ulong)report.LostObjects;
             info.Version = report.LastUpdate.ToString();
             info.ScrubErrors = (ulong)report.ScrubErrors;
             info.LastScrubUnixMs = report.LastScrub;

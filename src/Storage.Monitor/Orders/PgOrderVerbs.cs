@@ -167,7 +167,7 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
             throw new RefusedException(
                 RefusalReason.NotAllowedNow,
                 $"this gives up acknowledged writes for good: {unfound} objects of pg {group} have no known copy of "
-                    + "their newest version, and "
+                    + "their newest version. Their sound blocks are kept. Those without any "
                     + (
                         request.Mode == UnfoundMode.Revert
                             ? "go back to an older one, or away where there is none. "

@@ -20,6 +20,7 @@ public static class HealthReport
         "CERTIFICATE_EXPIRED",
         "CERTIFICATE_EXPIRING",
         "FAST_DEVICE_DOWN",
+        "DATA_LOST",
         "GATEWAY_DOWN",
         "HOST_LOSS_NO_ROOM",
         "JOB_FAILED",
@@ -510,6 +511,16 @@ public static class HealthReport
             [.. unfound.Select(view => $"pg {view.Group}: {view.Report!.UnfoundObjects} unfound")],
             "pg query tells which OSDs may have them: start those; only when they are gone for good, osd lost and "
                 + "then pg mark-unfound-lost"
+        );
+        PgView[] lost = [.. views.Where(view => view.Report is { LostObjects: > 0 })];
+        Add(
+            findings,
+            "DATA_LOST",
+            HealthLevel.Error,
+            $"{lost.Sum(view => view.Report!.LostObjects)} objects have lost bytes, which read as errors",
+            [.. lost.Select(view => $"pg {view.Group}: {view.Report!.LostObjects} with lost bytes")],
+            "'storage lost ls' names the volumes and offsets, buckets and keys: write those bytes again, restore "
+                + "them from a backup, or delete them"
         );
 
         static string PartsOf(PgView[] some) =>

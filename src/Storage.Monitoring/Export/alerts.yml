@@ -111,7 +111,7 @@ groups:
           summary: "{{ $labels.code }}: the file system of an OSD's database runs out of room"
           description: "'storage osd df' tells where. Without room the OSD steps aside, and its PGs lack a copy."
       - alert: StorageDataDamaged
-        expr: max by (cluster) (storage_health_check{code=~"PG_DAMAGED|OBJECT_UNFOUND"}) > 0
+        expr: max by (cluster) (storage_health_check{code=~"PG_DAMAGED|OBJECT_UNFOUND|DATA_LOST"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -173,7 +173,7 @@ groups:
         expr: >
           max by (cluster, code)
           (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
-          code!="SCHEDULE_MISSED",
+          code!="SCHEDULE_MISSED", code!="DATA_LOST",
           code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_FAILING|OSD_DATABASE_(LOW|FULL)"}) > 0
         for: 5m
         labels: {severity: warning}

@@ -41,6 +41,8 @@ public static class ClusterMetrics
             .Add(status.Recovery.MisplacedObjects);
         page.Gauge("storage_objects_unfound", "Objects without a known copy, or with too few shards")
             .Add(status.Recovery.UnfoundObjects);
+        page.Gauge("storage_objects_lost", "Objects with bytes that were given up and not written since")
+            .Add(status.Recovery.LostObjects);
         page.Gauge("storage_pgs_unverified", "PGs whose copies are not known to be equal")
             .Add(status.Pgs - status.Proof.VerifiedPgs);
         if (status.Proof.VerifiedPgs > 0)

@@ -34,6 +34,14 @@ public static class ObjectMap
     /// <summary>The name of the object that holds a volume's map.</summary>
     public static string NameOf(string volumeId) => Cluster.VolumeObjects.MapPrefix + volumeId;
 
+    /// <summary>The size of a volume or of one of its snapshots, whichever is largest.</summary>
+    internal static long LargestSizeOf(VolumeInfo volume) =>
+        volume.Snapshots.All.Select(snapshot => snapshot.Size).Append(volume.Size).Max();
+
+    /// <summary>How many data objects that size takes.</summary>
+    internal static long CountObjects(VolumeInfo volume) =>
+        (LargestSizeOf(volume) + volume.ObjectSize - 1) / volume.ObjectSize;
+
     /// <summary>Finds the data objects that may exist, or may have changed.</summary>
     /// <param name="client">The client.</param>
     /// <param name="volume">The volume, whose map is whole.</param>
@@ -105,6 +113,18 @@ public static class ObjectMap
         {
             (long offset, Task<OperationResult> reading) = reads.Dequeue();
             using OperationResult result = await reading;
+            if (result.Result == ResultCode.IoError)
+            {
+                // Marks are lost. The map may list too many objects, but never too few.
+                long last = Math.Min(Math.Min(offset + LongestRead, to) / sizeof(ulong), CountObjects(volume));
+                for (long index = offset / sizeof(ulong); index < last; index++)
+                {
+                    into.Add(index);
+                }
+
+                return;
+            }
+
             outcome = result.IsOk ? outcome : result.Result;
             if (result.IsOk)
             {

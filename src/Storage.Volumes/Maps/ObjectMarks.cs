@@ -143,7 +143,8 @@ internal sealed class ObjectMarks(IObjectClient client, Volume volume)
             ObjectMap.Collect(result.DataOf(i).Span, blocks[i] * ObjectMap.MarksPerBlock, mark - 1, marked);
         }
 
-        return result.Result == ResultCode.NotFound ? ResultCode.Ok : result.Result;
+        // Marks that are lost are written again.
+        return result.Result is ResultCode.NotFound or ResultCode.IoError ? ResultCode.Ok : result.Result;
     }
 
     private static ObjectOperation Make(long[] indexes, ulong mark, ulong newest)

@@ -1,0 +1,105 @@
+using System.CommandLine;
+using Spectre.Console;
+using Storage.Cli.Commands;
+using Storage.Contracts;
+using Storage.Services;
+
+namespace Storage.Cli.Monitoring;
+
+/// <summary><c>lost</c>: the data that cannot be read.</summary>
+internal static class LossCommands
+{
+    private static readonly Option<string> s_pg = new("--pg") { Description = "Only this PG, as in 2.1f." };
+
+    public static Command Build() =>
+        StorageCommand.Group(
+            "lost",
+            "Data that cannot be read because too many of its copies or shards are damaged or gone.",
+            Of("ls", "Names that data by volume and offset, or by bucket and key.", losses => losses.ListAsync),
+            Of(
+                "repair",
+                "Fills lost object maps anew, and forgets lost bytes outside of volumes. Changes no user's data.",
+                losses => losses.RepairAsync
+            )
+        );
+
+    public static void Print(IAnsiConsole console, LossList list)
+    {
+        Table table = Terminal.Table("DATA", ">OFFSET", ">BYTES", "STATE", "PG");
+        foreach (Loss loss in list.Losses)
+        {
+            table.Row(LossText.SubjectOf(loss), loss.Offset, LossText.LengthOf(loss), loss.State, loss.Pg);
+        }
+
+        if (list.Losses.Count > 0)
+        {
+            console.Write(table);
+        }
+
+        if (list.IncompletePgs.Count > 0 || list.Losses.Count == 0)
+        {
+            console.WriteLine(list.IncompletePgs.Count > 0 ? LossText.GapsOf(list) : "No data is known to be lost.");
+        }
+    }
+
+    /// <summary>Adds the first volumes and keys to the health checks on lost data. Monitors know only the PGs.</summary>
+    public static async Task AddNamesAsync(Invocation run, Rpc.Admin.HealthReply health, CancellationToken cancellation)
+    {
+        foreach (
+            Rpc.Admin.HealthCheck check in health.Checks.Where(check =>
+                check is { Code: "DATA_LOST" or "OBJECT_UNFOUND", Detail.Count: > 0 }
+            )
+        )
+        {
+            foreach (
+                string line in await NameSomeAsync(run, check.Code == "DATA_LOST" ? "lost" : "unfound", cancellation)
+            )
+            {
+                check.Detail.Insert(check.Detail.Count - 1, line); // the advice stays last
+            }
+        }
+    }
+
+    private static async Task<IEnumerable<string>> NameSomeAsync(
+        Invocation run,
+        string state,
+        CancellationToken cancellation
+    )
+    {
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        limit.CancelAfter(TimeSpan.FromSeconds(10));
+        try
+        {
+            LossList list = await run.CallAsync(
+                (services, caller) => services.Losses.ListAsync(new LossRequest(), caller, limit.Token),
+                limit.Token
+            );
+            return list
+                .Losses.Where(loss => loss.State == state)
+                .Take(10)
+                .Select(loss => $"{LossText.SubjectOf(loss)}: {LossText.LengthOf(loss)} bytes at offset {loss.Offset}");
+        }
+        catch (Exception failure) when (!cancellation.IsCancellationRequested)
+        {
+            // Health has to answer without the right to read pools, and while PGs do not serve.
+            return [$"volumes and keys were not named ({failure.Message}): try 'storage lost ls'"];
+        }
+    }
+
+    private static Verb Of(
+        string name,
+        string description,
+        Func<LossService, Func<LossRequest, Caller, CancellationToken, Task<LossList>>> method
+    ) =>
+        new Verb(name, description, $"storage lost {name}") { s_pg }.Does(
+            async (run, cancellation) =>
+            {
+                var request = new LossRequest { Pg = run.Get(s_pg) ?? "" };
+                LossList list = await run.CallAsync(
+                    (services, caller) => method(services.Losses)(request, caller, cancellation),
+                    cancellation
+                );
+                run.Print(list, console => Print(console, list));
+            }
+        );
+}
