@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.Logging;
+using Storage.Client;
 using Storage.Cluster;
 using Storage.Coding;
 using Storage.Daemons.Web;
@@ -7,6 +8,7 @@ using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Faults;
 using Storage.S3;
+using Storage.S3.Objects;
 using Storage.Security;
 
 namespace Storage.Daemons;
@@ -22,6 +24,7 @@ public sealed class S3Process(
 {
     private readonly CancellationTokenSource _ending = new();
     private ClientSession? _session;
+    private MapAdmin? _admin;
     private FaultSocket? _faults;
     private DaemonWeb? _web;
     private GatewayApi? _api;
@@ -57,6 +60,8 @@ public sealed class S3Process(
         _session = await ClientSession
             .OpenAsync(context, file, faultFolder is not null, isExposed)
             .ConfigureAwait(false);
+        _admin = _session.NewAdmin();
+        options = options with { ReadPoolFills = ReadPoolFillsAsync };
         var loops = new ClientLoops(_session, Loops, context.Warn);
         var gateway = new S3Gateway(loops.Client, options, TimeProvider.System, context.Log);
         _server = S3Server.Build(gateway, options, logging.Apply);
@@ -121,12 +126,34 @@ public sealed class S3Process(
 
         await _ending.CancelAsync().ConfigureAwait(false); // after the last request, whose usage is written now
         await _upkeep.ConfigureAwait(false);
+        _admin?.Dispose();
         if (_session is not null)
         {
             await _session.DisposeAsync().ConfigureAwait(false);
         }
 
         _ending.Dispose();
+    }
+
+    private async Task<IReadOnlyList<PoolFill>> ReadPoolFillsAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            Rpc.Admin.PoolListReply reply = await _admin!.Client.PoolListAsync(
+                new Rpc.Admin.PoolListRequest(),
+                cancellationToken: cancellation
+            );
+            return
+            [
+                .. reply
+                    .Pools.Where(pool => pool.Application == ProtectedPools.S3Application)
+                    .Select(pool => new PoolFill(pool.Id, (long)pool.StoredBytes, (long)pool.AvailableBytes)),
+            ];
+        }
+        catch (Grpc.Core.RpcException e) when (e.StatusCode == Grpc.Core.StatusCode.PermissionDenied)
+        {
+            return []; // a gateway that is on no node need not have the right to read the cluster's figures
+        }
     }
 
     // A client's certificate is good for no server.

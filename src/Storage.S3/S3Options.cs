@@ -97,6 +97,10 @@ public sealed record S3Options
     /// <summary>How often the garbage is looked through. Default 10 minutes.</summary>
     public TimeSpan GarbageInterval { get; init; } = TimeSpan.FromMinutes(10);
 
+    /// <summary>Asks how full the pools of buckets are, so that garbage goes before they run out of room. Without it
+    /// the collector hurries only after a request was refused.</summary>
+    public Func<CancellationToken, Task<IReadOnlyList<Objects.PoolFill>>>? ReadPoolFills { get; init; }
+
     /// <summary>How long lifecycle rules take a day to be, unless the cluster's setting <c>s3_lifecycle_day</c> says
     /// otherwise. Shorter ones than 24 hours are for tests.</summary>
     public TimeSpan LifecycleDay { get; init; } = TimeSpan.FromDays(1);

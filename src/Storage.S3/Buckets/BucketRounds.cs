@@ -33,16 +33,18 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
 
     private readonly WorkListSweep _sweep = new(pool, time, logger);
 
-    /// <summary>How long a day is at this moment: a setting of the cluster, in seconds.</summary>
-    private TimeSpan Day =>
+    private TimeSpan Day => DaySetIn(pool.Client.Map) ?? options.LifecycleDay;
+
+    /// <summary>How long the cluster's setting makes a day; null if it is not set.</summary>
+    internal static TimeSpan? DaySetIn(Cluster.ClusterMap? map) =>
         (
-            pool.Client.Map?.Configuration.GetValueOrDefault("s3/" + DaySetting)
-            ?? pool.Client.Map?.Configuration.GetValueOrDefault("global/" + DaySetting)
+            map?.Configuration.GetValueOrDefault("s3/" + DaySetting)
+            ?? map?.Configuration.GetValueOrDefault("global/" + DaySetting)
         )
             is { } text
         && double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double seconds)
             ? TimeSpan.FromSeconds(seconds)
-            : options.LifecycleDay;
+            : null;
 
     /// <summary>Goes round until it is told to end.</summary>
     internal Task RunAsync(IBucketChore[] chores, CancellationToken cancellation) =>

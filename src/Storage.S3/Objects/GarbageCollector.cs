@@ -39,13 +39,14 @@ internal sealed partial class GarbageCollector(
     private static readonly TimeSpan s_shortInterval = TimeSpan.FromSeconds(10);
 
     private readonly GarbageList _list = new(index, time);
-    private long _hurriesUntil = long.MinValue;
+    private readonly CollectorUrgency _urgency = new(options, time);
 
     /// <summary>Shards that may have garbage, with their buckets' names: <see
     /// cref="BucketIndex.ChangedShards"/>.</summary>
     internal ConcurrentDictionary<string, string> Changed { get; init; } = new(StringComparer.Ordinal);
 
-    private bool Hurries => time.GetTimestamp() < Volatile.Read(ref _hurriesUntil);
+    // Where days are shortened, space has to follow them.
+    private bool Hurries => _urgency.IsUrgent || BucketRounds.DaySetIn(index.Client.Map) < options.GarbageDelay;
 
     // Data that is due before this goes.
     private DateTimeOffset Horizon =>
@@ -53,8 +54,7 @@ internal sealed partial class GarbageCollector(
         + (Hurries && options.GarbageDelay > s_shortDelay ? options.GarbageDelay - s_shortDelay : default);
 
     /// <summary>A request has found no room. For some minutes, who deletes objects to make some gets it soon.</summary>
-    internal void Hurry() =>
-        Volatile.Write(ref _hurriesUntil, time.GetTimestamp() + (5 * 60 * time.TimestampFrequency));
+    internal void Hurry() => _urgency.OnRefused();
 
     internal async Task RunAsync(TimeSpan interval, CancellationToken cancellation)
     {
@@ -62,6 +62,7 @@ internal sealed partial class GarbageCollector(
         while (true)
         {
             await Task.Delay(interval < s_shortInterval ? interval : s_shortInterval, time, cancellation);
+            await TryAsync("the check of the pools' room", () => _urgency.PollAsync(!Changed.IsEmpty, cancellation));
             if (!Hurries && time.GetElapsedTime(last) < interval)
             {
                 await ListChangedAsync(cancellation);
@@ -216,7 +217,7 @@ internal sealed partial class GarbageCollector(
         var resharder = new Resharder(index, options, time);
         try
         {
-            for (int done = 0; done < MostReshardings && !Hurries; done++)
+            for (int done = 0; done < MostReshardings && !_urgency.WasRefused; done++)
             {
                 if (!await resharder.CheckAsync(name, cancellation, ranges))
                 {
