@@ -16,6 +16,7 @@ public sealed class GatewayCore : IVolumeProvider
     private static readonly TimeSpan s_idleAfter = TimeSpan.FromSeconds(10);
 
     private readonly VolumeRights _rights;
+    private readonly NoSpaceWarnings _noSpace;
     private readonly OpenVolumeTable _table;
     private readonly OperatorRequests _requests;
     private long _refusals;
@@ -41,6 +42,7 @@ public sealed class GatewayCore : IVolumeProvider
         Memory = loop is null
             ? new RequestMemory(options.RequestMemoryBytes, idle)
             : new RequestMemory(options.RequestMemoryBytes, idle, loop.Thread.Loop, first?.Memory);
+        _noSpace = new NoSpaceWarnings(store, options.Warn);
         _rights = new VolumeRights(store.Client);
         _table = new OpenVolumeTable(Registry, options, loop) { Groups = first?._table.Groups ?? [] };
         _requests = new OperatorRequests(Registry, _table);
@@ -110,7 +112,10 @@ public sealed class GatewayCore : IVolumeProvider
                 VolumeMeter? meter = Options.UsesMeters ? Meters.AddClient(found.Info) : null;
                 var session = new VolumeSession(open, client, initiator.Principal, _rights, meter, ended =>
                     _table.Leave(open, ended)
-                );
+                )
+                {
+                    Warnings = _noSpace,
+                };
                 open.Sessions.Add(session);
                 return session;
             }

@@ -54,6 +54,9 @@ public sealed class VolumeSession : IDisposable
     /// <summary>The volume has failed. The connection is to end at once, since its requests may never do so.</summary>
     public event Action? Failed;
 
+    /// <summary>Hears of requests that have found no space; may be null.</summary>
+    internal NoSpaceWarnings? Warnings { get; init; }
+
     /// <summary>What the volume's header said when it was last read.</summary>
     public VolumeInfo Info => Volume.Info;
 
@@ -214,6 +217,11 @@ public sealed class VolumeSession : IDisposable
     public void Count(VolumeOperation operation, long bytes, ResultCode result, TimeSpan took)
     {
         _meter?.Count(operation, bytes, result, took);
+        if (result == ResultCode.NoSpace)
+        {
+            Warnings?.OnRefused(Info);
+        }
+
         if (operation == VolumeOperation.Read)
         {
             _open?.Load.NoteRead(bytes, took);

@@ -132,6 +132,26 @@ public sealed class TieredPoolTests
     }
 
     [Fact]
+    public void APoolFarAboveItsQuotaTakesNoFurtherSnapshot()
+    {
+        _cluster.Create("ssd:3", "hdd:4+2").Set("quota_bytes", "1000");
+        Assert.Equal("", TakeSnapshot(bytesPerGroup: 1 << 20));
+        Assert.Contains("storage pool set vms quota_bytes", TakeSnapshot(bytesPerGroup: 1 << 30));
+
+        string TakeSnapshot(long bytesPerGroup)
+        {
+            _cluster.BytesPerGroup[Slow] = bytesPerGroup;
+            _cluster.Pass(1);
+            var request = new PoolSnapshotCreateRequest
+            {
+                PoolId = _cluster.Owner.Id,
+                RequestId = (ulong)bytesPerGroup,
+            };
+            return _cluster.Try("PoolSnapshotCreate", request);
+        }
+    }
+
+    [Fact]
     public void TiersOnTheSameDisksDoNotCountTheirRoomTwice() =>
         Assert.Equal(2 * 950_000UL, _cluster.Create("ssd:3", "ssd:2+1").Listed().AvailableBytes);
 

@@ -40,6 +40,11 @@ internal sealed partial class AdminChanges
                         }
                     }
 
+                    if (Pools.QuotaExcess.FindObjection(draft.Base, leader.Statistics, pool) is { } objection)
+                    {
+                        return change.Refuse(RefusalReason.LimitReached, objection);
+                    }
+
                     given = pool.SnapshotSequence + 1;
                     if (!NamespaceVerbs.TryAddSnapshot(draft, pool.Id, request.RequestId, given))
                     {
