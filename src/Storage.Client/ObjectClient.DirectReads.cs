@@ -34,6 +34,7 @@ public sealed partial class ObjectClient
         if (operation.Operation!.IsWrite)
         {
             slot.Writes += operation.IsCounted ? 0 : 1;
+            operation.FirstSentAt = operation.IsCounted ? operation.FirstSentAt : Loop.Now;
             operation.IsCounted = true;
             if (slot.DirectReads > 0)
             {

@@ -171,6 +171,13 @@ public sealed partial class ObjectClient
                 break;
             case LaneFate.PoolGone when operation.IsRouted && _map!.FindPool(operation.Pool) is not null:
                 // Its tier was drained a while ago.
+                if (operation.IsInDoubt(_map))
+                {
+                    operation.Lane.Held = true;
+                    _refused.Enqueue((operation, operation.Sequence, ResultCode.InDoubt));
+                    break;
+                }
+
                 if (operation.SentOn is not null)
                 {
                     MarkUnsent(operation);

@@ -31,6 +31,12 @@ public readonly record struct OperationContext(
     [Experimental(NoPromise.Id)]
     public DataUsage Use { get; init; }
 
+    /// <summary>The write does no harm if it is carried out again at any later time, so it never ends with
+    /// <see cref="ResultCode.InDoubt"/>. That holds if nobody else can write the object without fencing this writer,
+    /// and for a guarded write whose sender reads the object again when the guard fails.</summary>
+    [Experimental(NoPromise.Id)]
+    public bool IsRepeatable { get; init; }
+
     /// <summary>For the mover of an OSD: the tier to send to, and the stay there that it means. The client then follows
     /// no redirection. OSDs refuse it to everybody else.</summary>
     [Experimental(NoPromise.Id)]

@@ -236,7 +236,13 @@ public readonly struct OperationResult : IDisposable, IEquatable<OperationResult
     /// <summary>A result in words, for messages.</summary>
     [Experimental(NoPromise.Id)]
     public static string Describe(ResultCode result) =>
-        result == ResultCode.NotPermitted ? "the rights of this identity do not allow it" : $"{result} ({(int)result})";
+        result switch
+        {
+            ResultCode.NotPermitted => "the rights of this identity do not allow it",
+            ResultCode.InDoubt => "this client was cut off while a tier was removed, so the write may or may not have "
+                + "been done; check that, and repeat it if needed",
+            _ => $"{result} ({(int)result})",
+        };
 
     /// <summary>Gives the memory back; does nothing the second time.</summary>
     public void Dispose()

@@ -10,6 +10,9 @@ internal sealed class PendingOperation(ObjectClient client)
     : IValueTaskSource<OperationResult>,
         ILinked<PendingOperation>
 {
+    // Against a monitor's: each clock may be 5 % off.
+    private const double SlowestClock = 0.9;
+
     private ManualResetValueTaskSourceCore<OperationResult> _core;
 
     /// <summary>Number in the client's order of issue; 0 while the object lies in the pool.</summary>
@@ -22,6 +25,9 @@ internal sealed class PendingOperation(ObjectClient client)
     public bool IsCounted { get; set; }
 
     public bool IsDirect => IsCounted && !Operation!.IsWrite;
+
+    /// <summary>When a write was first sent to its present tier; by the loop's clock.</summary>
+    public TimeSpan FirstSentAt { get; set; }
 
     /// <summary>For a direct read; by the loop's clock.</summary>
     public TimeSpan SentDirectlyAt { get; set; }
@@ -86,6 +92,17 @@ internal sealed class PendingOperation(ObjectClient client)
     public PendingOperation? Next { get; set; }
 
     public ValueTask<OperationResult> Task => new(this, _core.Version);
+
+    /// <summary>Whether a write must end without an outcome now that its tier is gone.</summary>
+    /// <remarks>The tier carries the write out, and the answer is lost. The object moves on, another client overwrites
+    /// it, and the tier is removed with its log. The new tier would take a repetition for a new write, and so undo the
+    /// other client's. But a tier is empty for its whole grace, and so has not carried out what was first sent within
+    /// that time.</remarks>
+    public bool IsInDoubt(ClusterMap map) =>
+        IsCounted
+        && Operation!.IsWrite
+        && !Context.IsRepeatable
+        && client.Loop.Now - FirstSentAt >= TierTime.GraceIn(map) * SlowestClock;
 
     public void Complete(OperationResult result) => _core.SetResult(result);
 

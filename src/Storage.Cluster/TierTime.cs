@@ -15,6 +15,11 @@ public static class TierTime
     /// <summary>The largest value.</summary>
     public const double MostScale = 100;
 
+    /// <summary>How long a tier stays after it is empty, so that repeated writes still find its log. Clients rely on
+    /// it, so the scale shortens it only to what a busy machine can keep.</summary>
+    /// <param name="map">The map that has the setting.</param>
+    public static TimeSpan GraceIn(ClusterMap map) => TimeSpan.FromSeconds(Math.Max(60 * ScaleOf(map), 2));
+
     /// <summary>The factor by which the times of tiering are multiplied.</summary>
     /// <param name="map">The map that has the setting.</param>
     /// <returns>1 if nothing is set, or a value outside of the limits.</returns>

@@ -50,7 +50,10 @@ public static class Failures
             ), // which means nothing to a user
             ObjectOperationException { Result: Messaging.ResultCode.NoSpace } =>
                 $"{e.Message}. A disk is full, or the pool is at its quota: 'storage health --detail' says which.",
-            ObjectOperationException { Result: Messaging.ResultCode.NotPermitted } refusal => e.Message.Replace(
+            ObjectOperationException
+            {
+                Result: Messaging.ResultCode.NotPermitted or Messaging.ResultCode.InDoubt
+            } refusal => e.Message.Replace(
                 $": {refusal.Result}",
                 $": {OperationResult.Describe(refusal.Result)}",
                 StringComparison.Ordinal

@@ -266,7 +266,12 @@ public sealed class RecoveryTests
             () => States(cluster).Any(state => state.Contains("backfill_toofull", StringComparison.Ordinal)),
             "a PG says why it waits"
         );
-        Assert.True(Reached(cluster, 3, RarePath.ReservationRejected) > 0);
+        Assert.InRange(cluster.Disk(2).UsedBytes, 1, cluster.Disk(2).CapacityBytes / 10_000);
+        cluster.Disk(2).CapacityBytes /= 2;
+        cluster.RunUntil(
+            () => Reached(cluster, 3, RarePath.ReservationRejected) > 0,
+            "a disk above its limit gives no slot"
+        );
         Assert.Equal(ResultCode.Ok, cluster.Write("object1", [1, 2, 3]));
         cluster.Monitor.ChangeNow(increment => increment.Configuration["mon/mon_osd_backfillfull_ratio"] = "0.9");
         cluster.WaitClean(300);

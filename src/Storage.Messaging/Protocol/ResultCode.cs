@@ -51,4 +51,8 @@ public enum ResultCode
 
     /// <summary>Unknown step (EOPNOTSUPP).</summary>
     NotSupported = -95,
+
+    /// <summary>The write may or may not have been carried out (ETIMEDOUT). Its tier was removed while this client was
+    /// cut off, so nobody can tell any more. OSDs never send this.</summary>
+    InDoubt = -110,
 }

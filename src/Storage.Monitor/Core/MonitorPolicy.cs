@@ -50,10 +50,6 @@ public sealed record MonitorPolicy
     /// its few volumes overflow the list.</summary>
     public int BarrierVolumes { get; init; } = VolumeBarriers.MostVolumes;
 
-    /// <summary>Whether the drained tier with a pool id stays beyond its grace; null for never. The simulator shortens
-    /// that grace a thousandfold but not its faults, and so keeps a tier while a write there has no answer.</summary>
-    public Func<long, bool>? KeepsEmptyTier { get; init; }
-
     /// <summary>Settings that a new cluster begins with. Older ones go on as they were.</summary>
     public static IReadOnlyDictionary<string, string> FoundingSettings { get; } =
         new Dictionary<string, string> { ["mon/mon_balancer"] = "on" };

@@ -13,15 +13,10 @@ namespace Storage.Monitor.Tiers;
 /// <param name="name">This monitor's name in the cluster log.</param>
 internal sealed class DrainFinisher(MapLeader leader, string name)
 {
-    // Lets answers and repeated requests that are still on their way find the tier. Scaled by TierTime.
-    private static readonly TimeSpan s_grace = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(0.5);
 
     private Dictionary<(long Pool, Epoch Changed), TimeSpan> _firstSeenEmpty = [];
     private TimeSpan _nextAt;
-
-    /// <summary>How long a tier stays after it is empty.</summary>
-    public static TimeSpan GraceIn(ClusterMap map) => s_grace * TierTime.ScaleOf(map);
 
     /// <summary>Forgets everything.</summary>
     public void Clear() => _firstSeenEmpty.Clear();
@@ -46,7 +41,7 @@ internal sealed class DrainFinisher(MapLeader leader, string name)
             }
 
             TimeSpan since = _firstSeenEmpty[drain] = before.GetValueOrDefault(drain, now);
-            if (now - since >= GraceIn(map) && leader.Policy.KeepsEmptyTier?.Invoke(store.Id) != true)
+            if (now - since >= TierTime.GraceIn(map))
             {
                 leader.Request(new MapChange((draft, _) => Remove(draft, store)), ("drained", drain));
             }

@@ -40,7 +40,7 @@ public sealed class MapTrial
     public MonitorPolicy Policy => _leader.Policy;
 
     /// <summary>How long a drained tier stays after it is empty.</summary>
-    public TimeSpan DrainGrace => DrainFinisher.GraceIn(Map);
+    public TimeSpan DrainGrace => TierTime.GraceIn(Map);
 
     /// <summary>Every PG of <see cref="Map"/>, with its last report from the cluster.</summary>
     public IEnumerable<PgView> Views => _leader.Statistics.Views(Map, TimeSpan.Zero, TimeSpan.MaxValue);

@@ -142,7 +142,7 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
         timeout.CancelAfter(WaitsForEver ? Timeout.InfiniteTimeSpan : s_patience);
         try
         {
-            return await client.ExecuteAsync(
+            OperationResult result = await client.ExecuteAsync(
                 pool,
                 objectName,
                 operation,
@@ -152,6 +152,14 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
                 },
                 timeout.Token
             );
+            if (result.Result != ResultCode.InDoubt)
+            {
+                return result;
+            }
+
+            // Callers take a result for a write that was not done, and would remove the data that it may refer to.
+            result.Dispose();
+            throw new S3Exception(S3Error.ServiceUnavailable, "This gateway was cut off while a tier was removed.");
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {

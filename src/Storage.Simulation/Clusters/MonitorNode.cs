@@ -140,7 +140,6 @@ internal sealed class MonitorNode : SimulatedNode
             {
                 DownOutInterval = TimeSpan.FromSeconds(7),
                 BarrierVolumes = 1 << (Cluster.Fsid.ToByteArray()[0] % 4),
-                KeepsEmptyTier = tier => Cluster.ObjectClients.Values.Any(client => client.HasUnansweredWrite(tier)),
             },
         };
 }

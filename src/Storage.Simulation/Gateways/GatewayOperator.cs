@@ -177,7 +177,11 @@ internal sealed class GatewayOperator(ClientNode node, DiskModel model)
                 Trace($"has done {what}");
                 return true;
             }
-            catch (ObjectDisposedException)
+            catch (Exception e)
+                when (e
+                        is ObjectDisposedException
+                            or Client.ObjectOperationException { Result: Messaging.ResultCode.InDoubt }
+                )
             {
                 Coverage.Count("core.command_died");
                 await PauseAsync(node.Cluster.Scenario.ThinkTime);

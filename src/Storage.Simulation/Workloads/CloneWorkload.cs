@@ -195,7 +195,11 @@ internal sealed class CloneWorkload(
         catch (Exception e)
             when (way.IsDead
                 || e is VolumeException
-                || e is ObjectOperationException { Result: ResultCode.NoSpace or ResultCode.IoError }
+                || e
+                    is ObjectOperationException
+                    {
+                        Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt
+                    }
             )
         {
             cluster.Coverage.Count("volume.writer_died");
@@ -470,7 +474,7 @@ internal sealed class CloneWorkload(
         while (await request() is not ResultCode.Ok and var result)
         {
             cluster.Coverage.Count("volume.step_refused");
-            if (result is not (ResultCode.NoSpace or ResultCode.IoError))
+            if (result is not (ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt))
             {
                 throw new SimulationFailedException($"{name} was told {result}");
             }
@@ -503,7 +507,11 @@ internal sealed class CloneWorkload(
             }
             catch (Exception e)
                 when (way.IsDead
-                    || e is ObjectOperationException { Result: ResultCode.NoSpace or ResultCode.IoError }
+                    || e
+                        is ObjectOperationException
+                        {
+                            Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt
+                        }
                     || e is ObjectOperationException { Result: ResultCode.Blocklisted } // so slow that it seemed dead
                     || e is VolumeException { Problem: not VolumeProblem.Invalid }
                 )

@@ -119,7 +119,7 @@ internal sealed class GroupWorkload(
             {
                 writes.Acknowledge(chain, next);
             }
-            else if (result is not (ResultCode.NoSpace or ResultCode.IoError))
+            else if (result is not (ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt))
             {
                 throw new SimulationFailedException($"{name} was told {result}");
             }
@@ -255,7 +255,11 @@ internal sealed class GroupWorkload(
             }
             catch (Exception e)
                 when (way.IsDead
-                    || e is ObjectOperationException { Result: ResultCode.NoSpace or ResultCode.IoError }
+                    || e
+                        is ObjectOperationException
+                        {
+                            Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt
+                        }
                     || e is VolumeException { Problem: not VolumeProblem.Invalid }
                 )
             {

@@ -54,7 +54,10 @@ internal sealed class GuestWorkload(
     private static bool IsExpected(Exception e) =>
         e is VolumeException
         || (
-            e is ObjectOperationException { Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.Blocklisted }
+            e is ObjectOperationException
+            {
+                Result: ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt or ResultCode.Blocklisted
+            }
         );
 
     private async Task GuestAsync()

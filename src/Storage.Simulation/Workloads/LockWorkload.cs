@@ -140,12 +140,14 @@ internal sealed class LockWorkload(
             {
                 // The next turn opens it; or the map is of a monitor that is behind, and knows no pool yet.
             }
-            catch (ObjectOperationException full) when (full.Result is ResultCode.NoSpace or ResultCode.IoError)
+            catch (ObjectOperationException full)
+                when (full.Result is ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt)
             {
                 // The next turn tries again.
             }
         }
-        catch (ObjectOperationException e) when (e.Result is ResultCode.NoSpace or ResultCode.IoError)
+        catch (ObjectOperationException e)
+            when (e.Result is ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt)
         {
             // The next turn tries again.
         }

@@ -391,9 +391,9 @@ internal sealed class ObjectWorkload : Workload
             Refused?.Invoke(name, outcome.Result);
         }
 
-        if (outcome.Result == ResultCode.Blocklisted)
+        if (outcome.Result is ResultCode.Blocklisted or ResultCode.InDoubt)
         {
-            History.Leave(entry); // an attempt before the fence may have been carried out
+            History.Leave(entry); // an earlier attempt may have been carried out
             return;
         }
 

@@ -195,7 +195,8 @@ internal sealed class VolumeSnapshotWorkload(
                 await step();
                 return;
             }
-            catch (ObjectOperationException e) when (e.Result is ResultCode.NoSpace or ResultCode.IoError)
+            catch (ObjectOperationException e)
+                when (e.Result is ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt)
             {
                 cluster.Coverage.Count("volume.step_refused");
             }

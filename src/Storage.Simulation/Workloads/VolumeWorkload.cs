@@ -115,7 +115,8 @@ internal sealed class VolumeWorkload(
         {
             coverage.Count("volume.pool_unknown"); // the map is of a monitor that is behind
         }
-        catch (ObjectOperationException e) when (e.Result is ResultCode.NoSpace or ResultCode.IoError)
+        catch (ObjectOperationException e)
+            when (e.Result is ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt)
         {
             coverage.Count("volume.not_opened");
         }
@@ -250,7 +251,8 @@ internal sealed class VolumeWorkload(
             coverage.Count(entries.Count > 0 ? "volume.shrunk" : "volume.grown");
             Note($"resized to {size}");
         }
-        catch (ObjectOperationException e) when (e.Result is ResultCode.NoSpace or ResultCode.IoError)
+        catch (ObjectOperationException e)
+            when (e.Result is ResultCode.NoSpace or ResultCode.IoError or ResultCode.InDoubt)
         {
             // It may have been done in part; what this handle knows of the size is not certain any more.
             entries.ForEach(History.Leave);

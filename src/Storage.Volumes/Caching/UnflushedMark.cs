@@ -149,7 +149,7 @@ internal sealed class UnflushedMark(Volume volume, VolumeGateway gateway, Unflus
             volume.Info.PoolId,
             volume.Info.HeaderObject,
             operation,
-            new OperationContext(EvenIfFull: true)
+            new OperationContext(EvenIfFull: true) { IsRepeatable = true }
         );
         if (result.Result != ResultCode.GuardFailed)
         {

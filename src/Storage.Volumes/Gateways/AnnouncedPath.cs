@@ -65,7 +65,7 @@ public sealed class AnnouncedPath(Volume volume, VolumeGateway gateway)
             volume.Info.PoolId,
             volume.Info.HeaderObject,
             operation,
-            new OperationContext(EvenIfFull: true, LockOwner: Owner)
+            new OperationContext(EvenIfFull: true, LockOwner: Owner) { IsRepeatable = true }
         );
         if (result.Result != ResultCode.GuardFailed)
         {

@@ -191,7 +191,12 @@ internal sealed class GatewayPresence(
     }
 
     private ValueTask<OperationResult> ExecuteAsync(ObjectOperation operation) =>
-        client.ExecuteAsync(pool, GatewayLife.ObjectOf(gateway), operation, new OperationContext(EvenIfFull: true));
+        client.ExecuteAsync(
+            pool,
+            GatewayLife.ObjectOf(gateway),
+            operation,
+            new OperationContext(EvenIfFull: true) { IsRepeatable = true }
+        );
 
     private async ValueTask PauseAsync()
     {

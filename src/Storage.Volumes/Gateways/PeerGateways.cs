@@ -148,7 +148,7 @@ public sealed class PeerGateways
             peer.Pool,
             GatewayLife.ObjectOf(peer.Gateway),
             operation,
-            new OperationContext(EvenIfFull: true)
+            new OperationContext(EvenIfFull: true) { IsRepeatable = true }
         );
         TimeSpan passed = _own.Time.GetElapsedTime(peer.AnsweredAt);
         peer.AnsweredAt = _own.Time.GetTimestamp();

@@ -380,7 +380,8 @@ public sealed partial class Volume : IVolume
 
     /// <summary>How operations on the object map are sent: with the barrier that the header was read at, so that nobody
     /// takes the map of a removed volume for an empty one.</summary>
-    internal OperationContext ContextOfMap => new(ContextOf(withSnapshots: false), EvenIfFull: true, LockOwner: Owner);
+    internal OperationContext ContextOfMap =>
+        new(ContextOf(withSnapshots: false), EvenIfFull: true, LockOwner: Owner) { IsRepeatable = Owner != 0 };
 
     /// <summary>The lock of the command that changes the volume's key slots; null outside of one.</summary>
     internal KeySlotLock? KeyLock { get; set; }
@@ -632,6 +633,7 @@ public sealed partial class Volume : IVolume
             new OperationContext(null, Info.Snapshot?.Id, evenIfFull, request.IsWrite ? Owner : 0)
             {
                 Use = request.Use,
+                IsRepeatable = Owner != 0,
             },
             cancellation
         );

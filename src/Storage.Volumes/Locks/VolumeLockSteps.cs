@@ -210,7 +210,7 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
             volume.PoolId,
             volume.HeaderObject,
             operation,
-            new OperationContext(EvenIfFull: true),
+            new OperationContext(EvenIfFull: true) { IsRepeatable = true },
             cancellation
         );
 
