@@ -29,6 +29,9 @@ internal sealed class GroupLane
     /// <summary>The PG's pool, by the newest map that has the PG.</summary>
     public PoolInfo Pool { get; private set; } = null!;
 
+    /// <summary>Whether the PG has the shards to serve reads, and too few to take writes.</summary>
+    public bool IsReadOnly => _mapping!.Acting.Length < _minSize && _mapping.Acting.Length >= Pool.MinSizeToRead;
+
     public OsdId Primary { get; private set; }
 
     /// <summary>Session with the primary; null if there is none.</summary>

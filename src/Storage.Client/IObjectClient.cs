@@ -9,7 +9,7 @@ namespace Storage.Client;
 /// Reads and writes objects, wherever the map says they live. Operations wait while their PG cannot serve them: there
 /// is no timeout but the caller's cancellation. Operations on one object are carried out in the order they were issued,
 /// each once. Only reads with no write between them may overtake each other, in erasure-coded pools and in stretched
-/// clusters.
+/// clusters. On the objects of volumes, reads also overtake writes that wait for <c>min_size</c>.
 /// </summary>
 /// <remarks>
 /// <see cref="ObjectClient"/> is to be called on its loop and continues there, inline; <see cref="LoopObjectClient"/>

@@ -405,6 +405,13 @@ public sealed partial class ObjectClient
             StepCount = steps.Count,
             Steps = steps.EncodedSteps,
         }.Encode(_body);
+        if (steps.IsWrite && operation.Lane.IsReadOnly)
+        {
+            // It may wait for hours. Such writes would use up the budget, and no read could be sent any more.
+            _bytesInFlight -= operation.Cost;
+            operation.Cost = 0;
+        }
+
         operation.SentOn = session;
         operation.SentEpoch = _map.Epoch;
         operation.Lane.Unsent--;

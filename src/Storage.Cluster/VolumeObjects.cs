@@ -29,6 +29,9 @@ public static class VolumeObjects
 
     private const int IdLength = 16;
 
+    /// <summary>Whether an object holds data or records of volumes.</summary>
+    public static bool Contains(string objectName) => objectName.StartsWith("volume_", StringComparison.Ordinal);
+
     /// <summary>Reads a volume's id; false if the text is none.</summary>
     public static bool TryParseId(ReadOnlySpan<char> id, out ulong volume)
     {

@@ -106,11 +106,11 @@ public sealed class GatewayCore : IVolumeProvider
             using VolumeHome? home = claim?.Number == Loop?.Number ? claim : throw new OtherLoopException(claim!);
             if (
                 !await _requests.WaitIfMovingAsync(found.Info, cancellation)
-                && await _table.TryJoinAsync(found, client, keys, cancellation) is { } open
+                && await _table.TryJoinAsync(found, client, keys, cancellation) is (var open, var pending)
             )
             {
                 VolumeMeter? meter = Options.UsesMeters ? Meters.AddClient(found.Info) : null;
-                var session = new VolumeSession(open, client, initiator.Principal, _rights, meter, ended =>
+                var session = new VolumeSession(open, client, pending, initiator.Principal, _rights, meter, ended =>
                     _table.Leave(open, ended)
                 )
                 {

@@ -29,6 +29,7 @@ public sealed class VolumeSession : IDisposable
     internal VolumeSession(
         OpenVolume open,
         VolumeClient client,
+        PendingEntry? pending,
         Principal principal,
         VolumeRights rights,
         VolumeMeter? meter,
@@ -39,6 +40,12 @@ public sealed class VolumeSession : IDisposable
         (_open, _principal, _meter, _leave) = (open, principal, meter, leave);
         _rights = principal == Principal.Inside ? null : rights;
         _byAttachments = open.AccessOf(client);
+        if (pending is not null)
+        {
+            var unlisted = new UnlistedVolume(Volume, pending.Watch, this);
+            Volume = unlisted;
+            open.Volume.Failures.Watch(Listing = FollowAsync(pending, unlisted));
+        }
     }
 
     /// <summary>The volume has another size, which is given in bytes. Requests may use it from now on.</summary>
@@ -76,6 +83,10 @@ public sealed class VolumeSession : IDisposable
     /// <summary>The volume's lock was taken away by force, so no write of this session succeeds any more.</summary>
     public bool HasLostLock => _open?.Volume.Lock?.State == VolumeLockState.Lost;
 
+    /// <summary>Completes when the volume's header lists the client, or the client was revoked. Until then its changes
+    /// wait. It is complete from the start unless the pool took no writes.</summary>
+    public Task Listing { get; } = Task.CompletedTask;
+
     /// <summary>The session has been disposed of.</summary>
     public bool HasEnded => _open is not null && _leave is null;
 
@@ -112,7 +123,7 @@ public sealed class VolumeSession : IDisposable
     public ulong LockOwner => _open?.Volume.Lock?.Owner ?? 0;
 
     /// <summary>The top layer of the volume.</summary>
-    internal IVolume Volume { get; }
+    internal IVolume Volume { get; private set; }
 
     /// <summary>The client, as the volume's header lists it.</summary>
     internal VolumeClient Client { get; }
@@ -183,6 +194,7 @@ public sealed class VolumeSession : IDisposable
     /// <summary>Waits until every write that was issued is durable, also those that the limits hold back.</summary>
     public async ValueTask<ResultCode> FlushIssuedAsync()
     {
+        await ((Volume as UnlistedVolume)?.WhenPassedOnAsync() ?? Task.CompletedTask);
         await (_open?.Limits?.WhenWritesHaveBegunAsync() ?? ValueTask.CompletedTask);
         return await Volume.FlushAsync();
     }
@@ -250,6 +262,7 @@ public sealed class VolumeSession : IDisposable
     public void HangUp()
     {
         HasHungUp = true;
+        (Volume as UnlistedVolume)?.Release();
         _open?.OnHungUp();
     }
 
@@ -258,7 +271,7 @@ public sealed class VolumeSession : IDisposable
     public Task CloseAsync()
     {
         Dispose();
-        return _open?.Closing ?? Task.CompletedTask;
+        return _open is { Entry.IsWritten: true, Closing: { } closing } ? closing : Task.CompletedTask;
     }
 
     /// <summary>Ends the session, after its last request has ended. Does nothing the second time.</summary>
@@ -299,6 +312,32 @@ public sealed class VolumeSession : IDisposable
         {
             Resized?.Invoke(Size);
         }
+    }
+
+    /// <summary>Shuts the client out for good, and raises <see cref="Revoked"/>.</summary>
+    internal void Revoke(string reason)
+    {
+        if (!IsDetached)
+        {
+            _byAttachments = Access.None;
+            (Volume as UnlistedVolume)?.Release();
+            if (!HasEnded)
+            {
+                Revoked?.Invoke(reason);
+            }
+        }
+    }
+
+    private async Task FollowAsync(PendingEntry pending, UnlistedVolume unlisted)
+    {
+        if (await pending.Refusal is { } reason)
+        {
+            Revoke(reason);
+        }
+
+        unlisted.Release();
+        await unlisted.WhenPassedOnAsync();
+        Volume = _open!.Served;
     }
 
     private void Judge(VolumeRights rights)

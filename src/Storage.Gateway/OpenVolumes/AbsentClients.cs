@@ -24,7 +24,7 @@ internal sealed class AbsentClients(OpenVolume open)
         }
 
         _clients.Add(client);
-        open.Registration!.SetAbsent(_clients.Count);
+        open.Registration.SetAbsent(_clients.Count);
         return true;
     }
 
@@ -34,7 +34,7 @@ internal sealed class AbsentClients(OpenVolume open)
         foreach (VolumeClient client in _clients.Where(which).ToArray())
         {
             _clients.Remove(client);
-            open.Registration!.RemoveClient(client);
+            open.Registration.RemoveClient(client);
             open.Registration.SetAbsent(_clients.Count);
         }
     }

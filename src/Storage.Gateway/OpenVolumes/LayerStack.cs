@@ -57,7 +57,7 @@ internal sealed class LayerStack(
         CryptographicOperations.ZeroMemory((await UnlockAsync(volume, options, clientKeys)).Key);
 
     /// <summary>Stacks the layers, after the gateway is entered in the header: from then on no command replaces the
-    /// volume's keys.</summary>
+    /// volume's keys. Before that, a <see cref="CommandWatch"/> has to notice such a command.</summary>
     /// <param name="load">Counts what clients do.</param>
     /// <exception cref="VolumeException">The volume is encrypted, and cannot be unlocked.</exception>
     public async Task BuildAsync(VolumeLoad load)

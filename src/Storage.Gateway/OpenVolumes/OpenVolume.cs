@@ -30,14 +30,16 @@ internal sealed class OpenVolume
     /// <param name="registry">Enters the gateway.</param>
     /// <param name="layers">The layers, which are not stacked yet.</param>
     /// <param name="first">The client that it is opened for.</param>
-    public OpenVolume(Volume volume, VolumeGateway registry, LayerStack layers, VolumeClient first)
+    /// <param name="earlierClosed">Completes when the gateway's earlier uses of the volume are closed.</param>
+    public OpenVolume(Volume volume, VolumeGateway registry, LayerStack layers, VolumeClient first, Task earlierClosed)
     {
         (Volume, _registry, _layers) = (volume, registry, layers);
         Id = OpenVolumeId.Of(volume.Info);
         Load = new VolumeLoad(registry.Time);
         Absent = new AbsentClients(this);
         volume.HeaderRead = OnHeaderRead;
-        Entered = EnterAsync(first);
+        Entry = new HeaderEntry(registry, registry.Prepare(volume, first, Load), earlierClosed);
+        Ready = BuildAsync();
     }
 
     public OpenVolumeId Id { get; }
@@ -48,7 +50,7 @@ internal sealed class OpenVolume
     /// <summary>The volume below all layers.</summary>
     public Volume Volume { get; }
 
-    /// <summary>The top layer, once the volume is <see cref="Entered"/>.</summary>
+    /// <summary>The top layer, once the volume is <see cref="Ready"/>.</summary>
     public IVolume Served => _layers.Top;
 
     /// <inheritdoc cref="LayerStack.Limits"/>
@@ -63,12 +65,14 @@ internal sealed class OpenVolume
     /// <summary>Counts what clients do with it.</summary>
     public VolumeLoad Load { get; }
 
-    /// <summary>Completes when the header names the gateway and the layers stand; fails if either cannot be done.
-    /// </summary>
-    public Task Entered { get; }
+    /// <summary>Completes when the volume may be read and the layers stand; fails if it cannot be opened.</summary>
+    public Task Ready { get; }
 
-    /// <summary>The gateway's entry in the header; null before it is written.</summary>
-    public VolumeRegistration? Registration { get; private set; }
+    /// <summary>Enters the gateway and its clients in the header.</summary>
+    public HeaderEntry Entry { get; }
+
+    /// <summary>What the header says of the gateway, or will say.</summary>
+    public VolumeRegistration Registration => Entry.Registration;
 
     public List<VolumeSession> Sessions { get; } = [];
 
@@ -134,7 +138,8 @@ internal sealed class OpenVolume
     /// <param name="staysListed">Leave the entry, for clients that come back after the gateway's restart.</param>
     public async Task CloseAsync(bool staysListed)
     {
-        await Entered.ConfigureAwait(
+        await Entry.SettleAsync();
+        await Ready.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
         );
         await UnlessStuckAsync(_layers.DrainAsync());
@@ -144,15 +149,15 @@ internal sealed class OpenVolume
         }
 
         _layers.Dispose();
-        if (Registration is not null && !staysListed)
+        if (Entry.IsWritten && !staysListed)
         {
             await Registration.LeaveAsync();
         }
     }
 
-    private async Task EnterAsync(VolumeClient first)
+    private async Task BuildAsync()
     {
-        Registration = await _registry.EnterAsync(Volume, first, Load);
+        await Entry.BeginAsync();
         await _layers.BuildAsync(Load);
     }
 

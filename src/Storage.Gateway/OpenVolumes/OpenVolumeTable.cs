@@ -14,7 +14,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
 {
     private readonly Dictionary<OpenVolumeId, OpenVolume> _current = []; // those that new clients join
     private readonly List<OpenVolume> _all = []; // until they are closed; also lost ones that were replaced
-    private readonly Dictionary<OpenVolumeId, Task> _closing = [];
+    private readonly List<OpenVolume> _closing = []; // several of one volume while its pool takes no writes
     private TaskCompletionSource? _idle;
     private bool _isStopping;
 
@@ -38,9 +38,10 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
     /// <param name="client">The client.</param>
     /// <param name="keys">The client's own passphrase; null if it has none.</param>
     /// <param name="cancellation">Gives up.</param>
-    /// <returns>The volume, to be given to <see cref="Leave"/>. Null if the caller has to look it up again.</returns>
+    /// <returns>The volume, to be given to <see cref="Leave"/>, and the client's entry if that still waits. Null if
+    /// the caller has to look the volume up again.</returns>
     /// <exception cref="VolumeException">The volume cannot be opened, or not by this client.</exception>
-    public async ValueTask<OpenVolume?> TryJoinAsync(
+    public async ValueTask<(OpenVolume Open, PendingEntry? Pending)?> TryJoinAsync(
         Volume found,
         VolumeClient client,
         IVolumeKeys? keys,
@@ -49,10 +50,6 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
     {
         LayerStack.ExpectKeys(found.Info, options, keys);
         var id = OpenVolumeId.Of(found.Info);
-        while (_closing.TryGetValue(id, out Task? closing))
-        {
-            await closing.WaitAsync(cancellation); // else the gateway's own lock would look like a dead owner's
-        }
 
         // The sessions of a lost volume keep it until they end. A new client gets the volume opened anew.
         OpenVolume? open = _current.GetValueOrDefault(id);
@@ -61,7 +58,8 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         {
             found.ReadClient = loop?.Helpers is { } helpers ? helpers.Pick : null;
             var layers = new LayerStack(found, registry, options, GroupOf(found.Info), keys);
-            _all.Add(_current[id] = open = new OpenVolume(found, registry, layers, client));
+            Task earlierClosed = Task.WhenAll(_closing.Where(other => other.Id == id).Select(other => other.Closing!));
+            _all.Add(_current[id] = open = new OpenVolume(found, registry, layers, client, earlierClosed));
             open.Home = Keep(found.Info);
         }
 
@@ -71,23 +69,19 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         bool isListed = isFirst;
         try
         {
-            await open.Entered.WaitAsync(cancellation);
+            await open.Ready.WaitAsync(cancellation);
             if (!isFirst)
             {
                 LayerStack.ExpectKeys(open.Volume.Info, options, keys);
                 await (keys is null ? Task.CompletedTask : LayerStack.VerifyAsync(open.Volume, options, keys));
-
-                // The header lists the client before the attachments are read. An attach or a detach in between
-                // therefore sees the client, and one that came earlier is seen here.
-                isListed = true;
-                open.Registration!.AddClient(client);
-                await open.Registration.Written.WaitAsync(cancellation);
-                await open.RefreshAsync(cancellation);
             }
 
+            isListed = true;
+            PendingEntry? pending = await open.Entry.AdmitAsync(isFirst ? null : client, cancellation);
+            open.Limits?.LookAgain();
             OpenVolume.RefuseUnlessAttached(open.Volume.Info, client);
             open.Absent.Forget(absent => absent.Host == client.Host);
-            return open;
+            return (open, pending);
         }
         catch (VolumeException e)
             when (isFirst
@@ -149,7 +143,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         {
             ours.Look();
         }
-        else if (ours is null or { State: VolumeLockState.Free } && !_closing.ContainsKey(id))
+        else if (ours is null or { State: VolumeLockState.Free } && !_closing.Exists(other => other.Id == id))
         {
             // The gateway may have left a lock behind before it restarted. By the time that the lock is read, it may
             // also be that of another loop, which has opened the volume meanwhile.
@@ -181,7 +175,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
 
     private bool IsIdle => _current.Count + _closing.Count == 0;
 
-    private static bool IsUnusable(OpenVolume open) => open.Volume.IsLost || open.Entered.IsFaulted;
+    private static bool IsUnusable(OpenVolume open) => open.Volume.IsLost || open.Ready.IsFaulted;
 
     private GroupLimits? GroupOf(VolumeInfo volume) =>
         volume.Name.Namespace is { } inside ? Groups.GetOrAdd((volume.PoolId, inside), static _ => new()) : null;
@@ -190,7 +184,8 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
     private void Release(OpenVolume open, VolumeClient? client, bool mayReturn)
     {
         bool isLast = --open.References == 0 && (!open.Absent.Any || _isStopping);
-        mayReturn &= open.Registration is not null && !open.Volume.IsLost && !open.IsMoving;
+        mayReturn &=
+            (open.Entry.IsWritten || open.Ready.IsCompletedSuccessfully) && !open.Volume.IsLost && !open.IsMoving;
         if (isLast && (!mayReturn || _isStopping))
         {
             Close(open, staysListed: mayReturn && _isStopping);
@@ -199,7 +194,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
 
         if (client is not null)
         {
-            open.Registration?.RemoveClient(client);
+            open.Registration.RemoveClient(client);
         }
 
         if (isLast)
@@ -243,14 +238,14 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
 
         open.GracePeriod?.Cancel();
         bool isCurrent = _current.GetValueOrDefault(open.Id) == open && _current.Remove(open.Id);
-        open.Closing = CloseAsync(open, staysListed, isCurrent);
+        open.Closing = CloseAsync(open, staysListed);
         if (isCurrent && !open.Closing.IsCompleted)
         {
-            _closing.Add(open.Id, open.Closing);
+            _closing.Add(open);
         }
     }
 
-    private async Task CloseAsync(OpenVolume open, bool staysListed, bool wasCurrent)
+    private async Task CloseAsync(OpenVolume open, bool staysListed)
     {
         try
         {
@@ -264,11 +259,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
         {
             _all.Remove(open);
             open.Home?.Dispose();
-            if (wasCurrent)
-            {
-                _closing.Remove(open.Id);
-            }
-
+            _closing.Remove(open);
             if (IsIdle && _idle is { } idle)
             {
                 _idle = null;

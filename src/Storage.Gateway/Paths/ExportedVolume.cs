@@ -74,6 +74,7 @@ internal sealed class ExportedVolume
     public void OnTick()
     {
         OnLockChanged();
+        Queue.OnTick();
         if (Queue.IsLost || Queue.Lease is null)
         {
             return;

@@ -5,18 +5,21 @@ using Storage.Volumes;
 namespace Storage.Gateway;
 
 /// <summary>Lets the requests of an exported volume's hosts run, in the order of their arrival, while the gateway holds
-/// the volume's lock. With the lock held and nothing waiting, a request begins within the call.</summary>
+/// the volume's lock. With the lock held and nothing waiting, a request begins within the call. While the pool
+/// takes no writes nobody can take or renew the lock, and reads run without it.</summary>
 internal sealed class RequestQueue : ILeaseUser, IReservationGate, IDisposable
 {
     private readonly Volume _volume;
     private readonly Spares<TargetRequest> _spares = new(256);
     private readonly LinkedItems<TargetRequest> _waiting = new();
     private readonly LinkedItems<TargetRequest> _running = new();
+    private readonly VolumeStore _store;
     private bool _isStarting;
+    private bool _isLockOutOfReach;
 
     public RequestQueue(Volume volume, VolumeGateway gateway)
     {
-        _volume = volume;
+        (_volume, _store) = (volume, gateway.Store);
         Lease = volume.Lock is null ? null : new LockLease(volume, gateway, this);
     }
 
@@ -42,6 +45,28 @@ internal sealed class RequestQueue : ILeaseUser, IReservationGate, IDisposable
         _waiting.Add(request);
         StartWaiting();
     }
+
+    /// <summary>Called a few times a second.</summary>
+    public void OnTick()
+    {
+        if (IsWaiting || _isLockOutOfReach)
+        {
+            _isLockOutOfReach = WriteOutage.MayAffect(_store.Client, _volume.Info.PoolId, _volume.Info.HeaderObject);
+            StartWaiting();
+        }
+    }
+
+    /// <summary>The header lists a host now. What has waited for that may have been repeated on another path since, so
+    /// the host has to send it again.</summary>
+    public void OnListed(TargetSession session)
+    {
+        session.IsUnlisted = false;
+        EndWaiting(session, TargetStatus.PathError);
+        StartWaiting();
+    }
+
+    /// <summary>Reads the header again, and so the reservations.</summary>
+    public ValueTask RefreshAsync() => _store.RefreshAsync(_volume);
 
     public async ValueTask<bool> RunAloneAsync(TargetSession session, Func<ValueTask> step) =>
         !session.HasEnded && (await Rent().Prepare(session, TargetRequestKind.Alone, 0, 0).SubmitAlone(step)).IsOk;
@@ -116,11 +141,11 @@ internal sealed class RequestQueue : ILeaseUser, IReservationGate, IDisposable
         _isStarting = true;
         try
         {
-            while (_waiting.First is { } next && MayStart(next))
+            while (NextToStart(out bool hasLock) is { } next)
             {
                 _waiting.Remove(next);
                 _running.Add(next);
-                next.Run();
+                next.Run(hasLock);
             }
         }
         finally
@@ -132,14 +157,31 @@ internal sealed class RequestQueue : ILeaseUser, IReservationGate, IDisposable
         {
             OnLeaseChanged(mayGoOn: false);
         }
-        else if (IsWaiting)
+        else if (_waiting.First is { Session.IsUnlisted: false })
         {
             Lease?.Want();
         }
     }
 
+    private TargetRequest? NextToStart(out bool hasLock)
+    {
+        TargetRequest? next = _waiting.First;
+        hasLock = next is null || MayStart(next);
+        if (hasLock || IsLost || !(_isLockOutOfReach || next!.Session!.IsUnlisted))
+        {
+            return hasLock ? next : null;
+        }
+
+        while (next is { Kind: not (TargetRequestKind.Read or TargetRequestKind.Extents) })
+        {
+            next = next.Next;
+        }
+
+        return next;
+    }
+
     private bool MayStart(TargetRequest next) =>
-        Lease is not { IsValid: false }
+        (Lease is null || (Lease.IsValid && !next.Session!.IsUnlisted))
         && (
             _running.First is not { } running
             || (running.Kind != TargetRequestKind.Alone && next.Kind != TargetRequestKind.Alone)

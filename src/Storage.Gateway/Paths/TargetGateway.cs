@@ -73,11 +73,17 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
         VolumeSession volume = await OpenVolumeAsync(target, initiator, cancellation);
         ExportedVolume export = volume.Open.Export ??= Export(volume.Open);
         var session = new TargetSession(export, volume, Directory, (target, host, nexus));
+        if (!volume.Listing.IsCompleted)
+        {
+            session.IsUnlisted = true;
+            export.Failures.Watch(FollowListingAsync(export, session, host));
+        }
+
         try
         {
             bool isDurable = await export.JoinAsync(session) == ResultCode.Ok;
 
-            // The header lists the host by now. A removal therefore waits for this session, or is seen here.
+            // If the header lists the host by now, a removal waits for this session, or is seen here.
             session.OnTargetChanged(await Directory.FindAsync(target.Protocol, target.Name, cancellation));
 
             // A host that was removed and added again meanwhile has proved a secret that no longer counts.
@@ -127,6 +133,27 @@ public sealed class TargetGateway : ITargetProvider, IDisposable
             Portals.Changed -= OnPortalsChanged;
             _loops.CloseOthers();
         }
+    }
+
+    // A removal of the host has not waited for a session that it could not see, so the login's check is repeated.
+    private async Task FollowListingAsync(ExportedVolume export, TargetSession session, TargetHost host)
+    {
+        await session.Volume.Listing;
+        try
+        {
+            session.OnTargetChanged(await Directory.FindAsync(session.Target.Protocol, session.Target.Name, default));
+            if (!session.HasEnded && session.Target.FindHost(host.Name) == host)
+            {
+                export.Queue.OnListed(session);
+                return;
+            }
+        }
+        catch (Exception e) when (ClusterFailure.Is(e))
+        {
+            _core.Options.Warn($"{host.Name} has to log in to target {session.Target.Name} again: {e.Message}");
+        }
+
+        session.EndPath();
     }
 
     private async ValueTask<VolumeSession> OpenVolumeAsync(

@@ -41,6 +41,7 @@ internal sealed class TargetRequest : IValueTaskSource<TargetOutcome>, ILinked<T
     private int _most;
     private int _difference;
     private int _aborts;
+    private TargetStatus _lateVerdict;
     private CancellationToken _withdrawal;
 
     public TargetRequest(RequestQueue queue) => (_queue, _onAnswer) = (queue, OnAnswer);
@@ -92,10 +93,13 @@ internal sealed class TargetRequest : IValueTaskSource<TargetOutcome>, ILinked<T
         return Enqueue();
     }
 
-    /// <summary>The gateway holds the lock: judges the request by what is known now, and carries it out.</summary>
-    public void Run()
+    /// <summary>Judges the request and carries it out.</summary>
+    /// <param name="hasLock">The gateway holds the lock, and so knows the reservations. Only reads run without it.
+    /// </param>
+    public void Run(bool hasLock)
     {
-        if (Judge(Session!) is not TargetStatus.Ok and var refusal)
+        _lateVerdict = TargetStatus.Ok;
+        if (hasLock && Judge(Session!) is not TargetStatus.Ok and var refusal)
         {
             _queue.OnEnded(this, refusal, null);
             return;
@@ -104,7 +108,7 @@ internal sealed class TargetRequest : IValueTaskSource<TargetOutcome>, ILinked<T
         try
         {
 #pragma warning disable CA2012 // it is awaited once, by hand, so that no state machine is allocated
-            _answer = StartAsync().GetAwaiter();
+            _answer = (hasLock ? StartAsync() : ReadWithoutLockAsync()).GetAwaiter();
 #pragma warning restore CA2012
         }
 #pragma warning disable CA1031 // the awaiter gets it
@@ -214,6 +218,27 @@ internal sealed class TargetRequest : IValueTaskSource<TargetOutcome>, ILinked<T
             _ => RunStepAsync(),
         };
 
+    // The reservations are read after the data. So a preempted host sees nothing that was written after its preemption.
+    private async ValueTask<ResultCode> ReadWithoutLockAsync()
+    {
+        _lateVerdict = TargetStatus.PathError;
+        try
+        {
+            ResultCode result = await StartAsync();
+            await _queue.RefreshAsync();
+            _lateVerdict = Judge(Session!);
+            return result;
+        }
+        finally
+        {
+            if (_lateVerdict != TargetStatus.Ok)
+            {
+                _read?.Clear();
+                _extents?.Clear();
+            }
+        }
+    }
+
     private async ValueTask<ResultCode> CompareAndWriteAsync()
     {
         (ResultCode result, _difference) = await Session!.Volume.CompareAndWriteAsync(
@@ -253,6 +278,7 @@ internal sealed class TargetRequest : IValueTaskSource<TargetOutcome>, ILinked<T
     private TargetStatus StatusOf(ResultCode result) =>
         result switch
         {
+            _ when _lateVerdict != TargetStatus.Ok => _lateVerdict,
             ResultCode.Ok => TargetStatus.Ok,
             ResultCode.GuardFailed when Kind == TargetRequestKind.CompareAndWrite => TargetStatus.Miscompare,
             ResultCode.NoSpace => TargetStatus.NoSpace,

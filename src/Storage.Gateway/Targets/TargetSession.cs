@@ -97,6 +97,9 @@ public sealed class TargetSession : IDisposable
     /// <summary>The session below, which knows nothing of paths and reservations.</summary>
     internal VolumeSession Volume { get; }
 
+    /// <summary>The volume's header does not list the host yet, so the host may only read.</summary>
+    public bool IsUnlisted { get; internal set; }
+
     /// <summary>Is cancelled when the requests made so far are not to begin any more.</summary>
     internal CancellationToken Withdrawal => _withdrawal.Token;
 

@@ -15,6 +15,12 @@ internal sealed class GuestConnection(string node, string gateway)
     /// <summary>When an operator was told that it can write no more.</summary>
     public long CutOffAt { get; set; } = DiskModel.Never;
 
+    /// <summary>When it began to connect.</summary>
+    public long Began { get; init; }
+
+    /// <summary>Its gateway has ended the connection for a good reason, and it has to connect again.</summary>
+    public bool WasSentAway { get; set; }
+
     public override string ToString() => $"{node} at {gateway}";
 }
 
@@ -46,6 +52,7 @@ internal sealed class DiskModel
     private readonly List<GuestConnection> _connections = [];
     private long _now;
     private long _settledAt; // since when the attachments are as the model has them; Never during a change
+    private long _cacheEraAt;
     private int _cacheEra; // odd while an operator may be giving a cache up
 
     /// <summary>The nodes that the volume is attached to.</summary>
@@ -74,6 +81,10 @@ internal sealed class DiskModel
 
     public long Tick() => ++_now;
 
+    /// <summary>Whether an operator has been at work on attachments or caches since a connection began.</summary>
+    public bool HadCommandSince(GuestConnection connection) =>
+        _cacheEra % 2 == 1 || Math.Max(_settledAt, _cacheEraAt) > connection.Began;
+
     /// <summary>An operator begins to change attachments; until the end, any client may be let in.</summary>
     public void BeginChange() => _settledAt = Never;
 
@@ -90,7 +101,7 @@ internal sealed class DiskModel
     }
 
     /// <summary>To be called before and after an operator may give up the writes in a cache.</summary>
-    public void NextCacheEra() => _cacheEra++;
+    public void NextCacheEra() => (_cacheEra, _cacheEraAt) = (_cacheEra + 1, Tick());
 
     /// <summary>A gateway has let a guest in.</summary>
     public void Opened(GuestConnection connection, long began)

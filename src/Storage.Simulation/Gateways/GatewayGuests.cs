@@ -80,7 +80,19 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
         }
 
         session.Resized += _ => Coverage.Count("core.resized");
-        session.Revoked += _ => Coverage.Count("core.revoked");
+        session.Revoked += _ =>
+        {
+            Coverage.Count("core.revoked");
+
+            // What would have refused a connection at its start ends one that the header lists only later.
+            guest.WasSentAway =
+                !session.Listing.IsCompleted && (model.HadCommandSince(guest) || session.Info.UnflushedBy != 0);
+        };
+        if (!session.Listing.IsCompleted)
+        {
+            Coverage.Count("core.opened_unlisted");
+        }
+
         bool works = await FlushAsync(session, guest);
         while (works && !IsStopped && Draws.Next(16) > 0)
         {
@@ -112,7 +124,7 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
             new Initiator($"{name}:{began}", [name]),
             default
         );
-        var guest = new GuestConnection(name, node.Name) { LockOwner = session.LockOwner };
+        var guest = new GuestConnection(name, node.Name) { LockOwner = session.LockOwner, Began = began };
         model.Opened(guest, began);
         model.LastUse = Loop.TrueNow;
         Trace(guest, "connects");
@@ -214,6 +226,7 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
             Coverage.Count("core.request_failed");
             if (
                 guest.CutOffAt == DiskModel.Never
+                && !guest.WasSentAway
                 && !model.FencedOwners.Contains(guest.LockOwner)
                 && !model.WereForced.Contains(guest.Node)
             )

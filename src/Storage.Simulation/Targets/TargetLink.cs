@@ -136,7 +136,17 @@ internal sealed class TargetLink(TargetNode gateway, NodeLoop near, Random draws
         _session.Resized += _ => Announce();
         _session.Failed += HangUp;
         _session.ReconnectAsked += HangUp;
-        _session.Revoked += reason => gateway.Failed(new Running.SimulationFailedException($"{host.Name}: {reason}"));
+        _session.Revoked += reason =>
+        {
+            if (_session.IsUnlisted)
+            {
+                HangUp(); // a login that is refused late, because its pool took no writes
+            }
+            else
+            {
+                gateway.Failed(new Running.SimulationFailedException($"{host.Name}: {reason}"));
+            }
+        };
         (OptimizedPortal, Size) = (_session.OptimizedPortal, _session.Size);
         if (_hasHungUp)
         {

@@ -200,6 +200,7 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
         VolumeInfo changed = Info with { Attachments = after };
         VolumeStore.Put(operation, VolumeAttachments.Attribute, after.Packed);
         VolumeStore.Put(operation, VolumeInfo.HeaderAttribute, changed.EncodeHeader());
+        VolumeHead.Stamp(operation, store.Client.Map, store.NewNumber());
         ResultCode result = await store.TryRunAsync(
             Info.PoolId,
             Info.HeaderObject,

@@ -125,6 +125,11 @@ internal sealed class GatewayWatch(IObjectClient client, long pool, TimeProvider
         {
             (seen.Renewals, seen.Since, seen.Answers, seen.HasMoved) = (renewals, time.GetTimestamp(), 0, true);
         }
+        else if (WriteOutage.Affects(client, pool, GatewayLife.ObjectOf(gateway)))
+        {
+            // Its signs of life wait for the PG. Counting that as silence would take a volume from a running guest.
+            (seen.Since, seen.Answers) = (time.GetTimestamp(), 0);
+        }
 
         seen.Answers++;
         return seen;

@@ -24,7 +24,7 @@ internal sealed class OpenedVolumes(VolumeStore store, long pool, string gateway
 {
     private const int RemovedAtOnce = 32;
 
-    private string ObjectName => Cluster.VolumeObjects.OpenedPrefix + gateway;
+    public string ObjectName => Cluster.VolumeObjects.OpenedPrefix + gateway;
 
     /// <summary>Notes that a volume is about to be entered.</summary>
     /// <exception cref="ObjectOperationException">The cluster refuses.</exception>

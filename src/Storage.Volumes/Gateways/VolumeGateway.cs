@@ -113,6 +113,20 @@ public sealed class VolumeGateway
     /// <exception cref="VolumeException">The volume is gone, or a command is changing it as a whole.</exception>
     public async ValueTask<VolumeRegistration> EnterAsync(Volume volume, VolumeClient client, VolumeLoad? load = null)
     {
+        VolumeRegistration registration = Prepare(volume, client, load);
+        await EnterAsync(registration);
+        return registration;
+    }
+
+    /// <summary>Whether an entry in a volume's header may have to wait, because a PG takes no writes.</summary>
+    public bool IsKeptFromEntering(VolumeInfo volume) =>
+        WriteOutage.MayAffect(_client, volume.PoolId, volume.HeaderObject)
+        || WriteOutage.MayAffect(_client, volume.PoolId, GatewayLife.ObjectOf(Name))
+        || WriteOutage.MayAffect(_client, volume.PoolId, OpenedIn(volume.PoolId).ObjectName);
+
+    /// <summary>Makes a volume's entry without writing it. Clients may be added to it at once.</summary>
+    public VolumeRegistration Prepare(Volume volume, VolumeClient client, VolumeLoad? load)
+    {
         long pool = volume.Info.PoolId;
         if (!_keepers.ContainsKey(pool))
         {
@@ -125,6 +139,14 @@ public sealed class VolumeGateway
             Load = load ?? new VolumeLoad(_time),
         };
         registration.AddClient(client);
+        return registration;
+    }
+
+    /// <summary>Writes an entry that was prepared.</summary>
+    /// <exception cref="VolumeException">The volume is gone, or a command is changing it as a whole.</exception>
+    public async Task EnterAsync(VolumeRegistration registration)
+    {
+        long pool = registration.Volume.Info.PoolId;
         Task begun = _branch?.BeginAsync(pool) ?? PresenceIn(pool).BeginAsync();
         try
         {
@@ -143,7 +165,6 @@ public sealed class VolumeGateway
         }
 
         _registrations.Add(registration);
-        return registration;
     }
 
     /// <summary>Finds what an earlier life of this gateway had open for clients that nobody saw go.</summary>

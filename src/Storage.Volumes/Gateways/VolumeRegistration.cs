@@ -155,7 +155,6 @@ public sealed class VolumeRegistration
     internal async ValueTask EnterAsync()
     {
         VolumeOpeners before;
-        int entered;
         await _gateway.OpenedIn(Volume.Info.PoolId).AddAsync(Session, Volume.Info);
         while (true)
         {
@@ -169,7 +168,7 @@ public sealed class VolumeRegistration
                 );
             }
 
-            entered = _clients.Count;
+            _changed = false;
             if (await _steps.TryReplaceOpenersAsync(head, before.With(Entry), enters: true, default))
             {
                 break;
@@ -190,7 +189,7 @@ public sealed class VolumeRegistration
             throw;
         }
 
-        if (_clients.Count != entered)
+        if (_changed)
         {
             Change();
         }
@@ -219,13 +218,10 @@ public sealed class VolumeRegistration
 
     private void Change()
     {
-        if (_entered)
+        _changed = true;
+        if (_entered && _work.IsCompleted)
         {
-            _changed = true;
-            if (_work.IsCompleted)
-            {
-                _work = WriteAsync();
-            }
+            _work = WriteAsync();
         }
     }
 

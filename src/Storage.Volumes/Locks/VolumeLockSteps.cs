@@ -92,6 +92,9 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
             .AddAttribute(OperationCode.SetAttribute, VolumeLockRecord.Attribute, mine.Encode())
             .AddAttribute(OperationCode.SetAttribute, VolumeHead.MaintenanceAttribute, HeaderNumber.Encode(mine.Owner))
             .AddAttribute(OperationCode.RemoveAttribute, VolumeLockRecord.WantedAttribute);
+
+        // A job may take the lock several times under one number.
+        VolumeHead.Stamp(operation, client.Map, unchecked(head.CommandStamp + mine.Owner) | 1);
         using OperationResult result = await ExecuteAsync(Put(operation, stay), cancellation);
         return Succeeded(result, "take");
     }
@@ -167,7 +170,8 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
         new(client, volume.PoolId, time, times);
 
     /// <summary>Notes what was read of an owner. It seems dead once it showed no sign of life for as long as given, in
-    /// at least a few answers: while the header cannot be read the owner cannot renew either.</summary>
+    /// at least a few answers: the owner cannot renew while the header cannot be read, or takes no writes.
+    /// </summary>
     public bool SeemsDead(VolumeLockRecord record, TimeProvider time, TimeSpan patience)
     {
         if (client.Map?.Blocklist.ContainsKey(record.Owner) == true)
@@ -175,7 +179,12 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
             return true; // nobody waits for a transfer that a failover has ended, or for a job's last runner
         }
 
-        if (_watched is not { } watched || watched.Owner != record.Owner || watched.Renewals != record.Renewals)
+        if (
+            _watched is not { } watched
+            || watched.Owner != record.Owner
+            || watched.Renewals != record.Renewals
+            || WriteOutage.Affects(client, volume.PoolId, volume.HeaderObject)
+        )
         {
             _watched = record;
             _watchedSince = time.GetTimestamp();

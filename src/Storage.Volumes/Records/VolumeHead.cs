@@ -1,5 +1,7 @@
 using System.Buffers.Binary;
 using Storage.Block;
+using Storage.Cluster;
+using Storage.Messaging;
 
 namespace Storage.Volumes;
 
@@ -14,6 +16,15 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
     /// <summary>Attribute with <see cref="Maintenance"/>, u64; missing while no command holds the lock.</summary>
     public const string MaintenanceAttribute = "maintenance";
 
+    private const string StampAttribute = "command_stamp";
+
+    /// <summary>The number of the last command that has relied on <see cref="Openers"/>, for
+    /// <see cref="CommandWatch"/>; 0 for none.</summary>
+    public ulong CommandStamp { get; private init; }
+
+    /// <summary>The session whose <see cref="UnflushedMark"/> stands; 0 for none.</summary>
+    public ulong UnflushedBy { get; private init; }
+
     public MirrorMark Mirror { get; private init; }
 
     /// <summary>Who may open the volume.</summary>
@@ -26,6 +37,16 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
     /// does.</summary>
     public VolumeLockRecord? KeyLock { get; private init; }
 
+    /// <summary>Adds a new <see cref="CommandStamp"/> to a change of the header.</summary>
+    public static void Stamp(ObjectOperation change, ClusterMap? map, ulong number)
+    {
+        // Older OSDs would refuse the attribute to tenants.
+        if (map?.Level >= FormatLevel.SickDisks)
+        {
+            change.AddAttribute(OperationCode.SetAttribute, StampAttribute, HeaderNumber.Encode(number));
+        }
+    }
+
     public static VolumeHead Decode(VolumeName volume, IReadOnlyDictionary<string, byte[]> attributes) =>
         new(
             VolumeLockRecord.Decode(volume, attributes.GetValueOrDefault(VolumeLockRecord.Attribute)),
@@ -36,6 +57,8 @@ internal sealed record VolumeHead(VolumeLockRecord? Lock, bool IsWanted, VolumeO
                 : 0
         )
         {
+            CommandStamp = HeaderNumber.Decode(attributes.GetValueOrDefault(StampAttribute)),
+            UnflushedBy = HeaderNumber.Decode(attributes.GetValueOrDefault(UnflushedMark.Attribute)),
             Mirror = MirrorMark.Decode(attributes),
             Attachments = VolumeAttachments.Decode(volume, attributes.GetValueOrDefault(VolumeAttachments.Attribute)),
             Targets = TargetMarks.Decode(volume, attributes.GetValueOrDefault(TargetMarks.Attribute)),

@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text.Json.Nodes;
 using Storage.Block;
 using Storage.Gateway;
 using Storage.Luks;
@@ -7,9 +9,12 @@ namespace Storage.Targets.Tests.Paths;
 /// <summary>Makes the volume "disk" as a plain one, a clone or an encrypted one, and knows its passphrase.</summary>
 internal sealed class TestDisks : IVolumeKeys
 {
-    // One key derivation serves all tests.
     private static readonly Lazy<LuksChange> s_container = new(() =>
-        LuksHeader.Create([.. Enumerable.Range(1, LuksHeader.KeyLength).Select(i => (byte)i)], "secret"u8)
+        LuksHeader.Create(
+            [.. Enumerable.Range(1, LuksHeader.KeyLength).Select(i => (byte)i)],
+            "secret"u8,
+            new OneRound()
+        )
     );
 
     public static async Task CreateAsync(TargetWorld world, string kind)
@@ -34,4 +39,24 @@ internal sealed class TestDisks : IVolumeKeys
 
     public Task<byte[]> FindAsync(VolumeName volume, CancellationToken cancellation) =>
         Task.FromResult("secret"u8.ToArray());
+
+    // Each gateway derives the key, which takes a second at the usual cost.
+    private sealed record OneRound : LuksKeyCost
+    {
+        public override LuksEffort Effort => default;
+
+        public override LuksKeyCost Renewed() => this;
+
+        public override void Derive(ReadOnlySpan<byte> passphrase, Span<byte> key) =>
+            Rfc2898DeriveBytes.Pbkdf2(passphrase, [], key, 1, HashAlgorithmName.SHA256);
+
+        public override JsonObject Write() =>
+            new()
+            {
+                ["type"] = "pbkdf2",
+                ["hash"] = "sha256",
+                ["iterations"] = 1,
+                ["salt"] = "",
+            };
+    }
 }

@@ -211,12 +211,17 @@ internal sealed class OperationQueue : IOperationWaits
     }
 
     // A PG with k shards reads. Only the reads that a client has sent behind its own write wait with that write.
+    // Volumes never rely on that order, and one client serves all guests of a gateway: the renewal of a lock would keep
+    // them all from the header, and one guest's write would keep them from its snapshots.
     private bool WaitsForMinSize(ClientOperation operation) =>
         operation.IsWrite
-        || _forActive.Any(earlier =>
-            earlier.Id.Client == operation.Id.Client
-            && earlier.Id.Sequence < operation.Id.Sequence
-            && earlier.Object == operation.Object
+        || (
+            !VolumeObjects.Contains(operation.Object.Name)
+            && _forActive.Any(earlier =>
+                earlier.Id.Client == operation.Id.Client
+                && earlier.Id.Sequence < operation.Id.Sequence
+                && earlier.Object == operation.Object
+            )
         );
 
     public void WaitForRows(ClientOperation operation)
