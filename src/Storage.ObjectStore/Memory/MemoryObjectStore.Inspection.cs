@@ -13,6 +13,10 @@ public sealed partial class MemoryObjectStore
     public long ChangesOf(CollectionId collection) =>
         _disk.Collections.TryGet(collection, out MemoryCollection found) ? found.Changes : 0;
 
+    /// <summary>Makes the oldest uncommitted transaction durable now; for a simulator in which this store is the model
+    /// of another one.</summary>
+    public void CommitOldest() => CommitUpTo(_pending.Peek());
+
     /// <summary>A block of an object, past all latencies and faults; for simulators.</summary>
     /// <param name="collection">The collection.</param>
     /// <param name="id">The object.</param>

@@ -7,12 +7,13 @@ using Storage.ObjectStore.Memory;
 using Storage.Osd;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Checking;
+using Storage.Simulation.Disks;
 using Storage.Simulation.Processes;
 
 namespace Storage.Simulation.Clusters;
 
 /// <summary>An OSD with its disk.</summary>
-internal sealed class OsdNode : SimulatedNode
+internal sealed class OsdNode : SimulatedNode, IDisposable
 {
     public const int Port = 6800;
 
@@ -22,9 +23,13 @@ internal sealed class OsdNode : SimulatedNode
     private static readonly Dictionary<OsdId, Epoch> s_nobody = [];
     private static readonly TimeSpan s_slowest = TimeSpan.FromMilliseconds(400);
 
+    // Longer than any run: the model of a real store commits when that store does.
+    private static readonly TimeSpan s_modelLatency = TimeSpan.FromDays(1);
+
     private readonly Guid _uuid;
     private readonly (TimeSpan Min, TimeSpan Max) _commitLatency;
     private OsdProcess? _daemon;
+    private RealDisk? _real;
     private bool _isFormatted;
 
     public OsdNode(SimulatedCluster cluster, int number)
@@ -146,11 +151,54 @@ internal sealed class OsdNode : SimulatedNode
     public void ReplaceDisk()
     {
         Note("gets an empty disk");
+        Dispose();
         Disk = NewDisk();
         _isFormatted = false;
         Durable = new DurableGroups();
         WasReplaced = true;
         Cluster.Damaged.RemoveWhere(damaged => damaged.Osd == Id);
+    }
+
+    /// <summary>The machine loses power, and its disk the last writes that it has confirmed.</summary>
+    /// <param name="pick">Chooses how many, and what a mount sees of that.</param>
+    public void LoseWrites(int pick)
+    {
+        _real?.BreakPromises();
+        Crash(power: true);
+        Note("has lost confirmed writes");
+        if (_real is null)
+        {
+            Disk.GoBackTo(Disk.Transactions - Math.Min(Disk.Transactions - 1, 1UL << (pick % 5)));
+            Disk.JournalDamage = (pick % 3) switch
+            {
+                0 => Disk.JournalDamage with { TornAt = (ulong)Starts },
+                1 => Disk.JournalDamage with { CutAt = (ulong)Starts },
+                _ => Disk.JournalDamage,
+            };
+        }
+    }
+
+    /// <summary>The machine loses power, and its disk is restored from an older copy.</summary>
+    /// <param name="pick">Chooses how old.</param>
+    public void RestoreOlderDisk(int pick)
+    {
+        Crash(power: true);
+        Note("gets an older copy of its disk");
+        _real?.RestoreBackup();
+        if (_real is null)
+        {
+            Disk.GoBackTo(1 + ((ulong)pick % Disk.Transactions));
+        }
+    }
+
+    /// <summary>Lets the next write of the real store land where a recent one did.</summary>
+    public void MisdirectDeviceWrite() => _real!.MisdirectNextWrite();
+
+    /// <summary>Removes the files of the real store, if there is one.</summary>
+    public void Dispose()
+    {
+        _real?.Dispose();
+        _real = null;
     }
 
     /// <summary>Damages a block at rest.</summary>
@@ -384,6 +432,11 @@ internal sealed class OsdNode : SimulatedNode
 
     protected override void Boot(NodeLoop loop, NodeTransport transport, ulong instance, ILogger logger)
     {
+        if (Cluster.Scenario.RealStores || Faults.ForgetfulDisks.ArePartOf(Cluster.Scenario))
+        {
+            Disk.KeepPast();
+        }
+
         if (!_isFormatted)
         {
             var empty = new MemoryObjectStore(loop, Cluster.NextRandom(), Disk);
@@ -397,14 +450,15 @@ internal sealed class OsdNode : SimulatedNode
         var options = new MemoryStoreOptions
         {
             MissShare = Cluster.Scenario.DisksVary ? random.GetItems<double>([0, 0.03, 0.25], 1)[0] : 0,
-            CommitLatencyMin = _commitLatency.Min,
+            CommitLatencyMin = Cluster.Scenario.RealStores ? s_modelLatency : _commitLatency.Min,
             CommitLatencyMax = _commitLatency.Max,
             ReadLatencyMin = TimeSpan.FromMilliseconds(0.05),
             ReadLatencyMax = Cluster.Scenario.ReadLatency,
             Pool = Cluster.Buffers,
             FreedAfter = Cluster.Scenario.FreedAfter,
         };
-        Store = new NodeStore(loop, new MemoryObjectStore(loop, random, Disk, options), Durable);
+        IObjectStore? real = Cluster.Scenario.RealStores ? MountRealStore(loop, random) : null;
+        Store = new NodeStore(loop, new MemoryObjectStore(loop, random, Disk, options), Durable, real);
         Store.Submitted = Cluster.Losses.OnSubmitted;
         IsFailing = false;
         _daemon = OsdProcess.Start(this, loop, transport, instance, logger);
@@ -417,7 +471,29 @@ internal sealed class OsdNode : SimulatedNode
     {
         Collect();
         _daemon = null;
-        Store!.Inner.Crash();
+        Store!.Crash();
+        _real?.Crash();
+    }
+
+    private ObjectStore.Disk.DiskObjectStore MountRealStore(NodeLoop loop, Random random)
+    {
+        _real ??= new RealDisk(Cluster.NextRandom(), _uuid);
+        ObjectStore.Disk.DiskObjectStore store = _real.Open(loop, CompleteOnDevice, found =>
+            Cluster.Coverage.Count(found)
+        );
+        if (store.DurableTransactions == 0)
+        {
+            OsdDaemon.Format(store, Cluster.Fsid, Id, _uuid);
+        }
+
+        Disk.GoBackTo(Math.Max(1, store.DurableTransactions));
+        return store;
+
+        void CompleteOnDevice(Action end)
+        {
+            TimeSpan latency = _commitLatency.Min + ((_commitLatency.Max - _commitLatency.Min) * random.NextDouble());
+            loop.Schedule(latency * Disk.Slowness, _ => end(), null);
+        }
     }
 
     // Each disk is of its own kind: some are far slower than the network, always or now and then.

@@ -22,6 +22,7 @@ internal sealed partial class FaultDriver
     private readonly IReadOnlyList<SimulatedNode> _clients;
     private readonly Action<Exception> _failed;
     private readonly LossBudget _budget;
+    private readonly ForgetfulDisks _forgetful;
     private readonly HashSet<OsdNode> _out = [];
     private readonly HashSet<OsdNode> _light = [];
     private bool _sizesChanged;
@@ -39,6 +40,7 @@ internal sealed partial class FaultDriver
         _clients = clients;
         _failed = failed;
         _budget = new LossBudget(cluster);
+        _forgetful = new ForgetfulDisks(cluster, _budget, After, CountAsDestroyed);
     }
 
     /// <summary>Schedules a plan, from now on.</summary>
@@ -139,7 +141,7 @@ internal sealed partial class FaultDriver
 
     private void Inject(Fault fault)
     {
-        if (_isOver)
+        if (_isOver || _forgetful.TryInject(fault))
         {
             return;
         }
@@ -543,13 +545,18 @@ internal sealed partial class FaultDriver
     {
         osd.Crash(power: true);
         osd.ReplaceDisk();
+        CountAsDestroyed(osd);
+        After(away, osd.Start);
+    }
+
+    private void CountAsDestroyed(OsdNode osd)
+    {
         if (_cluster.Destroyed.Count == 0)
         {
             _cluster.Loop.Schedule(s_poll, _ => PollFilled(), null);
         }
 
         _cluster.Destroyed.Add(osd);
-        After(away, osd.Start);
     }
 
     private void PollFilled()

@@ -145,6 +145,12 @@ public enum FaultKind
 
     /// <summary>All disks of one tier have room for a few blocks only, for a while.</summary>
     FullTier,
+
+    /// <summary>OSDs lose power, and one disk loses the last writes that it has confirmed.</summary>
+    LostWrites,
+
+    /// <summary>OSDs lose power, and one comes back from an older copy of its disk.</summary>
+    OlderDisk,
 }
 
 /// <summary>One fault of a plan. All that it leaves open is in its numbers, so that a plan with another fault taken out

@@ -8,7 +8,8 @@ using Storage.Simulation.Tracing;
 
 namespace Storage.Simulation.Processes;
 
-/// <summary>A process's disk: traced, and closed to a process that is dead.</summary>
+/// <summary>A process's disk: traced, and closed to a process that is dead. Where the process has a real
+/// store, the memory store follows it as a model that checkers can look into, also after the process's end.</summary>
 internal sealed class NodeStore : IObjectStore, IStoreCompletion
 {
     private readonly NodeLoop _loop;
@@ -20,13 +21,15 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
         (CollectionId Collection, ObjectId Object),
         (ulong Number, ReadOnlyMemory<byte> Version)
     > _changed = []; // where the version of an object was last changed
+    private IObjectStore _front;
     private ulong _submitted;
     private ulong _durableTo;
 
-    public NodeStore(NodeLoop loop, MemoryObjectStore inner, DurableGroups durable)
+    public NodeStore(NodeLoop loop, MemoryObjectStore inner, DurableGroups durable, IObjectStore? real)
     {
         _loop = loop;
         _inner = inner;
+        _front = real ?? inner;
         _durable = durable;
         durable.Load(inner);
         inner.BecameDurable = NoteDurable;
@@ -34,8 +37,8 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
 
     public event Action<Exception>? Failed
     {
-        add => _inner.Failed += value;
-        remove => _inner.Failed -= value;
+        add => _front.Failed += value;
+        remove => _front.Failed -= value;
     }
 
     public MemoryObjectStore Inner => _inner;
@@ -46,23 +49,57 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
     /// <summary>Sees each transaction that the disk has taken.</summary>
     public Action<Transaction>? Submitted { get; set; }
 
-    public StoreUsage Usage => _inner.Usage;
+    // The room of a real database depends on the machine that runs the simulation.
+    public StoreUsage Usage =>
+        _front.Usage with
+        {
+            MetadataRoomBytes = _inner.Usage.MetadataRoomBytes,
+            MetadataUsedBytes = 0,
+            MetadataTotalBytes = 0,
+        };
 
-    public IMetadataFetcher Fetcher => _inner.Fetcher;
+    public ulong DurableTransactions => _front.DurableTransactions;
 
-    public SpaceUse GetUse(CollectionId collection) => _inner.GetUse(collection);
+    public JournalDamage JournalDamage => _front.JournalDamage;
+
+    public IMetadataFetcher Fetcher => _front.Fetcher;
+
+    private bool IsReal => _front != _inner;
+
+    /// <summary>The process is gone. The model of a real store keeps all until the next mount shows what is left.</summary>
+    public void Crash()
+    {
+        if (IsReal)
+        {
+            _front = _inner;
+            _inner.Close();
+        }
+        else
+        {
+            _inner.Crash();
+        }
+    }
+
+    public bool HasUnsharedClones(CollectionId collection) => _front.HasUnsharedClones(collection);
+
+    public SpaceUse GetUse(CollectionId collection) => _front.GetUse(collection);
 
     public SpaceUse GetGrowth(CollectionId collection, ObjectId id, long offset, long length) =>
-        _inner.GetGrowth(collection, id, offset, length);
+        _front.GetGrowth(collection, id, offset, length);
 
-    public IReadOnlyList<CollectionId> ListCollections() => _inner.ListCollections();
+    public IReadOnlyList<CollectionId> ListCollections() => _front.ListCollections();
 
     public void Submit(Transaction transaction, IStoreCompletion? completion, ulong token)
     {
         if (_loop.TryAct())
         {
             List<(CollectionId, DurableGroup)>? groups = DurableGroups.Find(transaction);
-            _inner.Submit(transaction, this, ++_submitted);
+            _front.Submit(transaction, this, ++_submitted);
+            if (IsReal)
+            {
+                _inner.Submit(transaction, null, 0);
+            }
+
             _pending.Enqueue((completion, token)); // after Submit, which may refuse; it never completes inside the call
             _undurable.Enqueue(groups);
             NoteChanges(transaction);
@@ -86,7 +123,7 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
     }
 
     public bool TryStat(CollectionId collection, ObjectId id, out long size) =>
-        _inner.TryStat(collection, id, out size);
+        _front.TryStat(collection, id, out size);
 
     public void Read(
         CollectionId collection,
@@ -95,7 +132,7 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
         int length,
         IReadCompletion completion,
         ulong token
-    ) => _inner.Read(collection, id, offset, length, completion, token);
+    ) => _front.Read(collection, id, offset, length, completion, token);
 
     public bool TryMend(
         CollectionId collection,
@@ -105,10 +142,10 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
         long unknownFrom,
         long unknownTo,
         Transaction transaction
-    ) => _inner.TryMend(collection, id, offset, content, unknownFrom, unknownTo, transaction);
+    ) => _front.TryMend(collection, id, offset, content, unknownFrom, unknownTo, transaction);
 
     public void ListExtents(CollectionId collection, ObjectId id, long offset, long length, List<DataExtent> extents) =>
-        _inner.ListExtents(collection, id, offset, length, extents);
+        _front.ListExtents(collection, id, offset, length, extents);
 
     public StoredSize Measure(
         CollectionId collection,
@@ -116,28 +153,28 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
         ObjectId? newer,
         long offset = 0,
         long length = long.MaxValue
-    ) => _inner.Measure(collection, id, newer, offset, length);
+    ) => _front.Measure(collection, id, newer, offset, length);
 
     public void LocateBlocks(CollectionId collection, ObjectId id, long firstBlock, Span<BlockPlace> places) =>
-        _inner.LocateBlocks(collection, id, firstBlock, places);
+        _front.LocateBlocks(collection, id, firstBlock, places);
 
     public void ListChanges(CollectionId collection, ObjectId id, ObjectId older, List<DataExtent> changes) =>
-        ((IObjectStore)_inner).ListChanges(collection, id, older, changes);
+        _front.ListChanges(collection, id, older, changes);
 
     public bool TryGetAttribute(CollectionId collection, ObjectId id, string name, out ReadOnlyMemory<byte> value) =>
-        _inner.TryGetAttribute(collection, id, name, out value);
+        _front.TryGetAttribute(collection, id, name, out value);
 
     public IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> GetAttributes(
         CollectionId collection,
         ObjectId id
-    ) => _inner.GetAttributes(collection, id);
+    ) => _front.GetAttributes(collection, id);
 
     public bool TryGetOmap(
         CollectionId collection,
         ObjectId id,
         ReadOnlySpan<byte> key,
         out ReadOnlyMemory<byte> value
-    ) => _inner.TryGetOmap(collection, id, key, out value);
+    ) => _front.TryGetOmap(collection, id, key, out value);
 
     public bool ListOmap(
         CollectionId collection,
@@ -145,15 +182,15 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
         ReadOnlySpan<byte> from,
         int limit,
         List<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>> entries
-    ) => _inner.ListOmap(collection, id, from, limit, entries);
+    ) => _front.ListOmap(collection, id, from, limit, entries);
 
     public bool ListObjects(CollectionId collection, ObjectId? from, int limit, List<ObjectId> objects) =>
-        _inner.ListObjects(collection, from, limit, objects);
+        _front.ListObjects(collection, from, limit, objects);
 
-    public LogRange GetLog(CollectionId collection) => _inner.GetLog(collection);
+    public LogRange GetLog(CollectionId collection) => _front.GetLog(collection);
 
     public void ReadLog(CollectionId collection, List<ReadOnlyMemory<byte>> records) =>
-        _inner.ReadLog(collection, records);
+        _front.ReadLog(collection, records);
 
     /// <summary>Whether a crash might lose the last change of an object's version.</summary>
     public bool IsUndurable(CollectionId collection, ObjectId id) =>
@@ -209,6 +246,11 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
 
     void IStoreCompletion.OnCommitted(ulong token)
     {
+        if (IsReal)
+        {
+            _inner.CommitOldest();
+        }
+
         (IStoreCompletion? completion, ulong outerToken) = _pending.Dequeue();
         if (_loop.IsAlive)
         {

@@ -69,7 +69,8 @@ public static class ErasureScenarios
         Scenario[] others =
         [
             .. Scenario.Named.Where(mix =>
-                MayHaveCode(mix) && mix is { DrawsCode: false, DrawsTiers: false, TargetHosts: 0 }
+                MayHaveCode(mix)
+                && mix is { DrawsCode: false, DrawsTiers: false, TargetHosts: 0, RealStores: false, Layout: null }
             ),
         ];
         Scenario other = others[draws.Next(others.Length)];

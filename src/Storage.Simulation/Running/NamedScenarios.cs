@@ -667,6 +667,10 @@ internal static class NamedScenarios
             ),
         },
         TieringScenarios.Mix,
+        AmnesiaScenarios.Amnesia,
+        AmnesiaScenarios.ShardAmnesia,
+        AmnesiaScenarios.Devices,
+        AmnesiaScenarios.ShardDevices,
     ];
 
     public static SortedDictionary<FaultKind, double> Mixed =>

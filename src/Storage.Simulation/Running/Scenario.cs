@@ -108,6 +108,9 @@ public sealed record Scenario
     /// faults say how slow a disk is.</summary>
     public bool DisksVary { get; init; } = true;
 
+    /// <summary>Whether OSDs run the production store on a simulated device, instead of a store in memory.</summary>
+    public bool RealStores { get; init; }
+
     /// <summary>Bytes in one Raft message; 1 for one entry each.</summary>
     public long RaftAppendBytes { get; init; } = 1 << 20;
 
@@ -262,6 +265,12 @@ public sealed record Scenario
     /// <exception cref="FormatException">They do not; the message says how.</exception>
     public void Validate()
     {
+        IEnumerable<FaultKind> kinds = Plan?.Faults.Select(fault => fault.Kind) ?? Faults.Keys;
+        if (RealStores && kinds.Where(kind => !ForgetfulDisks.SuitsRealStores(kind)).ToArray() is [_, ..] unfit)
+        {
+            throw new FormatException($"{Name}: real_stores cannot have the faults {string.Join(", ", unfit)}");
+        }
+
         ValidateCode();
         TieringScenarios.Validate(this);
         if (
@@ -387,6 +396,7 @@ public sealed record Scenario
             ("read_ms", ReadLatency.TotalMilliseconds),
             ("freed_ms", FreedAfter.TotalMilliseconds),
             ("vary", Varies ? 1 : 0),
+            ("real_stores", RealStores ? 1 : 0),
             ("vary_disks", DisksVary ? 1 : 0),
             ("objects", Objects),
             ("clients", Clients),
@@ -453,6 +463,7 @@ public sealed record Scenario
             "commit_ms" => this with { CommitLatency = TimeSpan.FromMilliseconds(number) },
             "read_ms" => this with { ReadLatency = TimeSpan.FromMilliseconds(number) },
             "freed_ms" => this with { FreedAfter = TimeSpan.FromMilliseconds(number) },
+            "real_stores" => this with { RealStores = number != 0 },
             "vary_disks" => this with { DisksVary = number != 0 },
             "vary" => this with { Varies = number != 0 },
             "think_ms" => this with { ThinkTime = TimeSpan.FromMilliseconds(number) },

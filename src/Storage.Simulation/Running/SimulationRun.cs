@@ -104,6 +104,7 @@ public sealed class SimulationRun
         foreach (OsdNode osd in cluster.Osds)
         {
             osd.Collect();
+            osd.Dispose();
         }
 
         foreach ((MessageType type, long times) in _trace.Delivered)

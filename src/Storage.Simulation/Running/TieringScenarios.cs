@@ -103,7 +103,15 @@ internal static class TieringScenarios
         [
             .. Scenario.Named.Where(mix =>
                 ErasureScenarios.MayHaveCode(mix)
-                && mix is { DrawsCode: false, DrawsTiers: false, BeyondRedundancy: false, TargetHosts: 0 }
+                && mix
+                    is {
+                        DrawsCode: false,
+                        DrawsTiers: false,
+                        BeyondRedundancy: false,
+                        TargetHosts: 0,
+                        RealStores: false,
+                        Layout: null
+                    }
             ),
         ];
 

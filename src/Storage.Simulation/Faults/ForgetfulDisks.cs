@@ -1,0 +1,97 @@
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
+
+namespace Storage.Simulation.Faults;
+
+/// <summary>The faults in which a disk comes back without writes that it has confirmed.</summary>
+/// <param name="cluster">The cluster.</param>
+/// <param name="budget">Such a disk costs as much redundancy as a destroyed one.</param>
+/// <param name="after">Runs something later, unless the faults are over by then.</param>
+/// <param name="spend">Counts a disk as destroyed until the cluster is clean again.</param>
+internal sealed class ForgetfulDisks(
+    SimulatedCluster cluster,
+    LossBudget budget,
+    Action<TimeSpan, Action> after,
+    Action<OsdNode> spend
+)
+{
+    private static readonly TimeSpan s_poll = TimeSpan.FromMilliseconds(37);
+
+    /// <summary>Whether the disks of a scenario have to be able to go back.</summary>
+    public static bool ArePartOf(Scenario scenario) =>
+        scenario.Faults.Keys.Concat(scenario.Plan?.Faults.Select(fault => fault.Kind) ?? []).Any(Forgets);
+
+    /// <summary>Whether a kind of fault can be used with real stores. The others act on the memory store.</summary>
+    public static bool SuitsRealStores(FaultKind kind) =>
+        kind
+            is not (
+                FaultKind.FlipBit
+                or FaultKind.ReadError
+                or FaultKind.DamageCopies
+                or FaultKind.WriteError
+                or FaultKind.FullDisk
+                or FaultKind.FullTier
+                or FaultKind.Ambush
+            );
+
+    /// <summary>Takes a fault over if it is of these kinds. It strikes as soon as the pool can bear it.</summary>
+    public bool TryInject(Fault fault)
+    {
+        bool isReal = cluster.Scenario.RealStores;
+        if (!Forgets(fault.Kind) && !(isReal && fault.Kind == FaultKind.MisdirectedWrite))
+        {
+            return false;
+        }
+
+        if (cluster.Osds.Length > 0)
+        {
+            // The budget cannot see which blocks a real store has lost, so only one disk of such a run is faulty.
+            Strike(fault, cluster.Osds[isReal ? 0 : fault.Targets[0] % cluster.Osds.Length]);
+        }
+
+        return true;
+    }
+
+    private static bool Forgets(FaultKind kind) => kind is FaultKind.LostWrites or FaultKind.OlderDisk;
+
+    private void Strike(Fault fault, OsdNode victim)
+    {
+        if (!victim.IsRunning || budget.CountDestroyable(victim) == 0)
+        {
+            after(s_poll, () => Strike(fault, victim));
+            return;
+        }
+
+        cluster.Coverage.Count($"fault.{fault.Kind}");
+        switch (fault.Kind)
+        {
+            case FaultKind.MisdirectedWrite:
+                victim.MisdirectDeviceWrite();
+                after(s_poll * (1 + (fault.Targets[1] % 8)), () => CutPower(fault, victim));
+                return;
+            case FaultKind.LostWrites:
+                victim.LoseWrites(fault.Targets[1]);
+                break;
+            default:
+                victim.RestoreOlderDisk(fault.Targets[1]);
+                break;
+        }
+
+        CutPower(fault, victim);
+    }
+
+    // Mostly all OSDs lose power, so that none remembers what was acknowledged. The victim is among the first to
+    // return, and some others come so late that they are marked down before.
+    private void CutPower(Fault fault, OsdNode victim)
+    {
+        TimeSpan late = fault.Duration + (cluster.Scenario.HeartbeatGrace * 2);
+        cluster.Disturb(late * 2);
+        spend(victim);
+        foreach (OsdNode osd in fault.Targets[2] % 4 == 0 ? [victim] : cluster.Osds)
+        {
+            osd.Crash(power: fault.Targets[2] % 4 == 1);
+            bool isLate = osd != victim && (fault.Targets[3] >> (2 * osd.Id.Value % 20) & 3) == 0;
+            after(isLate ? late : fault.Duration, osd.Start);
+        }
+    }
+}

@@ -1,0 +1,37 @@
+using Storage.Simulation.Faults;
+using Storage.Simulation.Running;
+using Xunit;
+
+namespace Storage.Simulation.Tests;
+
+/// <summary>Clusters whose disks lose writes that they have confirmed.</summary>
+public sealed class AmnesiaSimulationTests
+{
+    [Theory]
+    [InlineData("amnesia")]
+    [InlineData("shard-amnesia")]
+    [InlineData("devices")]
+    [InlineData("shard-devices")]
+    public void NothingIsLostAndTheSeedRepeatsItself(string mix)
+    {
+        FaultKind[] kinds = [FaultKind.LostWrites, FaultKind.OlderDisk, FaultKind.MisdirectedWrite];
+        Scenario scenario = Scenario.Load(mix) with
+        {
+            Plan = new FaultPlan([
+                .. kinds.Select(
+                    (kind, i) =>
+                        new Fault(
+                            TimeSpan.FromSeconds(1 + (4 * i)),
+                            kind,
+                            [0, 47, 2, 0xFFFF],
+                            TimeSpan.FromSeconds(0.2)
+                        )
+                ),
+            ]),
+        };
+        SimulationResult result = new SimulationRun(1, scenario).Execute();
+        Assert.True(result.Failure is null, result.Failure);
+        Assert.All(kinds, kind => Assert.Contains($"fault.{kind}", result.Coverage.Keys));
+        Assert.Equal(result.TraceHash, new SimulationRun(1, scenario).Execute().TraceHash);
+    }
+}
