@@ -22,6 +22,7 @@ internal sealed partial class PlacementGroup
         group._store.Transaction.CreateCollection(group.State.Collection);
         group._store.Transaction.Touch(group.State.Collection, GroupStore.MetaObject);
         group._recount.OnCreated(group._store.Transaction);
+        group._store.Unshared.Persist(group._store.Transaction);
         group._store.PersistHistory();
         group._store.PersistInfo();
         group._store.SubmitMeta();
@@ -97,6 +98,7 @@ internal sealed partial class PlacementGroup
 
         _log.Load();
         _store.Usage.Load();
+        _store.Unshared.Load();
         _store.Losses.Load();
         _recount.OnLoaded();
         _receipts.LoadDoubt();

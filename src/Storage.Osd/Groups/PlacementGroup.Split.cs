@@ -123,6 +123,7 @@ internal sealed partial class PlacementGroup
 
         child._faults.UpdateScrubErrors();
         child._store.Losses.Inherit(_store.Losses, transaction);
+        child._store.Unshared.Inherit(_store.Unshared, transaction);
         child._receipts.Inherit(_receipts, transaction);
 
         child._store.PersistInfo();

@@ -57,6 +57,7 @@ internal sealed partial class PlacementGroup
     private readonly ReceiptBook _receipts;
     private readonly ObjectCounts _counts;
     private readonly UsageRecount _recount;
+    private readonly Resharing _resharing;
     private readonly SnapshotClones _snapshots;
     private readonly SnapshotTrimming _trimming;
     private readonly ScrubFindings _findings;
@@ -98,12 +99,13 @@ internal sealed partial class PlacementGroup
         _faults = new ObjectFaults(host, _state, _store);
         _store.Erasure = _state.Layout is null ? null : new ErasureParts(host, _state, _store, _faults, _reads, this);
         _snapshots = new SnapshotClones(host, _state, _store);
-        _counts = new ObjectCounts(host, _state, _store, _snapshots, () => _recoveries!.Operations.Count > 0);
+        _counts = new ObjectCounts(host, _state, _store, _faults, _snapshots, () => _recoveries!.Operations.Count > 0);
         _recount = new UsageRecount(host, _state, _store.Usage);
         _replication = new Replication(host, _state, _store, _log, _counts, this);
         _receipts = new ReceiptBook(host, _state);
         _findings = new ScrubFindings(host, _state, _store, _faults, _receipts);
         var diskReads = new StoreReads(host, _state) { WantsDisk = true };
+        _resharing = new Resharing(host, _state, _store, _faults, diskReads);
         _scrubMember = new ScrubMember(host, _state, _store, _faults, diskReads);
         _scrubber = new Scrubber(
             host,
@@ -173,7 +175,7 @@ internal sealed partial class PlacementGroup
             _findings,
             this
         );
-        _messageFetches = new MessageFetches(host, _state, _replicaWrites);
+        _messageFetches = new MessageFetches(host, _state, _replicaWrites, _receiver);
         _operationFetches = new OperationFetches(host, _state, _snapshots);
         _operations = new OperationQueue(
             host,
@@ -379,6 +381,7 @@ internal sealed partial class PlacementGroup
     public void Tick()
     {
         _recount.Tick();
+        _resharing.Tick();
         _store.Losses.Tick(_store);
         _store.Erasure?.Tick();
         if (_state.IsPrimary)

@@ -46,6 +46,7 @@ public static class OfflineGroups
         {
             var transaction = new Transaction();
             GroupStore.UnmarkForRemoval(transaction, collection.Group);
+            UnsharedObjects.Reset(transaction, collection); // the archive has each clone in full
             await store.CommitAsync(transaction);
         }
 

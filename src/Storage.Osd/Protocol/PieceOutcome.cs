@@ -8,7 +8,7 @@ internal enum PieceOutcome : byte
 
     Taken = 1,
 
-    /// <summary>The version that it was to build on is not there, or cannot be read: the whole object is
-    /// wanted.</summary>
+    /// <summary>A version that it was to build on is not there, or cannot be trusted. From format level 6 on, the
+    /// answer ends with the versions that can be used instead.</summary>
     OtherBase = 2,
 }

@@ -39,6 +39,8 @@ internal static class OsdMetricList
         page.Counter("storage_osd_scrub_bytes_total", "Data read to compare copies").Add(counted.ScrubbedBytes);
         page.Counter("storage_osd_trimmed_clones_total", "Objects of removed snapshots that were freed")
             .Add(counted.TrimmedClones);
+        page.Counter("storage_osd_reshared_bytes_total", "Data of snapshots that was stored twice and is shared again")
+            .Add(counted.ResharedBytes);
         page.Counter("storage_osd_direct_reads_total", "Reads that clients sent here and not to the primary")
             .Add(counted.DirectReads, ("result", "served"))
             .Add(counted.RefusedDirectReads, ("result", "refused"));

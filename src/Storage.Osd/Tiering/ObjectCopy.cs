@@ -22,7 +22,6 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
     private const int MostAttributeBytes = 1 << 20;
     private const int MostSteps = 256;
     private const int OmapPage = 1024;
-    private const int Block = StoreLimits.BlockSize;
 
     private Dictionary<string, byte[]> _attributes = [];
     private long? _size; // of the target's live object; null while it has none
@@ -86,42 +85,42 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
             new ObjectOperation().Add(OperationCode.ListChanges, 0, size, key),
             clone
         );
-        return RangesOf(result, 0);
+        return RangesOf(result, 0).ConvertAll(range => new TouchedRange(range.Offset, range.Offset + range.Length));
     }
 
     private async Task CopyVersionAsync(ulong? clone, long size, List<TouchedRange> changes)
     {
-        (List<TouchedRange> extents, Dictionary<string, byte[]> attributes, OmapPage omap) = await DescribeAsync(
+        (List<DataExtent> extents, Dictionary<string, byte[]> attributes, OmapPage omap) = await DescribeAsync(
             clone,
             size
         );
         long old = Math.Min(_size ?? 0, size);
         await CopyMetadataAsync(size, attributes);
         await CopyOmapAsync(clone, omap);
-        var piece = new List<(TouchedRange Range, bool HasData)>();
+        List<DataExtent> changed = ExtentLists.BlocksOf(changes, size);
+        List<DataExtent> holes = ExtentLists.Subtract(changed, extents);
+        List<DataExtent> data = ExtentLists.Subtract(changed, holes);
         foreach (
-            (TouchedRange range, bool hasData) in Cut(changes, extents, size)
-                .Where(p => p.HasData || p.Range.From < old)
+            DataExtent[] some in holes
+                .Where(hole => hole.Offset < old)
+                .GroupBy(hole => hole.Offset / pieceBytes)
+                .SelectMany(piece => piece.Chunk(MostSteps))
         )
         {
-            if (
-                piece.Count == MostSteps
-                || (piece.Count > 0 && piece[0].Range.From / pieceBytes != range.From / pieceBytes)
-            )
-            {
-                await CopyPieceAsync(clone, piece);
-            }
-
-            piece.Add((range, hasData));
+            var zeroing = new ObjectOperation();
+            Array.ForEach(some, hole => zeroing.Add(OperationCode.Zero, hole.Offset, hole.Length));
+            await WriteAsync(zeroing);
         }
 
-        await CopyPieceAsync(clone, piece);
+        // Pieces begin at multiples of their length, so that an erasure-coded target gets whole stripes.
+        while (data.Count > 0)
+        {
+            long end = ((data[0].Offset / pieceBytes) + 1) * pieceBytes;
+            await CopyPieceAsync(clone, ExtentLists.TakeBefore(data, end, MostSteps));
+        }
     }
 
-    private async Task<(List<TouchedRange>, Dictionary<string, byte[]>, OmapPage)> DescribeAsync(
-        ulong? clone,
-        long size
-    )
+    private async Task<(List<DataExtent>, Dictionary<string, byte[]>, OmapPage)> DescribeAsync(ulong? clone, long size)
     {
         ObjectOperation question = new ObjectOperation()
             .Add(OperationCode.ListExtents, 0, size)
@@ -140,58 +139,20 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
         return (RangesOf(extents, 0), attributes.AttributesOf(0), omap.OmapOf(0));
     }
 
-    // Divides the changed blocks into runs of data and of holes, in order. No run of data crosses the end of a piece.
-    private IEnumerable<(TouchedRange Range, bool HasData)> Cut(
-        List<TouchedRange> changes,
-        List<TouchedRange> extents,
-        long size
-    )
-    {
-        (long from, int next) = (0, 0);
-        foreach (TouchedRange change in changes.Where(change => !change.IsEmpty).OrderBy(change => change.From))
-        {
-            long end = Math.Min(size, (Math.Min(change.To, size) + Block - 1) / Block * Block);
-            for (from = Math.Max(from, change.From / Block * Block); from < end; )
-            {
-                while (next < extents.Count && extents[next].To <= from)
-                {
-                    next++;
-                }
-
-                bool hasData = next < extents.Count && extents[next].From <= from;
-                long to =
-                    hasData ? Math.Min(extents[next].To, ((from / pieceBytes) + 1) * pieceBytes)
-                    : next < extents.Count ? extents[next].From
-                    : end;
-                yield return (new TouchedRange(from, Math.Min(to, end)), hasData);
-                from = Math.Min(to, end);
-            }
-        }
-    }
-
-    private async Task CopyPieceAsync(ulong? clone, List<(TouchedRange Range, bool HasData)> piece)
+    private async Task CopyPieceAsync(ulong? clone, List<DataExtent> piece)
     {
         (ObjectOperation read, ObjectOperation write) = (new(), new());
-        foreach ((TouchedRange range, bool hasData) in piece)
-        {
-            (hasData ? read : write).Add(
-                hasData ? OperationCode.Read : OperationCode.Zero,
-                range.From,
-                range.To - range.From
-            );
-        }
+        piece.ForEach(range => read.Add(OperationCode.Read, range.Offset, range.Length));
 
-        if (read.Count > 0)
+        // A read comes back short if the object has been cut since; the next round learns of that.
+        using (OperationResult result = await ReadAsync(read, clone))
         {
-            // A read comes back short if the object has been cut since; the next round learns of that.
-            using OperationResult result = await ReadAsync(read, clone);
-            foreach ((int step, (TouchedRange range, _)) in piece.Where(run => run.HasData).Index())
+            foreach ((int step, DataExtent range) in piece.Index())
             {
-                write.AddData(OperationCode.Write, range.From, result.DataOf(step));
+                write.AddData(OperationCode.Write, range.Offset, result.DataOf(step));
             }
         }
 
-        piece.Clear();
         Bytes += write.DataLength;
         await WriteAsync(write);
     }
@@ -271,11 +232,11 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
         return WriteAsync(new ObjectOperation().Add(OperationCode.KeepClone, (long)id, value: packed));
     }
 
-    private static List<TouchedRange> RangesOf(OperationResult result, int step)
+    private static List<DataExtent> RangesOf(OperationResult result, int step)
     {
         var extents = new List<Client.ObjectExtent>();
         result.ExtentsOf(step, extents);
-        return extents.ConvertAll(extent => new TouchedRange(extent.Offset, extent.Offset + extent.Length));
+        return extents.ConvertAll(extent => new DataExtent(extent.Offset, extent.Length));
     }
 
     private Task<OperationResult> ReadAsync(ObjectOperation read, ulong? clone) =>

@@ -7,7 +7,7 @@ using Xunit;
 
 namespace Storage.Osd.Tests;
 
-/// <summary>Clients meet a shard whose block map is garbled, before any scrub has found it.</summary>
+/// <summary>Clients and recovery meet a shard whose block map is garbled, before any scrub has found it.</summary>
 public sealed class GarbledMapTests
 {
     private const int Block = 4096;
@@ -79,6 +79,43 @@ public sealed class GarbledMapTests
                 return result;
             }
         }
+    }
+
+    [Theory]
+    [InlineData(0, 1, false)]
+    [InlineData(0, 2, true)]
+    [InlineData(0, 3, false)]
+    [InlineData(2, 0, false)]
+    [InlineData(3, 0, true)]
+    public void A_new_disk_is_filled_all_the_same(int replaced, int garbled, bool isOfClone)
+    {
+        var cluster = new OsdCluster(4, layout: new StripeLayout(2, 2, 2 * Block));
+        cluster.WaitClean();
+        var snapshots = new SnapshotKit(cluster);
+        string text = string.Join(' ', Enumerable.Range(0, 8000));
+        snapshots.Write(s_name, text);
+        ulong snapshot = snapshots.Take();
+        Assert.Equal(
+            ResultCode.Ok,
+            snapshots.Run(s_name, new ObjectOperation().AddData(OperationCode.Write, 0, "x"u8))
+        );
+        int[] members = Array.ConvertAll(cluster.Monitor.Map.Locate(cluster.Group).Acting, osd => osd.Value);
+        cluster.Crash(members[replaced]);
+        cluster.RunFor(10);
+        Garble(
+            cluster,
+            members[garbled],
+            Placement.ObjectOf(s_name).WithSnapshot(isOfClone ? snapshot : ObjectId.NoSnapshot)
+        );
+        cluster.ReplaceDisk(members[replaced]);
+        cluster.Start(members[replaced]);
+        cluster.WaitClean();
+
+        // The two shards that were never touched are not needed for the answer.
+        ScrubTests.Scrub(cluster, deep: true, repair: true);
+        cluster.WaitClean();
+        Array.ForEach([.. members.Except([members[replaced], members[garbled]])], cluster.Crash);
+        Assert.Equal((text, "x" + text[1..]), (snapshots.Read(s_name, snapshot), snapshots.Read(s_name)));
     }
 
     private static void Garble(OsdCluster cluster, int osd, ObjectId id)

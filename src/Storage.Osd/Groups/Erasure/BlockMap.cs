@@ -282,6 +282,21 @@ internal readonly ref struct BlockMap
         return packed;
     }
 
+    /// <summary>The same map with one tag for all blocks that are no holes.</summary>
+    public byte[] WithTag(ulong tag)
+    {
+        byte[] packed = Packed.ToArray();
+        for (int index = 0; index < _tags.Length / sizeof(ulong); index++)
+        {
+            BinaryPrimitives.WriteUInt64LittleEndian(
+                packed.AsSpan(HeaderBytes + (index * sizeof(ulong))),
+                TagAt(index) == Hole ? Hole : tag
+            );
+        }
+
+        return packed;
+    }
+
     private static void Pack(ReadOnlySpan<ushort> indexes, int bits, Span<byte> packed)
     {
         for (int block = 0; block < indexes.Length && bits > 0; block++)

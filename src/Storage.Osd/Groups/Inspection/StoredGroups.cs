@@ -85,6 +85,27 @@ public static class StoredGroups
             ? new StoredShard(map.Shard, map.Size)
             : null;
 
+    /// <summary>The periods between snapshots in which the data behind one block of a shard was written: one for a
+    /// data shard, k for a parity. A hole has 0.</summary>
+    public static ulong[] PeriodsOf(
+        IObjectStore store,
+        CollectionId collection,
+        ObjectId id,
+        StripeLayout layout,
+        int row
+    )
+    {
+        BlockMap map = BlockMap.Of(store, collection, id);
+        bool isParity = map.Shard >= layout.DataShards;
+        ulong[] tags = new ulong[isParity ? layout.DataShards : 1];
+        for (int i = 0; i < tags.Length; i++)
+        {
+            tags[i] = map.TagOf(layout.BlockAt(isParity ? i : map.Shard, row));
+        }
+
+        return tags;
+    }
+
     /// <summary>An attribute's value without the number of the shard: all members of a PG have the same.</summary>
     public static byte[] SharedValueOf(string attribute, ReadOnlySpan<byte> value) =>
         attribute == BlockMap.Attribute

@@ -41,6 +41,9 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     /// <summary>Which objects of this copy have lost bytes.</summary>
     public LossIndex Losses { get; } = new(host, state);
 
+    /// <summary>Objects whose versions may hold the same block twice in this copy.</summary>
+    public UnsharedObjects Unshared { get; } = new(host, state);
+
     /// <summary>What the next submission carries out. Not to be kept beyond that: it is another group's then.</summary>
     public Transaction Transaction => _open ??= _pools.TakeTransaction();
 

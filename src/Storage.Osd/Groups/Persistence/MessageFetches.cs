@@ -11,7 +11,13 @@ namespace Storage.Osd;
 /// <param name="host">For the store.</param>
 /// <param name="state">The group's.</param>
 /// <param name="replicaWrites">Knows what a replica's write needs.</param>
-internal sealed class MessageFetches(IGroupEnvironment host, GroupState state, ReplicaWrites replicaWrites)
+/// <param name="receiver">Knows what a piece of an object needs.</param>
+internal sealed class MessageFetches(
+    IGroupEnvironment host,
+    GroupState state,
+    ReplicaWrites replicaWrites,
+    ObjectReceiver receiver
+)
 {
     // Fetches in one round. All rounds together cover the longest log.
     private const int MostForPeering = 2048;
@@ -28,7 +34,7 @@ internal sealed class MessageFetches(IGroupEnvironment host, GroupState state, R
                 replicaWrites.Fetch(ref reader, data, wait);
                 break;
             case OsdMessageType.Push:
-                store.Fetcher.FetchWhole(collection, ObjectId.Decode(ref reader), DataUse.Change, wait);
+                receiver.Fetch(ref reader, data, wait);
                 break;
             case OsdMessageType.ShardRead:
                 (ObjectId id, RowRange rows) = ShardServer.ReadSubject(ref reader);

@@ -10,12 +10,14 @@ namespace Storage.Osd;
 /// <param name="host">For the store, and gives turns.</param>
 /// <param name="state">The group's, with the counts.</param>
 /// <param name="store">Writes the counts down.</param>
+/// <param name="faults">Has a shard rebuilt whose block map is garbled.</param>
 /// <param name="snapshots">Tells which objects are there for their clones only.</param>
 /// <param name="isRecovering">Tells whether objects are on their way; counting waits then.</param>
 internal sealed class ObjectCounts(
     IPlacementGroupHost host,
     GroupState state,
     GroupStore store,
+    ObjectFaults faults,
     SnapshotClones snapshots,
     Func<bool> isRecovering
 )
@@ -92,6 +94,11 @@ internal sealed class ObjectCounts(
             ids.Clear();
             more = host.Store.ListObjects(state.Collection, _countedTo, limit, ids);
             end = more ? ids.FindLastIndex(id => id.Snapshot == ObjectId.NoSnapshot && id > _countedTo) : ids.Count - 1;
+        }
+
+        if (ids.Exists(id => StoredIds.IsContent(id) && faults.MarkIfGarbled(id)))
+        {
+            return; // its size is known again when the shard has been rebuilt
         }
 
         foreach (ObjectId id in ids.Take(end + 1))

@@ -195,6 +195,7 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
         }
 
         store.Transaction.RemoveOmap(state.Collection, GroupStore.MetaObject, store.ObjectKey('B', id));
+        store.Unshared.Add(id, store.Transaction); // each version that had a bad block gets a new one of its own
         UpdateScrubErrors();
         return true;
     }

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
 
 namespace Storage.Osd;
@@ -9,8 +10,7 @@ namespace Storage.Osd;
 internal sealed class Backfill
 {
     private readonly HashSet<ObjectId> _done = [];
-    private readonly HashSet<ObjectId> _pendingSet = [];
-    private readonly Queue<ObjectId> _pending = new();
+    private readonly VersionQueue _pending = new();
 
     private readonly Dictionary<ObjectId, PgVersion> _held = [];
 
@@ -57,24 +57,14 @@ internal sealed class Backfill
 
     public void MarkSame(ObjectId id) => _done.Add(id);
 
-    public void AddPending(ObjectId id)
-    {
-        if (_pendingSet.Add(id))
-        {
-            _pending.Enqueue(id);
-        }
-    }
+    public void AddPending(ObjectId id) => _pending.Add(id);
 
-    public bool TryTake(out ObjectId? id)
-    {
-        if (!_pending.TryDequeue(out id))
-        {
-            return false;
-        }
-
-        _pendingSet.Remove(id);
-        return true;
-    }
+    /// <inheritdoc cref="VersionQueue.TryTake"/>
+    public bool TryTake(
+        Func<ObjectId, bool> isNameBusy,
+        Func<ObjectId, bool> isReady,
+        [NotNullWhen(true)] out ObjectId? id
+    ) => _pending.TryTake(isNameBusy, isReady, out id);
 
     public void OnPushing() => Pushing++;
 

@@ -140,22 +140,20 @@ internal sealed class Backfiller
 
             for (
                 int rounds = backfill.Pending;
-                rounds > 0 && lane.Current is null && backfill.TryTake(out ObjectId? id);
+                rounds > 0
+                    && lane.Current is null
+                    && backfill.TryTake(_operations.IsNameBusy, id => !_state.Unfound.Contains(id), out ObjectId? id);
                 rounds--
             )
             {
-                if (_operations.Operations.ContainsKey(id!) || _state.Unfound.Contains(id!))
+                if (_state.Missing.ContainsKey(id))
                 {
-                    backfill.AddPending(id!);
-                }
-                else if (_state.Missing.ContainsKey(id!))
-                {
-                    backfill.AddPending(id!); // our own copy first
-                    _operations.Start(id!, lane);
+                    backfill.AddPending(id); // our own copy first
+                    _operations.Start(id, lane);
                 }
                 else
                 {
-                    _operations.Fill(peer, backfill, id!, lane);
+                    _operations.Fill(peer, backfill, id, lane);
                 }
             }
         }

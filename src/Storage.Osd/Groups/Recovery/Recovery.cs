@@ -14,8 +14,9 @@ internal sealed class Recovery
     private readonly RecoveryOperations _operations;
     private readonly IRecoveryEvents _events;
     private readonly Lanes _lanes;
+    private readonly Func<ObjectId, bool> _isObsolete;
     private readonly Queue<ObjectId> _first = new();
-    private readonly Queue<ObjectId> _queue = new();
+    private readonly VersionQueue _queue = new();
 
     public Recovery(IPlacementGroupHost host, GroupState state, RecoveryOperations operations, IRecoveryEvents events)
     {
@@ -23,6 +24,7 @@ internal sealed class Recovery
         _state = state;
         _operations = operations;
         _events = events;
+        _isObsolete = IsObsolete;
         Action<Lane> choose = Choose;
         _lanes = new Lanes(host, state, WorkClass.Recovery, lane => operations.Run(lane, choose));
         Reservation = new Reservation(host, host, state, SlotKind.Recovery, Continue);
@@ -59,7 +61,7 @@ internal sealed class Recovery
     }
 
     /// <summary>An object is to be copied in its turn.</summary>
-    public void Add(ObjectId id) => _queue.Enqueue(id);
+    public void Add(ObjectId id) => _queue.Add(id);
 
     /// <summary>Tries what was refused before again.</summary>
     public void Tick()
@@ -78,7 +80,7 @@ internal sealed class Recovery
         _queue.Clear();
         foreach (ObjectId id in _state.Missing.Keys)
         {
-            _queue.Enqueue(id);
+            _queue.Add(id);
         }
 
         foreach (PeerState peer in _state.Peers.Values)
@@ -87,7 +89,7 @@ internal sealed class Recovery
             {
                 foreach (ObjectId id in peer.Missing.Keys)
                 {
-                    _queue.Enqueue(id);
+                    _queue.Add(id);
                 }
             }
         }
@@ -107,7 +109,7 @@ internal sealed class Recovery
             _operations.Start(wanted, null);
         }
 
-        DropObsolete();
+        _queue.DropWhile(_isObsolete);
         if (_queue.Count == 0)
         {
             _events.OnIdle();
@@ -127,19 +129,17 @@ internal sealed class Recovery
     }
 
     // What nobody lacks any more, or cannot be had now, need not wait for a turn.
-    private void DropObsolete()
-    {
-        while (_queue.TryPeek(out ObjectId? id) && (_state.Unfound.Contains(id) || !_state.IsMissedByAnyone(id)))
-        {
-            _queue.Dequeue();
-        }
-    }
+    private bool IsObsolete(ObjectId id) => _state.Unfound.Contains(id) || !_state.IsMissedByAnyone(id);
 
     private void Choose(Lane lane)
     {
-        while (lane.Current is null && Reservation.IsGranted && _queue.TryDequeue(out ObjectId? id))
+        while (
+            lane.Current is null
+            && Reservation.IsGranted
+            && _queue.TryTake(_operations.IsNameBusy, static _ => true, out ObjectId? id)
+        )
         {
-            if (!_operations.Operations.ContainsKey(id) && !_state.Unfound.Contains(id) && _state.IsMissedByAnyone(id))
+            if (!IsObsolete(id))
             {
                 _state.Begun.Recoveries++;
                 _operations.Start(id, lane);

@@ -36,6 +36,6 @@ internal sealed class RecoveryOperation(ObjectId id, PgVersion version)
     /// object stays missing.</summary>
     public bool IsLeftOver;
 
-    /// <summary>A target could not build on what it has.</summary>
-    public bool SendsWhole;
+    /// <summary>How often what was fetched built on a version that this OSD no longer had.</summary>
+    public int RefusedBases;
 }

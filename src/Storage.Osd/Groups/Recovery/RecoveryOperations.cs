@@ -6,7 +6,7 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>
-/// Copies objects that members lack, whole, the primary's own first. An object is fetched from one holder or sent to
+/// Copies objects that members lack, the primary's own first. An object is fetched from one holder or sent to
 /// all that lack it; while that goes on it does not change.
 /// </summary>
 internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMendingOrders
@@ -17,6 +17,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
     private readonly ObjectFaults _faults;
     private readonly ScrubFindings _findings;
     private readonly IRecoveryEvents _events;
+    private readonly StoredVersions _versions;
     private readonly Dictionary<ObjectId, RecoveryOperation> _operations = [];
     private bool _isChoosing;
 
@@ -36,7 +37,8 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         _faults = faults;
         _findings = findings;
         _events = events;
-        var changes = new ObjectChanges(host, state);
+        var changes = new ObjectChanges(state);
+        _versions = new StoredVersions(host, state, faults);
         Sender = new ObjectSender(host, state, store, faults, changes, reads, this);
         Receiver = new ObjectReceiver(host, state, store, faults, this);
         Mender = new Mender(host, state, store, faults, changes, reads, Receiver, this);
@@ -57,6 +59,9 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
     /// <summary>Whether an object must not change because it is being sent.</summary>
     public bool IsBeingCopied(ObjectId id) =>
         _operations.TryGetValue(id, out RecoveryOperation? recovery) && !recovery.Source.IsSome;
+
+    /// <summary>Whether an object, a clone of it or its live object is being copied or mended.</summary>
+    public bool IsNameBusy(ObjectId id) => _operations.Keys.Any(other => StoredIds.IsOf(id, other));
 
     /// <summary>A lane's turn has come: an object is chosen for it.</summary>
     /// <returns>Whether the turn is over at once: there was nothing left to do.</returns>
@@ -217,6 +222,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             ShardOrder.ToRebuild(_state.Info.Shard, recovery.Object, erasure.Reader).Encode(body);
         }
 
+        if (recovery.RefusedBases < 2)
+        {
+            HeldVersion.EncodeList(body, _versions.ListBases(recovery.Object, clonesOnly: recovery.RefusedBases > 0));
+        }
+
         _host.Send(recovery.Source, OsdMessageType.Pull, body);
     }
 
@@ -260,7 +270,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
     {
         foreach (OsdId target in recovery.Targets.ToArray())
         {
-            StartSending(target, recovery);
+            // The first sending may find this OSD's copy damaged, which ends the operation at once.
+            if (ReferenceEquals(_operations.GetValueOrDefault(recovery.Object), recovery))
+            {
+                StartSending(target, recovery);
+            }
         }
     }
 
@@ -278,24 +292,27 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             target,
             recovery.Object,
             recovery.Version,
-            recovery.Version == PgVersion.Zero ? PgVersion.Zero : HeldVersion(target, recovery),
             recovery.Backfilling is null ? WorkClass.Recovery : WorkClass.Backfill,
             recovery.IsUrgent,
             recovery.Lane
         );
     }
 
-    // What a target has of an object that it lacks in the version to be sent, as far as it told.
-    private PgVersion HeldVersion(OsdId target, RecoveryOperation recovery)
+    PgVersion ISendingOrders.VersionAt(OsdId target, ObjectId id)
     {
-        if (recovery.SendsWhole || !_state.Peers.TryGetValue(target, out PeerState? peer))
+        if (!_state.Peers.TryGetValue(target, out PeerState? peer))
         {
             return PgVersion.Zero;
         }
 
-        return recovery.Backfilling?.Backfill is { } backfill
-            ? backfill.HeldVersion(recovery.Object)
-            : peer.Held.GetValueOrDefault(recovery.Object, PgVersion.Zero);
+        if (!peer.Info.Covers(id) && peer.Backfill?.IsDone(id) != true)
+        {
+            return peer.Backfill?.HeldVersion(id) ?? PgVersion.Zero;
+        }
+
+        return peer.Missing.ContainsKey(id) ? peer.Held.GetValueOrDefault(id, PgVersion.Zero)
+            : _state.Missing.TryGetValue(id, out PgVersion newest) ? newest
+            : _store.VersionOf(id);
     }
 
     bool IPullOrders.IsExpected(OsdId from, ObjectId id, PgVersion version) =>
@@ -332,6 +349,14 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         }
 
         PullNext(recovery);
+    }
+
+    void IPullOrders.OnOtherBase(ObjectId id)
+    {
+        _host.Reached(RarePath.ChangesRefused);
+        RecoveryOperation recovery = _operations[id];
+        recovery.RefusedBases++;
+        SendPull(recovery);
     }
 
     void IPullOrders.OnNotTaken(ObjectId id)
@@ -395,20 +420,13 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         }
     }
 
-    bool ISendingOrders.TrySendWhole(OsdId target, ObjectId id)
+    public void OnNoRoom(ObjectId id)
     {
-        if (!_operations.TryGetValue(id, out RecoveryOperation? recovery) || !recovery.Targets.Contains(target))
+        if (_operations.GetValueOrDefault(id)?.Backfilling is not null)
         {
-            return false;
+            _events.OnTargetFull();
         }
-
-        _host.Reached(RarePath.ChangesRefused);
-        recovery.SendsWhole = true;
-        StartSending(target, recovery);
-        return true;
     }
-
-    void ISendingOrders.OnTargetFull() => _events.OnTargetFull();
 
     // While we sent an object our copy turned out to be damaged.
     void ISendingOrders.OnSourceDamaged(ObjectId id)

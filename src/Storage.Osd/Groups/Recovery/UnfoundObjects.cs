@@ -246,6 +246,7 @@ internal sealed class UnfoundObjects
     // another tier may be half written, and so is nothing that the object ever was.
     private bool CanRevert(ObjectId id) =>
         !_state.Damaged.Contains(id)
+        && !_store.HasGarbledMap(id)
         && !_snapshots.Peek(id).Record.IsArriving
         && (_state.Layout is null || DecodableVersionOf(id) == _store.VersionOf(id));
 
@@ -284,6 +285,10 @@ internal sealed class UnfoundObjects
         {
             write.Transaction.Remove(_state.Collection, head);
             write.Transaction.Touch(_state.Collection, head);
+        }
+        else if (stays && _state.Layout is { } layout && set.Sequence > _snapshots.Peek(head).Sequence)
+        {
+            Retag(head, write, layout, set.Sequence);
         }
 
         if (stands)
@@ -376,6 +381,16 @@ internal sealed class UnfoundObjects
         _events.OnReady(head);
     }
 
+    // A lost write overwrote a block and kept its tag. A later one made a clone, which is not lost. The object goes back
+    // to before both, and so has other bytes than that clone under the same tag. Recovery would build the one from the
+    // other, and a list of changes would leave the block out.
+    private void Retag(ObjectId head, InFlightWrite write, StripeLayout layout, ulong sequence)
+    {
+        write.Shards ??= new ShardSteps();
+        write.Shards.Begin(_state.Collection, head, new int[layout.Shards]);
+        write.Shards.SetMap(BlockMap.Of(_host.Store, _state.Collection, head).WithTag(BlockMap.TagAfter(sequence)));
+    }
+
     // What is left of the object, and of its clones, has to be here before it can be told what it will be.
     private bool CanGiveUp(ObjectId head)
     {
@@ -393,6 +408,11 @@ internal sealed class UnfoundObjects
             {
                 return false;
             }
+        }
+
+        if (ClonesOf(head).Append(head).Any(id => !_state.Unfound.Contains(id) && _faults.MarkIfGarbled(id)))
+        {
+            return false;
         }
 
         return !_gate.IsGathered(head) && (_state.Unfound.Contains(head) || _gate.IsOpen(head));

@@ -38,7 +38,7 @@ internal sealed class Salvager(
     private static readonly TimeSpan s_repeatForClients = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_repeat = TimeSpan.FromMinutes(10);
 
-    private readonly ObjectChanges _changes = new(host, state);
+    private readonly ObjectChanges _changes = new(state);
     private readonly Dictionary<ObjectId, Case> _cases = [];
     private readonly Queue<Case> _due = new();
     private List<SalvageSteps> _members = [];

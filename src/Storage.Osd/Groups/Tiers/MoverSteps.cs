@@ -27,7 +27,7 @@ internal sealed class MoverSteps(
     TierGate gate
 )
 {
-    private readonly ObjectChanges _changes = new(host, state);
+    private readonly ObjectChanges _changes = new(state);
     private readonly WriteRoom _room = new(host, state);
 
     /// <summary>Carries an operation out if it is such a step, and was not done before.</summary>

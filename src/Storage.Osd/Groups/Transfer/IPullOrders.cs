@@ -17,6 +17,12 @@ internal interface IPullOrders
     /// <summary>All of the object is durable here.</summary>
     void OnReceived(ObjectId id);
 
+    /// <summary>A piece builds on a version that this OSD no longer has.</summary>
+    void OnOtherBase(ObjectId id);
+
+    /// <summary>This OSD has no room for a piece; <see cref="OnNotTaken"/> follows.</summary>
+    void OnNoRoom(ObjectId id);
+
     /// <summary>This OSD could not take a piece of it.</summary>
     void OnNotTaken(ObjectId id);
 }

@@ -8,12 +8,11 @@ internal interface ISendingOrders
     /// <summary>A target has an object, or has not taken it.</summary>
     void OnSent(OsdId target, ObjectId id, bool isTaken);
 
-    /// <summary>A target cannot build on the version that it has.</summary>
-    /// <returns>Whether the object was sent to it again, all of it.</returns>
-    bool TrySendWhole(OsdId target, ObjectId id);
+    /// <summary>The version in which a target has an object, as far as that is known; else Zero.</summary>
+    PgVersion VersionAt(OsdId target, ObjectId id);
 
-    /// <summary>A target that is being filled has no room.</summary>
-    void OnTargetFull();
+    /// <summary>A target has no room for an object; <see cref="OnSent"/> follows.</summary>
+    void OnNoRoom(ObjectId id);
 
     /// <summary>This OSD's copy cannot be read.</summary>
     void OnSourceDamaged(ObjectId id);

@@ -28,6 +28,8 @@ internal sealed class ObjectReceiver(
 
     private readonly Dictionary<ObjectId, ApplyTurn> _applying = [];
 
+    private readonly StoredVersions _versions = new(host, state, faults);
+
     /// <summary>Objects of which some pieces are here.</summary>
     public int Parts => _receiving.Count;
 
@@ -48,8 +50,7 @@ internal sealed class ObjectReceiver(
     }
 
     // A piece that arrived waits for its turn to be applied. Holds a reference on its data.
-    private sealed class ApplyTurn(ObjectReceiver receiver, OsdId from, ObjectId id, byte[] body, BufferSegment data)
-        : WorkItem
+    private sealed class ApplyTurn(ObjectReceiver receiver, OsdId from, PushPiece piece, BufferSegment data) : WorkItem
     {
         public BufferSegment Data { get; } = data;
 
@@ -66,10 +67,9 @@ internal sealed class ObjectReceiver(
         public void Apply()
         {
             IsApplied = true;
-            var reader = new WireReader(body);
-            if (!receiver.TakePush(from, ref reader, Data, this))
+            if (!receiver.TakePush(from, piece, Data, this))
             {
-                receiver.EndApply(id, this);
+                receiver.EndApply(piece.Object, this);
             }
 
             Data.Buffer?.Release();
@@ -78,96 +78,58 @@ internal sealed class ObjectReceiver(
 
     private sealed record ReceivedPiece(ObjectId Object, bool Last, ApplyTurn? Turn, ulong Sending, int Piece);
 
-    public void HandlePush(OsdId from, ref WireReader reader, BufferSegment data)
+    /// <summary>Fetches the metadata that a piece will need.</summary>
+    public void Fetch(ref WireReader reader, BufferSegment data, FetchWait wait)
     {
-        WireReader piece = reader;
-        ObjectId id = ObjectId.Decode(ref reader);
-        reader.ReadPgVersion();
-        byte flags = reader.ReadByte();
-        bool plain = (flags & (PushFlags.Refused | PushFlags.Remove)) == 0;
-        if (plain)
+        PushPiece push = PushPiece.Decode(ref reader, data.Length);
+        if (push.Has(PushFlags.Last) && !ReferenceEquals(wait, FetchWait.None))
         {
-            CheckPush(ref reader, (flags & PushFlags.Based) != 0, data.Length);
+            _versions.Fetch(push.Object, wait);
         }
 
+        host.Store.Fetcher.FetchWhole(state.Collection, push.Object, DataUse.Change, wait);
+        foreach (ulong snapshot in push.Kept.Select(kept => kept.Base.Snapshot).Distinct())
+        {
+            host.Store.Fetcher.FetchWhole(state.Collection, push.Object.WithSnapshot(snapshot), DataUse.Share, wait);
+        }
+    }
+
+    public void HandlePush(OsdId from, ref WireReader reader, BufferSegment data)
+    {
+        PushPiece push = PushPiece.Decode(ref reader, data.Length);
+        ObjectId id = push.Object;
+
         // Another sending has taken the place of the one whose piece still waits.
-        if ((flags & (PushFlags.First | PushFlags.Remove)) != 0 && _applying.TryGetValue(id, out ApplyTurn? old))
+        if (push.Has(PushFlags.First | PushFlags.Remove) && _applying.TryGetValue(id, out ApplyTurn? old))
         {
             DropApply(id, old);
         }
 
         // The primary itself asked for what it gets, in a turn of its own.
-        if (state.IsPrimary || !plain || (flags & PushFlags.Urgent) != 0 || _applying.ContainsKey(id))
+        if (state.IsPrimary || !push.HasContent || push.Has(PushFlags.Urgent) || _applying.ContainsKey(id))
         {
-            TakePush(from, ref piece, data, null);
+            TakePush(from, push, data, null);
             return;
         }
 
         data.Buffer?.Retain();
-        WireReader whole = piece;
-        var apply = new ApplyTurn(this, from, id, whole.ReadRaw(whole.Remaining).ToArray(), data);
+        var apply = new ApplyTurn(this, from, push, data);
         _applying.Add(id, apply);
         host.Schedule(
             state.Work,
             apply,
-            (flags & PushFlags.Backfill) != 0 ? WorkClass.Backfill : WorkClass.Recovery,
+            push.Has(PushFlags.Backfill) ? WorkClass.Backfill : WorkClass.Recovery,
             data.Length
         );
     }
 
-    // Walks a piece as DecodePush will, when its turn comes: what is wrong with it must show while its sender is at
-    // hand.
-    private void CheckPush(ref WireReader reader, bool based, int dataLength)
-    {
-        reader.ReadUInt64();
-        reader.ReadInt32();
-        if (based)
-        {
-            ReadKept(ref reader);
-        }
-
-        if (reader.ReadInt64() is (< 0 or > StoreLimits.LargestObject) and long size)
-        {
-            throw new MalformedDataException($"pg {state.Id}: a copy of an object of {size} bytes");
-        }
-
-        for (int i = reader.ReadCount(8); i > 0; i--)
-        {
-            reader.ReadBytes();
-            reader.ReadBytes();
-        }
-
-        for (int i = reader.ReadCount(8); i > 0; i--)
-        {
-            reader.ReadBytes();
-            reader.ReadBytes();
-        }
-
-        long left = dataLength;
-        for (int i = reader.ReadCount(16); i > 0; i--)
-        {
-            long offset = reader.ReadInt64();
-            long length = reader.ReadInt64();
-            if (offset < 0 || length < 0 || length > left || offset > StoreLimits.LargestObject - length)
-            {
-                throw new MalformedDataException(
-                    $"pg {state.Id}: a piece of {length} bytes at {offset}, but {left} bytes of data are left"
-                );
-            }
-
-            left -= length;
-        }
-    }
-
     // Says whether the piece went to the store, which will tell when it is durable.
-    private bool TakePush(OsdId from, ref WireReader reader, BufferSegment data, ApplyTurn? turn)
+    private bool TakePush(OsdId from, PushPiece push, BufferSegment data, ApplyTurn? turn)
     {
-        ObjectId id = ObjectId.Decode(ref reader);
-        PgVersion version = reader.ReadPgVersion();
-        byte flags = reader.ReadByte();
-        if ((flags & PushFlags.Refused) != 0)
+        (ObjectId id, PgVersion version, _) = push;
+        if (push.Has(PushFlags.Refused))
         {
-            orders.OnRefused(from, id, version, (flags & PushFlags.Damaged) != 0);
+            orders.OnRefused(from, id, version, push.Has(PushFlags.Damaged));
             return false;
         }
 
@@ -179,9 +141,7 @@ internal sealed class ObjectReceiver(
             return false;
         }
 
-        (ulong sending, int number) =
-            (flags & PushFlags.Remove) == 0 ? (reader.ReadUInt64(), reader.ReadInt32()) : (0, 0);
-
+        var piece = new ReceivedPiece(id, push.IsLast, turn, push.Sending, push.Number);
         if (
             !state.IsPrimary
             && state.Info.Covers(id)
@@ -191,105 +151,50 @@ internal sealed class ObjectReceiver(
             // Sent again after it arrived; the answer waits until it is durable.
             if (!state.Missing.ContainsKey(id) && store.VersionOf(id) == version)
             {
-                store.SubmitMeta(
-                    CommitKind.PushApplied,
-                    from,
-                    version,
-                    new ReceivedPiece(id, true, turn, sending, number)
-                );
+                store.SubmitMeta(CommitKind.PushApplied, from, version, piece with { Last = true });
                 return true;
             }
 
             if (state.Layout is not null && version > state.Info.LastUpdate)
             {
                 // The repair of a damaged shard has overtaken a write that this full disk could not take yet.
-                RefusePiece(from, version, new ReceivedPiece(id, true, turn, sending, number), PieceOutcome.NoRoom);
+                RefusePiece(from, version, piece);
             }
 
             return false;
         }
 
-        return ApplyPush(
-            from,
-            version,
-            flags,
-            new ReceivedPiece(id, (flags & (PushFlags.Last | PushFlags.Remove)) != 0, turn, sending, number),
-            ref reader,
-            data
-        );
-    }
-
-    private bool ApplyPush(
-        OsdId from,
-        PgVersion version,
-        byte flags,
-        ReceivedPiece piece,
-        ref WireReader reader,
-        BufferSegment data
-    )
-    {
-        ObjectId id = piece.Object;
-        bool first = (flags & PushFlags.First) != 0,
-            last = piece.Last,
-            based = (flags & PushFlags.Based) != 0;
-        (PgVersion held, List<DataExtent> kept) = based ? ReadKept(ref reader) : (PgVersion.Zero, []);
-        if (based && faults.BaseVersionOf(id) != held)
+        if (!push.Has(PushFlags.First | PushFlags.Remove) && !Continues(from, version, piece))
         {
-            RefusePiece(from, version, piece, PieceOutcome.OtherBase);
+            host.Reached(RarePath.StrayPiece);
+            return false; // the middle of something whose beginning we do not have
+        }
+
+        if (!push.Kept.Select(kept => kept.Base).Distinct().All(held => _versions.CanBuild(id, held)))
+        {
+            RefuseBase(from, version, piece);
             return false;
         }
 
-        ObjectId target = first && last && !based ? id : StoredIds.ReceivingOf(id);
-        bool hadPart = _receiving.ContainsKey(id);
-        if (hadPart && (target == id || (flags & PushFlags.Remove) != 0))
+        return ApplyPush(from, push, piece, data);
+    }
+
+    private bool ApplyPush(OsdId from, PushPiece push, ReceivedPiece piece, BufferSegment data)
+    {
+        (ObjectId id, PgVersion version, _) = push;
+        (bool last, bool hadPart) = (piece.Last, _receiving.ContainsKey(id));
+        if (hadPart && push.Has(PushFlags.First | PushFlags.Remove))
         {
             ForgetPart(id); // a sending that began before this one did not come to its end
         }
 
-        if ((flags & PushFlags.Remove) != 0)
+        if (push.HasContent)
         {
-            store.RemoveObject(id);
+            AddPiece(from, push, data);
         }
         else
         {
-            if (!first && !Continues(from, version, piece))
-            {
-                host.Reached(RarePath.StrayPiece);
-                return false; // the middle of something whose beginning we do not have
-            }
-
-            if (first)
-            {
-                store.Transaction.Remove(state.Collection, target);
-                store.Transaction.Touch(state.Collection, target);
-                KeepUnchanged(id, target, kept);
-                if (!last)
-                {
-                    _receiving[id] = new Receiving(from, version, piece.Sending) { Pieces = 1 };
-                    store.Transaction.SetOmap(
-                        state.Collection,
-                        GroupStore.MetaObject,
-                        store.ObjectKey('T', id),
-                        ReadOnlyMemory<byte>.Empty
-                    );
-                }
-            }
-
-            ReadOnlyMemory<byte> snapshots = DecodePush(target, ref reader, data, last);
-            if (last && id.Snapshot == ObjectId.NoSnapshot)
-            {
-                IndexReceived(id, target, first, snapshots);
-            }
-            else if (last)
-            {
-                host.Reached(RarePath.CloneRecovered);
-            }
-
-            if (last && target != id)
-            {
-                store.Transaction.Move(state.Collection, target, state.Collection, id);
-                store.Transaction.RemoveOmap(state.Collection, GroupStore.MetaObject, store.ObjectKey('T', id));
-            }
+            store.RemoveObject(id);
         }
 
         bool fills = last && !(state.IsPrimary && orders.IsLeftOver(id));
@@ -307,7 +212,7 @@ internal sealed class ObjectReceiver(
         }
 
         bool hasRoom =
-            CopyRoom.Takes(host, store.Transaction, id, (flags & PushFlags.Urgent) != 0)
+            CopyRoom.Takes(host, store.Transaction, id, push.Has(PushFlags.Urgent))
             && (!state.HasStalledWrites || state.Info.Covers(id));
         if (!hasRoom)
         {
@@ -333,7 +238,7 @@ internal sealed class ObjectReceiver(
                 store.SubmitMeta();
             }
 
-            RefusePiece(from, version, piece, PieceOutcome.NoRoom);
+            RefusePiece(from, version, piece);
         }
         else if (last)
         {
@@ -352,104 +257,118 @@ internal sealed class ObjectReceiver(
         return applied;
     }
 
-    // Reads what the first piece says of the version that it builds on.
-    private (PgVersion Base, List<DataExtent> Kept) ReadKept(ref WireReader reader)
+    // The object is put together under another name, unless it comes in one piece that keeps nothing of the old copy.
+    private void AddPiece(OsdId from, PushPiece push, BufferSegment data)
     {
-        PgVersion version = reader.ReadPgVersion();
-        int count = reader.ReadCount(16);
-        var kept = new List<DataExtent>(count);
-        for (int i = 0; i < count; i++)
+        (ObjectId id, bool first) = (push.Object, push.Has(PushFlags.First));
+        bool keepsOld = push.Kept.Exists(kept => kept.Base.Snapshot == id.Snapshot);
+        ObjectId target = first && push.IsLast && !keepsOld ? id : StoredIds.ReceivingOf(id);
+        if (first)
         {
-            var extent = new DataExtent(reader.ReadInt64(), reader.ReadInt64());
-            if (
-                extent.Offset < 0
-                || extent.Length < 0
-                || extent.Offset > StoreLimits.LargestObject
-                || extent.Length > StoreLimits.LargestObject
-            )
-            {
-                throw new MalformedDataException(
-                    $"pg {state.Id}: a copy keeps {extent.Length} bytes at {extent.Offset}"
-                );
-            }
-
-            kept.Add(extent);
+            store.Transaction.Remove(state.Collection, target);
+            store.Transaction.Touch(state.Collection, target);
         }
 
-        return (version, kept);
-    }
-
-    // Takes over what did not change. It ends with the copy that is here: whatever lies behind was written since, or
-    // reads as zeroes.
-    private void KeepUnchanged(ObjectId id, ObjectId target, List<DataExtent> kept)
-    {
-        if (kept.Count == 0 || !host.Store.TryStat(state.Collection, id, out long size))
+        AddContent(target, push, data);
+        if (push.IsLast)
         {
-            return;
+            Complete(target, push);
         }
-
-        foreach (DataExtent extent in kept)
+        else if (first)
         {
-            long length = Math.Min(extent.Length, size - extent.Offset);
-            if (length > 0)
-            {
-                store.Transaction.CloneRange(state.Collection, id, target, extent.Offset, length, extent.Offset);
-            }
+            _receiving[id] = new Receiving(from, push.Version, push.Sending) { Pieces = 1 };
+            store.Transaction.SetOmap(
+                state.Collection,
+                GroupStore.MetaObject,
+                store.ObjectKey('T', id),
+                ReadOnlyMemory<byte>.Empty
+            );
         }
     }
 
-    // Returns the packed snapshot set that the piece brought, if any.
-    private ReadOnlyMemory<byte> DecodePush(ObjectId target, ref WireReader reader, BufferSegment data, bool last)
+    private void AddContent(ObjectId target, PushPiece push, BufferSegment data)
     {
-        ReadOnlyMemory<byte> snapshots = default;
-        long size = reader.ReadInt64();
-        for (int i = reader.ReadCount(8); i > 0; i--)
+        Transaction transaction = store.Transaction;
+        foreach ((HeldVersion held, (long offset, long length)) in push.Kept)
         {
-            string name = reader.ReadString();
-            byte[] value = reader.ReadBytes().ToArray();
-            snapshots = name == SnapSet.Attribute ? value : snapshots;
-            store.Transaction.SetAttribute(state.Collection, target, name, value);
+            // The store stops at the base's end. What lies behind that reads as zeroes on the sender too.
+            transaction.CloneRange(
+                state.Collection,
+                target.WithSnapshot(held.Snapshot),
+                target,
+                offset,
+                length,
+                offset
+            );
         }
 
-        for (int i = reader.ReadCount(8); i > 0; i--)
+        foreach ((string name, ReadOnlyMemory<byte> value) in push.Attributes)
         {
-            byte[] key = reader.ReadBytes().ToArray();
-            store.Transaction.SetOmap(state.Collection, target, key, reader.ReadBytes().ToArray());
+            transaction.SetAttribute(state.Collection, target, name, value.Span);
+        }
+
+        foreach ((ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) in push.Omap)
+        {
+            transaction.SetOmap(state.Collection, target, key, value);
         }
 
         int used = 0;
-        for (int i = reader.ReadCount(16); i > 0; i--)
+        foreach ((long offset, long length) in push.Extents.Where(extent => extent.Length > 0))
         {
-            long offset = reader.ReadInt64();
-            long length = reader.ReadInt64();
-            Invariant.Holds(offset >= 0 && length >= 0 && length <= data.Length - used); // CheckPush saw to it
-
-            if (length > 0)
-            {
-                store.Transaction.Write(state.Collection, target, offset, data.Slice(used, (int)length));
-                used += (int)length;
-            }
+            Invariant.Holds(length <= data.Length - used, "a piece was decoded that names more data than it has");
+            transaction.Write(state.Collection, target, offset, data.Slice(used, (int)length));
+            used += (int)length;
         }
 
-        if (last)
+        // Small writes would go through the journal, where the next version could not share them and nothing is
+        // compressed.
+        if (
+            state.Map.Level >= FormatLevel.Tiers
+            && (state.Pool.SnapshotSequence > 0 || state.Pool.Compression != PoolCompression.None)
+        )
         {
-            store.Transaction.Truncate(state.Collection, target, size);
+            transaction.PlaceWritesAtOnce();
+        }
+    }
+
+    private void Complete(ObjectId target, PushPiece push)
+    {
+        ObjectId id = push.Object;
+        store.Transaction.Truncate(state.Collection, target, push.Size);
+        if (id.Snapshot == ObjectId.NoSnapshot)
+        {
+            IndexReceived(target, push);
+        }
+        else
+        {
+            host.Reached(RarePath.CloneRecovered);
         }
 
-        return snapshots;
+        if (target != id)
+        {
+            store.Transaction.Move(state.Collection, target, state.Collection, id);
+            store.Transaction.RemoveOmap(state.Collection, GroupStore.MetaObject, store.ObjectKey('T', id));
+        }
+
+        if (_versions.CountOthers(id, push.Version) > push.Compared)
+        {
+            store.Unshared.Add(id, store.Transaction);
+        }
     }
 
     // The whole object is there now: its snapshot set takes the old one's place in the index.
-    private void IndexReceived(ObjectId id, ObjectId target, bool first, ReadOnlyMemory<byte> snapshots)
+    private void IndexReceived(ObjectId target, PushPiece last)
     {
-        if (!first)
+        ReadOnlyMemory<byte> after = last
+            .Attributes.LastOrDefault(attribute => attribute.Key == SnapSet.Attribute)
+            .Value;
+        if (!last.Has(PushFlags.First))
         {
-            // Came with the first piece.
-            host.Store.TryGetAttribute(state.Collection, target, SnapSet.Attribute, out snapshots);
+            host.Store.TryGetAttribute(state.Collection, target, SnapSet.Attribute, out after);
         }
 
-        host.Store.TryGetAttribute(state.Collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> before);
-        SnapshotIndex.Update(store.Transaction, state.Collection, id, before.Span, snapshots.Span);
+        host.Store.TryGetAttribute(state.Collection, last.Object, SnapSet.Attribute, out ReadOnlyMemory<byte> before);
+        SnapshotIndex.Update(store.Transaction, state.Collection, last.Object, before.Span, after.Span);
     }
 
     // Whether a piece is the next one of the sending whose beginning is here.
@@ -473,12 +392,29 @@ internal sealed class ObjectReceiver(
         return true;
     }
 
-    // The sender learns that nothing came of it; the primary's next tick begins anew.
-    private void RefusePiece(OsdId from, PgVersion version, ReceivedPiece piece, PieceOutcome why)
+    // The base was written to or trimmed since the sender chose it, or it is under suspicion. The transfer begins anew.
+    private void RefuseBase(OsdId from, PgVersion version, ReceivedPiece piece)
     {
-        SendReply(from, piece with { Last = true }, version, why);
+        if (IsPart(piece.Object))
+        {
+            Forget(piece.Object);
+            store.SubmitMeta();
+        }
+
+        SendReply(from, piece with { Last = true }, version, PieceOutcome.OtherBase);
         if (state.IsPrimary)
         {
+            orders.OnOtherBase(piece.Object);
+        }
+    }
+
+    // The sender learns that nothing came of it; the primary's next tick begins anew.
+    private void RefusePiece(OsdId from, PgVersion version, ReceivedPiece piece)
+    {
+        SendReply(from, piece with { Last = true }, version, PieceOutcome.NoRoom);
+        if (state.IsPrimary)
+        {
+            orders.OnNoRoom(piece.Object);
             orders.OnNotTaken(piece.Object);
         }
     }
@@ -518,6 +454,11 @@ internal sealed class ObjectReceiver(
         body.WriteByte((byte)outcome);
         body.WriteUInt64(piece.Sending);
         body.WriteInt32(piece.Piece);
+        if (outcome == PieceOutcome.OtherBase)
+        {
+            HeldVersion.EncodeList(body, _versions.ListBases(piece.Object, clonesOnly: true));
+        }
+
         if (state.IsPrimary)
         {
             host.Send(to, OsdMessageType.PushReply, body);

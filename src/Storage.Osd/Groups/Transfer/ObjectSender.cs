@@ -8,7 +8,8 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>
-/// Sends objects to other OSDs: in pieces that are confirmed one by one, holes left out.
+/// Sends objects to other OSDs: in pieces that are confirmed one by one, without holes and without the blocks
+/// that the target has already (<see cref="TransferPlanner"/>).
 /// </summary>
 /// <param name="host">For messages and turns.</param>
 /// <param name="state">The group's.</param>
@@ -27,13 +28,12 @@ internal sealed class ObjectSender(
     ISendingOrders orders
 )
 {
-    private const int MostExtents = 64;
     private const int MostOmapEntries = 1024;
     private const int MostOmapBytes = 1 << 20;
 
     private readonly Dictionary<(OsdId Target, ObjectId Object), Sending> _sending = [];
-    private readonly List<DataExtent> _changed = [];
-    private readonly List<DataExtent> _present = [];
+    private readonly TransferPlanner _planner = new(host, state, store, changes);
+    private readonly StoredVersions _versions = new(host, state, faults);
     private ulong _lastSending;
 
     public int PieceBytes =>
@@ -43,13 +43,22 @@ internal sealed class ObjectSender(
 
     /// <summary>About how many bytes the first piece of an object has.</summary>
     public int TypicalObjectBytes =>
-        (int)Math.Min(PieceBytes, state.Info.Objects > 0 ? Math.Max(0, state.Info.Bytes) / state.Info.Objects : 0);
+        (int)Math.Min(PieceBytes, state.Info.Objects > 0 ? Math.Max(0, DistinctBytes) / state.Info.Objects : 0);
+
+    // The PG's own count has every clone in its full length.
+    private long DistinctBytes =>
+        state.Pool.SnapshotSequence == 0
+            ? state.Info.Bytes
+            : Math.Min(
+                state.Info.Bytes,
+                host.Store.GetUse(state.Collection).DataBytes * (state.Layout?.DataShards ?? 1)
+            );
 
     private sealed class Sending(
         ObjectSender sender,
         ulong number,
         OsdId target,
-        ObjectId id,
+        ITransferSource source,
         PgVersion version,
         bool answers
     ) : IReadOwner
@@ -65,7 +74,9 @@ internal sealed class ObjectSender(
 
         public OsdId Target { get; } = target;
 
-        public ObjectId Object { get; } = id;
+        public ITransferSource Source { get; } = source;
+
+        public ObjectId Object => Source.Object;
 
         public PgVersion Version { get; } = version;
 
@@ -83,31 +94,21 @@ internal sealed class ObjectSender(
         /// <summary>The lane whose turn the first piece of a push goes out in.</summary>
         public WorkItem? Lane;
 
-        /// <summary>The version that the target has and takes <see cref="Kept"/> from; Zero if it gets
-        /// everything.</summary>
-        public PgVersion Base = PgVersion.Zero;
+        /// <summary>What the target has named as bases; null where the primary goes by what it knows.</summary>
+        public List<HeldVersion>? Held;
 
-        public readonly List<DataExtent> Kept = [];
-
-        /// <summary>The version that the target has, until the ranges that go out have been listed.</summary>
-        public PgVersion? Held;
+        /// <summary>Null until the metadata for the first piece has been fetched.</summary>
+        public TransferPlan? Plan;
 
         public FetchRounds Fetches => field ??= new FetchRounds(() => sender.OnFetched(this));
 
-        /// <summary>In an erasure-coded PG: what the target gets.</summary>
-        public ShardOrder Order;
-
         public bool Cancelled;
-        public bool First = true;
         public bool LastSent;
-        public long Size;
-        public readonly List<DataExtent> Extents = [];
-        public int NextExtent;
-        public long WithinExtent;
         public byte[]? OmapFrom = [];
         public int PendingReads;
         public ReadStatus Status;
-        public readonly List<DataExtent> Piece = [];
+        public List<KeptRange> Kept = [];
+        public List<DataExtent> Piece = [];
         public readonly List<BufferSegment> Data = [];
 
         public void OnRead(int index, ReadStatus status, BufferSegment data) =>
@@ -131,8 +132,9 @@ internal sealed class ObjectSender(
         ObjectId id = ObjectId.Decode(ref reader);
         PgVersion version = reader.ReadPgVersion();
         byte flags = reader.ReadByte();
-        PgVersion held = reader.ReadPgVersion();
+        PgVersion older = reader.ReadPgVersion();
         ShardOrder order = state.Layout is { } layout ? ShardOrder.Decode(ref reader, layout) : default;
+        List<HeldVersion> held = HeldVersion.DecodeList(ref reader);
         if (from != state.Primary)
         {
             return;
@@ -147,11 +149,17 @@ internal sealed class ObjectSender(
         if (!isWhole || state.HasLeftovers || store.VersionOf(id) != version)
         {
             // Perhaps the refusal that told of the damage was lost.
-            SendRefusal(from, id, version, state.Layout is null && state.Damaged.Contains(id));
+            SendRefusal(
+                from,
+                id,
+                version,
+                state.Damaged.Contains(id) && (state.Layout is null || store.HasGarbledMap(id))
+            );
             return;
         }
 
-        Sending sending = Begin(from, id, version, held, answers: true, order);
+        Sending sending = Begin(from, SourceOf(id, order), version, answers: true);
+        sending.Held = older == PgVersion.Zero ? held : [.. held, new HeldVersion(id.Snapshot, older)];
         sending.IsUrgent = (flags & PullFlags.Urgent) != 0;
         SendNext(sending);
     }
@@ -159,18 +167,17 @@ internal sealed class ObjectSender(
     private void SendRefusal(OsdId to, ObjectId id, PgVersion version, bool damaged)
     {
         WireWriter body = state.Begin();
-        id.Encode(body);
-        body.WriteVersion(version);
-        body.WriteByte((byte)(PushFlags.Refused | (damaged ? PushFlags.Damaged : 0)));
+        new PushPiece(id, version, (byte)(PushFlags.Refused | (damaged ? PushFlags.Damaged : 0))).Encode(
+            body,
+            state.Map.Level
+        );
         host.Answer(to, OsdMessageType.Push, body);
     }
 
     private void SendRemoval(OsdId to, ObjectId id)
     {
         WireWriter body = state.Begin();
-        id.Encode(body);
-        body.WriteVersion(PgVersion.Zero);
-        body.WriteByte(PushFlags.Remove);
+        new PushPiece(id, PgVersion.Zero, PushFlags.Remove).Encode(body, state.Map.Level);
         host.Send(to, OsdMessageType.Push, body);
     }
 
@@ -178,19 +185,10 @@ internal sealed class ObjectSender(
     /// <param name="target">To whom.</param>
     /// <param name="id">The object.</param>
     /// <param name="version">Its version; Zero: the target removes it.</param>
-    /// <param name="held">The version that the target has of it, or Zero.</param>
     /// <param name="workClass">What the other pieces count as.</param>
     /// <param name="isUrgent">A client waits: no piece waits for a turn.</param>
     /// <param name="lane">The item that runs now; it is finished with the first piece.</param>
-    public void Start(
-        OsdId target,
-        ObjectId id,
-        PgVersion version,
-        PgVersion held,
-        WorkClass workClass,
-        bool isUrgent,
-        WorkItem? lane
-    )
+    public void Start(OsdId target, ObjectId id, PgVersion version, WorkClass workClass, bool isUrgent, WorkItem? lane)
     {
         if (version == PgVersion.Zero)
         {
@@ -200,76 +198,50 @@ internal sealed class ObjectSender(
         }
 
         ShardOrder order = state.Layout is null ? default : new ShardOrder(state.Peers[target].Info.Shard, null);
-        Sending sending = Begin(target, id, version, held, answers: false, order);
+        Sending sending = Begin(target, SourceOf(id, order), version, answers: false);
         sending.IsUrgent = isUrgent;
         sending.Class = workClass;
         sending.Lane = lane;
         ReadPiece(sending);
     }
 
-    private Sending Begin(OsdId target, ObjectId id, PgVersion version, PgVersion held, bool answers, ShardOrder order)
+    private ITransferSource SourceOf(ObjectId id, ShardOrder order) =>
+        store.Erasure is { } erasure
+            ? new ShardTransfer(host, state, erasure.Reader, id, order)
+            : new CopyTransfer(host, state.Collection, reads, id);
+
+    private Sending Begin(OsdId target, ITransferSource source, PgVersion version, bool answers)
     {
-        Cancel(target, id);
-        var sending = new Sending(this, ++_lastSending, target, id, version, answers);
-        Invariant.Holds(state.Content.TryStat(state.Collection, id, out sending.Size));
-        sending.Size = state.Layout?.RowsOf(order.Shard, 0, StripeLayout.BlocksOf(sending.Size)).Bytes ?? sending.Size;
-        sending.Order = order;
-        sending.Held = held;
-        _sending.Add((target, id), sending);
+        Cancel(target, source.Object);
+        var sending = new Sending(this, ++_lastSending, target, source, version, answers);
+        _sending.Add((target, source.Object), sending);
         return sending;
     }
 
-    // Finds which ranges of an object go out: all that hold data, or those that changed since the version that the
-    // target has.
-    private void ListContent(Sending sending, PgVersion since)
+    // The target has refused a base, and has named those that it takes. After a second refusal it gets everything.
+    private void Restart(Sending refused, List<HeldVersion> bases)
     {
-        if (!changes.TryFind(sending.Object, since, sending.Version, sending.Size, sending.Order.Shard, _changed))
-        {
-            ListExtents(sending, 0, sending.Size, sending.Extents);
-            return;
-        }
-
-        host.Reached(RarePath.ChangesCopied);
-        sending.Base = since;
-        long at = 0;
-        foreach (DataExtent changed in _changed)
-        {
-            if (changed.Offset > at)
-            {
-                sending.Kept.Add(new DataExtent(at, changed.Offset - at));
-            }
-
-            ListExtents(sending, changed.Offset, changed.Length, _present);
-            sending.Extents.AddRange(_present);
-            at = changed.Offset + changed.Length;
-        }
-
-        if (at < sending.Size)
-        {
-            sending.Kept.Add(new DataExtent(at, sending.Size - at));
-        }
+        host.Reached(RarePath.ChangesRefused);
+        Sending sending = Begin(refused.Target, refused.Source, refused.Version, answers: false);
+        (sending.IsUrgent, sending.Class, sending.Lane) = (refused.IsUrgent, refused.Class, refused.Lane);
+        sending.Held = refused.Held is null ? bases : [];
+        ReadPiece(sending);
     }
 
-    private void ListExtents(Sending sending, long offset, long length, List<DataExtent> extents)
-    {
-        if (state.Layout is not { } layout)
-        {
-            host.Store.ListExtents(state.Collection, sending.Object, offset, length, extents);
-            return;
-        }
-
-        extents.Clear();
-        var rows = new RowRange(StripeLayout.BlocksOf(offset), StripeLayout.BlocksOf(offset + length));
-        BlockMap
-            .Of(host.Store, state.Collection, sending.Object)
-            .AddExtents(layout, sending.Order.Shard, rows, extents);
-    }
+    private List<HeldVersion> ListHeldBy(OsdId target, ObjectId id) =>
+        [
+            .. _versions
+                .List(id)
+                .Select(other => new HeldVersion(other.Snapshot, orders.VersionAt(target, other)))
+                .Where(held => held.Version != PgVersion.Zero),
+        ];
 
     private void SendNext(Sending sending)
     {
+        int bytes = (int)Math.Min(sending.Plan?.BytesLeft ?? TypicalObjectBytes, PieceBytes);
         if (sending.IsUrgent)
         {
-            host.AccountClient((int)Math.Min(sending.Size, PieceBytes));
+            host.AccountClient(bytes);
             ReadPiece(sending);
             return;
         }
@@ -288,12 +260,17 @@ internal sealed class ObjectSender(
         }
 
         host.Finish(sending.Turn);
-        host.Schedule(state.Work, sending.Turn, sending.Class, (int)Math.Min(sending.Size, PieceBytes));
+        host.Schedule(state.Work, sending.Turn, sending.Class, bytes);
     }
 
     private void FetchPiece(Sending sending, FetchWait wait)
     {
-        host.Store.Fetcher.FetchWhole(state.Collection, sending.Object, DataUse.Read, wait);
+        if (sending.Plan is null)
+        {
+            _versions.List(sending.Object, wait).ForEach(version => sending.Source.Fetch(version, wait));
+        }
+
+        sending.Source.Fetch(sending.Object, wait);
         if (sending.OmapFrom is { } from)
         {
             host.Store.Fetcher.FetchOmap(state.Collection, sending.Object, from, MostOmapEntries + 1, wait);
@@ -316,57 +293,25 @@ internal sealed class ObjectSender(
             return;
         }
 
-        if (sending.Held is { } held)
-        {
-            sending.Held = null;
-            ListContent(sending, held);
-        }
-
-        sending.Piece.Clear();
-        sending.Data.Clear();
         sending.Status = ReadStatus.Ok;
-        long room = PieceBytes;
-        while (sending.NextExtent < sending.Extents.Count && sending.Piece.Count < MostExtents && room > 0)
+        if (IsSound(sending))
         {
-            DataExtent extent = sending.Extents[sending.NextExtent];
-            long length = Math.Min(room, extent.Length - sending.WithinExtent);
-            sending.Piece.Add(new DataExtent(extent.Offset + sending.WithinExtent, length));
-            sending.Data.Add(default);
-            room -= length;
-            sending.WithinExtent += length;
-            if (sending.WithinExtent == extent.Length)
+            sending.Plan ??= _planner.Plan(sending.Source, sending.Held ?? ListHeldBy(sending.Target, sending.Object));
+            (sending.Kept, sending.Piece) = sending.Plan.TakePiece(PieceBytes);
+            for (int i = 0; i < sending.Piece.Count && sending.Status == ReadStatus.Ok; i++)
             {
-                sending.NextExtent++;
-                sending.WithinExtent = 0;
+                sending.PendingReads++;
+                sending.Data.Add(default);
+                sending.Source.Read(sending, i, sending.Piece[i], sending.IsUrgent);
             }
-        }
-
-        for (int i = 0; i < sending.Piece.Count && sending.Status == ReadStatus.Ok; i++)
-        {
-            sending.PendingReads++;
-            Read(sending, i, sending.Piece[i].Offset, (int)sending.Piece[i].Length);
         }
 
         FinishPieceReads(sending);
     }
 
-    private void Read(Sending sending, int index, long offset, int length)
-    {
-        if (store.Erasure?.Reader is not { } shards)
-        {
-            reads.Start(sending, index, sending.Object, offset, length);
-        }
-        else if (store.VersionOf(sending.Object) != sending.Version)
-        {
-            OnRead(sending, index, ReadStatus.NotFound, default);
-        }
-        else
-        {
-            ContentRead read = ContentRead.For(host.Pools.Shards.Reads, sending, index);
-            ShardGather gather = shards.Begin(read, sending.Object, sending.IsUrgent, sending.Order.Sources);
-            read.ReadShard(shards, gather, sending.Order.Shard, offset, length);
-        }
-    }
+    // Whether this OSD still has the version that it sends, and can tell what that consists of.
+    private bool IsSound(Sending sending) =>
+        store.VersionOf(sending.Object) == sending.Version && !store.HasGarbledMap(sending.Object);
 
     private void OnRead(Sending sending, int index, ReadStatus status, BufferSegment data)
     {
@@ -393,14 +338,16 @@ internal sealed class ObjectSender(
             return;
         }
 
-        if (!sending.Cancelled && !state.IsRemoved && sending.Status == ReadStatus.Ok)
+        bool isWanted = !sending.Cancelled && !state.IsRemoved;
+        bool isRead = isWanted && sending.Status == ReadStatus.Ok && IsSound(sending);
+        if (isRead)
         {
             SendPiece(sending);
         }
 
         StoreReads.Release(System.Runtime.InteropServices.CollectionsMarshal.AsSpan(sending.Data));
         sending.Data.Clear();
-        if (!sending.Cancelled && !state.IsRemoved && sending.Status != ReadStatus.Ok)
+        if (isWanted && !isRead)
         {
             OnFailed(sending);
         }
@@ -409,8 +356,9 @@ internal sealed class ObjectSender(
     private void OnFailed(Sending sending)
     {
         End(sending);
-        // A gather that has failed says nothing of this OSD's own shard.
-        bool damaged = state.Layout is null && sending.Status is ReadStatus.ChecksumMismatch or ReadStatus.IoError;
+        bool damaged =
+            (sending.Source.ReadsOwnDisk && sending.Status is ReadStatus.ChecksumMismatch or ReadStatus.IoError)
+            || (state.Info.Covers(sending.Object) && faults.MarkIfGarbled(sending.Object));
         if (sending.Answers)
         {
             if (damaged)
@@ -432,63 +380,36 @@ internal sealed class ObjectSender(
 
     private void SendPiece(Sending sending)
     {
-        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> attributes = sending.First
-            ? host.Store.GetAttributes(state.Collection, sending.Object)
+        Invariant.Holds(!sending.LastSent, "a piece follows the last one of its object");
+        TransferPlan plan = sending.Plan!;
+        bool first = sending.Pieces == 0;
+        IReadOnlyList<KeyValuePair<string, ReadOnlyMemory<byte>>> attributes = first
+            ? sending.Source.GetAttributes()
             : [];
         List<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>> omap = NextOmap(
             sending,
             attributes.Sum(one => (long)one.Key.Length + one.Value.Length)
         );
-        bool last = sending.NextExtent == sending.Extents.Count && sending.OmapFrom is null;
-        bool based = sending.First && sending.Base != PgVersion.Zero;
+        sending.LastSent = plan.IsDone && sending.OmapFrom is null;
+        int flags =
+            (first ? PushFlags.First : 0)
+            | (sending.LastSent ? PushFlags.Last : 0)
+            | (sending.IsUrgent ? PushFlags.Urgent : 0)
+            | (sending.Class == WorkClass.Backfill ? PushFlags.Backfill : 0);
+        var piece = new PushPiece(sending.Object, sending.Version, (byte)flags)
+        {
+            Sending = sending.Number,
+            Number = sending.Pieces++,
+            Size = plan.Size,
+            Attributes = attributes,
+            Omap = omap,
+            Extents = sending.Piece,
+            Kept = sending.Kept,
+            Compared = plan.Compared,
+        };
+        host.Counters.RecoveryBytes += sending.Piece.Sum(extent => extent.Length);
         WireWriter body = state.Begin();
-        sending.Object.Encode(body);
-        body.WriteVersion(sending.Version);
-        body.WriteByte(
-            (byte)(
-                (sending.First ? PushFlags.First : 0)
-                | (last ? PushFlags.Last : 0)
-                | (sending.IsUrgent ? PushFlags.Urgent : 0)
-                | (sending.Class == WorkClass.Backfill ? PushFlags.Backfill : 0)
-                | (based ? PushFlags.Based : 0)
-            )
-        );
-        body.WriteUInt64(sending.Number);
-        body.WriteInt32(sending.Pieces++);
-        if (based)
-        {
-            WriteKept(body, sending);
-        }
-
-        body.WriteInt64(sending.Size);
-        body.WriteInt32(attributes.Count);
-        foreach ((string name, ReadOnlyMemory<byte> value) in attributes)
-        {
-            body.WriteString(name);
-            body.WriteBytes(value.Span);
-            if (name == BlockMap.Attribute)
-            {
-                body.PatchByte(body.Length - value.Length + BlockMap.ShardAt, (byte)sending.Order.Shard);
-            }
-        }
-
-        body.WriteInt32(omap.Count);
-        foreach ((ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) in omap)
-        {
-            body.WriteBytes(key.Span);
-            body.WriteBytes(value.Span);
-        }
-
-        body.WriteInt32(sending.Piece.Count);
-        foreach (DataExtent extent in sending.Piece)
-        {
-            body.WriteInt64(extent.Offset);
-            body.WriteInt64(extent.Length);
-            host.Counters.RecoveryBytes += extent.Length;
-        }
-
-        sending.First = false;
-        sending.LastSent = last;
+        piece.Encode(body, state.Map.Level);
         ReadOnlySpan<BufferSegment> data = System.Runtime.InteropServices.CollectionsMarshal.AsSpan(sending.Data);
         if (sending.Answers)
         {
@@ -513,7 +434,7 @@ internal sealed class ObjectSender(
         for (int i = 0; i < entries.Count; i++)
         {
             bytes += entries[i].Key.Length + entries[i].Value.Length;
-            if (bytes > MostOmapBytes && (i > 0 || sending.First))
+            if (bytes > MostOmapBytes && (i > 0 || sending.Pieces == 0 || sending.Kept.Count > 0))
             {
                 sending.OmapFrom = entries[i].Key.ToArray();
                 entries.RemoveRange(i, entries.Count - i);
@@ -525,17 +446,6 @@ internal sealed class ObjectSender(
         return entries;
     }
 
-    private static void WriteKept(WireWriter body, Sending sending)
-    {
-        body.WriteVersion(sending.Base);
-        body.WriteInt32(sending.Kept.Count);
-        foreach (DataExtent extent in sending.Kept)
-        {
-            body.WriteInt64(extent.Offset);
-            body.WriteInt64(extent.Length);
-        }
-    }
-
     public void HandleReply(OsdId from, ref WireReader reader)
     {
         ObjectId id = ObjectId.Decode(ref reader);
@@ -545,6 +455,7 @@ internal sealed class ObjectSender(
         bool taken = outcome == PieceOutcome.Taken;
         ulong number = reader.ReadUInt64();
         int piece = reader.ReadInt32();
+        List<HeldVersion> bases = HeldVersion.DecodeList(ref reader);
         if (!_sending.TryGetValue((from, id), out Sending? sending))
         {
             if (version == PgVersion.Zero && last)
@@ -576,14 +487,20 @@ internal sealed class ObjectSender(
         }
 
         End(sending);
-        if (sending.Answers || (outcome == PieceOutcome.OtherBase && orders.TrySendWhole(from, id)))
+        if (sending.Answers)
         {
             return;
         }
 
-        if (!taken && sending.Class == WorkClass.Backfill)
+        if (outcome == PieceOutcome.OtherBase)
         {
-            orders.OnTargetFull();
+            Restart(sending, bases);
+            return;
+        }
+
+        if (!taken)
+        {
+            orders.OnNoRoom(id);
         }
 
         orders.OnSent(from, id, taken);
