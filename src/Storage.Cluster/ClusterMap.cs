@@ -22,6 +22,7 @@ public sealed class ClusterMap
     private StrongBox<Stretch?>? _stretch;
     private VolumeTenants? _tenants;
     private TierWishes? _wishes;
+    private Dictionary<OsdId, SickMark>? _sickMarks;
 
     private ClusterMap(ClusterMap? from, OsdInfo?[] osds, Dictionary<long, PoolInfo> pools, CrushMap crush)
     {
@@ -110,6 +111,9 @@ public sealed class ClusterMap
     /// <summary>In which tiers volumes, namespaces and buckets want their data to lie.</summary>
     public TierWishes TierWishes => _wishes ??= new TierWishes(Configuration, Tenants);
 
+    /// <summary>All marks of sickness, also those whose OSD has been removed or has another disk by now.</summary>
+    public IReadOnlyDictionary<OsdId, SickMark> SickMarks => _sickMarks ??= SickMark.ReadAll(Configuration);
+
     /// <summary>The highest pool id ever given out.</summary>
     public long LastPoolId { get; private init; }
 
@@ -170,6 +174,13 @@ public sealed class ClusterMap
     /// <param name="id">Its number.</param>
     /// <returns>True if up.</returns>
     public bool IsUp(OsdId id) => FindOsd(id) is { IsUp: true };
+
+    /// <summary>The mark of an OSD's present disk; null if it has none.</summary>
+    public SickMark? SickMarkOf(OsdId id) =>
+        SickMarks.TryGetValue(id, out SickMark? mark) && mark.Uuid == FindOsd(id)?.Uuid ? mark : null;
+
+    /// <summary>Whether other OSDs should lead and serve reads in place of this one.</summary>
+    public bool IsSick(OsdId id) => SickMarkOf(id)?.State == SickState.Sick;
 
     /// <summary>Whether a PG may serve with these members: <see cref="PoolInfo.MinSizeToRead"/> of them, and one at
     /// each site that is required.</summary>
@@ -267,6 +278,7 @@ public sealed class ClusterMap
     {
         _tenants = increment.Configuration.Keys.Any(VolumeTenants.IsRead) ? null : before._tenants;
         _wishes = _tenants is null || increment.Configuration.Keys.Any(TierWishes.IsKey) ? null : before._wishes;
+        _sickMarks = increment.Configuration.Keys.Any(SickMark.IsKey) ? null : before._sickMarks;
         if (increment.Crush is not null)
         {
             return this;

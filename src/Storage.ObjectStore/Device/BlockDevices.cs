@@ -46,6 +46,25 @@ public static partial class BlockDevices
         }
     }
 
+    /// <summary>Makes a scratch file without a name in the file system of a store's database. Its I/O has a thread of
+    /// its own, so a file system that hangs does not stop the loop.</summary>
+    /// <param name="loop">The loop it completes on.</param>
+    /// <param name="databasePath">The database's directory.</param>
+    /// <exception cref="IOException">The file system refuses.</exception>
+    public static IBlockDevice CreateDatabaseProbe(IEventLoop loop, string databasePath)
+    {
+        string path = Path.Combine(databasePath, "probe");
+        try
+        {
+            BlockFile.Open(path, create: true).Dispose();
+            return new ThreadBlockDevice(loop, path, threads: 1);
+        }
+        finally
+        {
+            File.Delete(path);
+        }
+    }
+
     /// <summary>True if a path leads to a raw device and not to a file.</summary>
     /// <param name="path">The path; links are followed.</param>
     /// <exception cref="IoException">It cannot be opened.</exception>

@@ -20,13 +20,15 @@ public enum BlockOperations
 }
 
 /// <summary>
-/// A block device that can be told to be slow or to fail, for tests of failures on real processes. In front of the
-/// device only where a daemon allows it. Called on the loop.
+/// A block device that can be told to be slow, to hang or to fail, for tests of failures on real processes. In front of
+/// the device only where a daemon allows it. Called on the loop.
 /// </summary>
 public sealed class FaultyBlockDevice : IBlockDevice
 {
     private readonly IEventLoop _loop;
     private readonly IBlockDevice _inner;
+    private readonly List<Delayed> _hung = [];
+    private bool _isDisposed;
 
     /// <summary>Puts itself in front of a device, which it then owns.</summary>
     /// <param name="loop">The loop it completes on.</param>
@@ -52,6 +54,19 @@ public sealed class FaultyBlockDevice : IBlockDevice
     /// <summary>Operations that fail with <see cref="IoError.InputOutput"/>, without reaching the device.</summary>
     public BlockOperations Failing { get; set; }
 
+    /// <summary>Operations that get no answer. They go to the device when they are no longer named here.</summary>
+    public BlockOperations Hanging
+    {
+        get;
+        set
+        {
+            field = value;
+            Delayed[] waiting = [.. _hung];
+            _hung.Clear();
+            Array.ForEach(waiting, operation => operation.Submit());
+        }
+    }
+
     /// <inheritdoc/>
     public long Length => _inner.Length;
 
@@ -71,11 +86,18 @@ public sealed class FaultyBlockDevice : IBlockDevice
         _inner.Discard(offset, length, completion);
 
     /// <inheritdoc/>
-    public void Dispose() => _inner.Dispose();
+    public void Dispose()
+    {
+        _isDisposed = true;
+        Hanging = BlockOperations.None;
+        _inner.Dispose();
+    }
 
-    private bool Fails(Kind kind) =>
+    private bool Fails(Kind kind) => IsAmong(kind, Failing);
+
+    private static bool IsAmong(Kind kind, BlockOperations operations) =>
         (
-            Failing
+            operations
             & kind switch
             {
                 Kind.Read => BlockOperations.Reads,
@@ -87,7 +109,7 @@ public sealed class FaultyBlockDevice : IBlockDevice
 
     private void Submit(Kind kind, long offset, BufferSegment data, BlockCompletion completion)
     {
-        if (Delay > TimeSpan.Zero)
+        if (Delay > TimeSpan.Zero || IsAmong(kind, Hanging))
         {
             data.Buffer?.Retain();
             _loop.Schedule(
@@ -132,6 +154,18 @@ public sealed class FaultyBlockDevice : IBlockDevice
     {
         public void Submit()
         {
+            if (device._isDisposed)
+            {
+                data.Buffer?.Release(); // a store does not wait for its probes before it closes
+                return;
+            }
+
+            if (IsAmong(kind, device.Hanging))
+            {
+                device._hung.Add(this);
+                return;
+            }
+
             if (device.Fails(kind))
             {
                 completion.OnDone(-IoError.InputOutput);

@@ -20,7 +20,13 @@ namespace Storage.ObjectStore.Disk;
 /// replaying the journal over it is safe any number of times. Each of these duties has a class of its own;
 /// <see cref="StoreParts"/> lists them.
 /// </remarks>
-public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTarget, IReadCachingStore, IDisposable
+public sealed class DiskObjectStore
+    : IObjectStore,
+        ICompressingStore,
+        IMemoryTarget,
+        IReadCachingStore,
+        IWatchedStore,
+        IDisposable
 {
     /// <summary>Name of the block file (or of a link to a raw device) in the store's directory.</summary>
     public const string BlockFileName = "block";
@@ -320,6 +326,12 @@ public sealed class DiskObjectStore : IObjectStore, ICompressingStore, IMemoryTa
         ArgumentOutOfRangeException.ThrowIfNegative(bytes);
         _parts.ReadCache?.Space.LimitBytes = bytes;
     }
+
+    /// <inheritdoc/>
+    public IReadOnlyList<DeviceMeter> Devices => _parts.Devices.Meters;
+
+    /// <inheritdoc/>
+    public void Probe(bool thorough) => _parts.Probe(thorough);
 
     /// <summary>Bytes that data read before takes in memory.</summary>
     public long DataCacheBytes => _parts.Cache.Bytes;

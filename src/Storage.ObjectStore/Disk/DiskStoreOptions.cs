@@ -23,6 +23,11 @@ public sealed record DiskStoreOptions
     /// result, for no cache. The store ignores what the device holds, and disposes it.</summary>
     public Func<IBlockDevice?>? OpenReadCache { get; init; }
 
+    /// <summary>Opens the file through which the database's device is probed, as
+    /// <see cref="BlockDevices.CreateDatabaseProbe"/> does; null, or a null result, for none. The store disposes
+    /// it.</summary>
+    public Func<IBlockDevice?>? OpenDatabaseProbe { get; init; }
+
     /// <summary>How many times a day the read cache may be written in full.</summary>
     internal double ReadCacheWritesPerDay { get; init; } = 1;
 

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.ObjectStore.Compression;
 using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Metadata;
@@ -17,6 +18,7 @@ internal sealed class StoreParts : IDisposable
     private readonly StepRunner _steps;
     private readonly WriteBack _writeBack;
     private readonly DirtyState _dirty;
+    private readonly DirtyMetadataLimit _pressure;
     private readonly CheckpointSnapshot _snapshot;
     private readonly DatabaseThread _databaseThread;
     private readonly Action<Exception> _failed;
@@ -35,6 +37,9 @@ internal sealed class StoreParts : IDisposable
     {
         (Database, Super, Pool) = (database, super, options.Pool);
         (Options, _failed) = (options, failed);
+        Devices = new StoreDevices(loop, options);
+        device = Devices.Watch(device, DeviceRole.Data);
+        journalDevice = journalDevice is null ? null : Devices.Watch(journalDevice, DeviceRole.Journal);
         _journalDevice = journalDevice;
         var periods = new ReadPeriods();
         Health = new StoreHealth(OnFailed);
@@ -49,7 +54,7 @@ internal sealed class StoreParts : IDisposable
         );
 
         ReadCache = options.OpenReadCache?.Invoke() is { } flash
-            ? new ReadCache(loop, device, Speed, flash, Room, Memory, Health, options)
+            ? new ReadCache(loop, device, Speed, Devices.Watch(flash, DeviceRole.Cache), Room, Memory, Health, options)
             : null;
         Device = ReadCache?.Device ?? device;
         device = new MeteredBlockDevice(loop, Device, Speed); // background work takes Device, and is not counted
@@ -113,7 +118,9 @@ internal sealed class StoreParts : IDisposable
         // What is where.
         Overlays = new Overlays(References, _writeBack, Memory);
         Ledger = new SpaceLedger(Space, Freed, Overlays, References, SpaceParts.Changes);
-        var pressure = new DirtyMetadataLimit(loop, Memory, _dirty, Health, () => Checkpointer!.Request());
+        DirtyMetadataLimit pressure = _pressure = new DirtyMetadataLimit(loop, Memory, _dirty, Health, () =>
+            Checkpointer!.Request()
+        );
         Objects = new OnodeCache(
             database,
             Records,
@@ -234,6 +241,8 @@ internal sealed class StoreParts : IDisposable
 
     public IBlockDevice Device { get; }
 
+    public StoreDevices Devices { get; }
+
     public MetadataDatabase Database { get; }
 
     public BufferPool Pool { get; }
@@ -339,6 +348,24 @@ internal sealed class StoreParts : IDisposable
         ReadCache?.Space.Watch();
     }
 
+    /// <inheritdoc cref="IWatchedStore.Probe"/>
+    public void Probe(bool thorough)
+    {
+        if (!Health.IsRunning)
+        {
+            return;
+        }
+
+        // A sound database may take long for a checkpoint, which harms nobody while the journal has room.
+        bool holdsUp = Checkpointer.WaitsForDatabase && (Journal.LacksRoom || _pressure.IsExceeded);
+        Devices.NoteDatabaseWork(Fetcher.Threads.Progress, holdsUp ? Checkpointer.Count : null);
+        Devices.Probe(thorough);
+        if (thorough && Journal.IsEmpty)
+        {
+            Committer.Submit(new Transaction(), null, 0);
+        }
+    }
+
     /// <inheritdoc cref="DiskObjectStore.CloseAsync"/>
     public async Task CloseAsync()
     {
@@ -392,6 +419,7 @@ internal sealed class StoreParts : IDisposable
         Device.Dispose();
         _journalDevice?.Dispose();
         ReadCache?.Dispose();
+        Devices.Dispose();
         Cache.Dispose();
         Records.Dispose();
         _packer.Dispose();

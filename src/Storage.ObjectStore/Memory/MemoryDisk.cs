@@ -29,6 +29,12 @@ public sealed class MemoryDisk
     /// changed at any time.</summary>
     public double Slowness { get; set; } = 1;
 
+    /// <summary>Added to the time of each request. May be changed at any time.</summary>
+    public TimeSpan Delay { get; set; }
+
+    /// <summary>Requests that get no answer until this is changed.</summary>
+    public Device.BlockOperations Hanging { get; set; }
+
     /// <summary>Whether an object of a name, or a snapshot of it, has a block here that cannot be read, in any
     /// collection.</summary>
     /// <param name="name">The objects' name.</param>

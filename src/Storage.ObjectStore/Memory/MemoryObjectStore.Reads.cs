@@ -54,27 +54,23 @@ public sealed partial class MemoryObjectStore
         ArgumentOutOfRangeException.ThrowIfNegative(length);
         ReadStatus status = ReadNow(collection, id, offset, length, out BufferSegment data);
         TimeSpan latency = Draw(_options.ReadLatencyMin, _options.ReadLatencyMax);
-        if (latency <= TimeSpan.Zero)
+        if (latency <= TimeSpan.Zero && _disk.Hanging == Device.BlockOperations.None)
         {
             completion.OnRead(token, status, data);
             return;
         }
 
-        _ = _loop.Schedule(
-            latency,
-            _ =>
+        _device.Run(DeviceRequestKind.Read, latency, () =>
+        {
+            if (_stopped)
             {
-                if (_stopped)
-                {
-                    data.Buffer?.Release();
-                }
-                else
-                {
-                    completion.OnRead(token, status, data);
-                }
-            },
-            null
-        );
+                data.Buffer?.Release();
+            }
+            else
+            {
+                completion.OnRead(token, status, data);
+            }
+        });
     }
 
     /// <inheritdoc/>

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Invariants;
+using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Transactions;
 using Storage.Reactor;
 
@@ -9,11 +10,12 @@ namespace Storage.ObjectStore.Memory;
 /// An object store in memory with the order, durability and errors of a disk, for the simulator and for tests. Draws
 /// latencies and the outcome of a crash from its random source, so one seed gives one history.
 /// </summary>
-public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
+public sealed partial class MemoryObjectStore : IObjectStore, IWatchedStore, IStoreView
 {
     private readonly IEventLoop _loop;
     private readonly Random _random;
     private readonly MemoryDisk _disk;
+    private readonly MemoryDevice _device;
     private readonly MemoryStoreOptions _options;
     private readonly TransactionCheck _check;
     private readonly Queue<PendingCommit> _pending = new();
@@ -37,6 +39,7 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
         _loop = loop;
         _random = random;
         _disk = disk;
+        _device = new MemoryDevice(loop, disk, () => _stopped);
         _options = options ?? new MemoryStoreOptions();
         _check = new TransactionCheck(this);
         Fetcher = new SimulatedMisses(_options.MissShare, random, CompleteAfterRead);
@@ -107,7 +110,23 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
 
         TimeSpan due = _loop.Now + Draw(_options.CommitLatencyMin, _options.CommitLatencyMax);
         _lastCommit = due > _lastCommit ? due : _lastCommit;
-        _ = _loop.Schedule(_lastCommit - _loop.Now, _ => CommitUpTo(pending), null);
+        _device.Run(DeviceRequestKind.Sync, _lastCommit - _loop.Now, () => CommitUpTo(pending));
+    }
+
+    /// <inheritdoc/>
+    public IReadOnlyList<DeviceMeter> Devices => [_device.Meter];
+
+    /// <inheritdoc/>
+    public void Probe(bool thorough)
+    {
+        if (_device.Meter.IsIdle)
+        {
+            _device.Run(DeviceRequestKind.Probe, Slowed(_options.ReadLatencyMax));
+            if (thorough)
+            {
+                _device.Run(DeviceRequestKind.Sync, Slowed(_options.CommitLatencyMin));
+            }
+        }
     }
 
     /// <summary>
@@ -253,20 +272,18 @@ public sealed partial class MemoryObjectStore : IObjectStore, IStoreView
     }
 
     private void CompleteAfterRead(FetchWait wait) =>
-        _loop.Schedule(
-            Draw(_options.ReadLatencyMin, _options.ReadLatencyMax),
-            _ =>
+        _device.Run(DeviceRequestKind.Read, Draw(_options.ReadLatencyMin, _options.ReadLatencyMax), () =>
+        {
+            if (!_stopped)
             {
-                if (!_stopped)
-                {
-                    wait.Complete();
-                }
-            },
-            null
-        );
+                wait.Complete();
+            }
+        });
 
     private TimeSpan Draw(TimeSpan min, TimeSpan max) =>
-        (max <= min ? min : min + TimeSpan.FromTicks(_random.NextInt64((max - min).Ticks + 1))) * _disk.Slowness;
+        Slowed(max <= min ? min : min + TimeSpan.FromTicks(_random.NextInt64((max - min).Ticks + 1)));
+
+    private TimeSpan Slowed(TimeSpan latency) => (latency * _disk.Slowness) + _disk.Delay;
 
     private void NoteFreed(PendingCommit pending)
     {

@@ -75,6 +75,9 @@ internal sealed class Checkpointer(
     /// <summary>True if none is under way.</summary>
     public bool IsIdle => _stage == Stage.Idle;
 
+    /// <summary>True while the database writes a checkpoint.</summary>
+    public bool WaitsForDatabase => _stage == Stage.Database;
+
     /// <summary>Starts one, or another one after that under way, as fast as the disk allows.</summary>
     public void Request()
     {

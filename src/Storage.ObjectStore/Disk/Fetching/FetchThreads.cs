@@ -43,6 +43,9 @@ internal sealed class FetchThreads(IEventLoop loop, bool inline)
     /// <summary>Jobs that were started.</summary>
     public long Started { get; private set; }
 
+    /// <summary>Changes whenever a job is finished; null while none is under way.</summary>
+    public long? Progress => _unfinished > 0 ? Started - _unfinished : null;
+
     /// <summary>Blocks that inline jobs have read from the database's files.</summary>
     public long InlineReads { get; private set; }
 

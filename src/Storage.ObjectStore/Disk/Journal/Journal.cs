@@ -89,6 +89,9 @@ internal sealed class Journal
     /// <summary>What this mount and earlier ones have found; every checkpoint writes it down.</summary>
     public JournalDamage Damage { get; private set; }
 
+    /// <summary>True while the next batch waits for a checkpoint to make room in the ring.</summary>
+    public bool LacksRoom { get; private set; }
+
     /// <summary>True if every transaction was written, or given up.</summary>
     public bool IsEmpty => _queue.Count == 0 && _open.Transactions == 0;
 
@@ -311,10 +314,12 @@ internal sealed class Journal
         long start = _head % ring + length > ring ? (_head / ring + 1) * ring : _head;
         if (length > ring || start + length > _tail + Math.Max(length, _memory.JournalLimit))
         {
+            LacksRoom = true;
             _full();
             return false;
         }
 
+        LacksRoom = false;
         batch.Position = start;
         batch.Sequence = _nextSequence++;
         _live.Enqueue(batch);
