@@ -12,7 +12,7 @@ internal sealed class NearOsds(string? location)
     private CrushMap? _crush;
 
     /// <summary>The member of a PG of copies that the client should read from in place of the primary.</summary>
-    /// <returns><see cref="OsdId.None"/> if the primary is as near as any other.</returns>
+    /// <returns><see cref="OsdId.None"/> if the primary is as near as any other, or the nearest is sick.</returns>
     public OsdId ChooseCopy(ClusterMap map, OsdId[] acting)
     {
         if (location is null || acting.Length == 0)
@@ -21,7 +21,7 @@ internal sealed class NearOsds(string? location)
         }
 
         OsdId nearest = map.Stretch is { } stretch ? FirstAtSite(stretch, acting) : FirstInBucket(map, acting);
-        return nearest == acting[0] ? OsdId.None : nearest;
+        return nearest == acting[0] || map.IsSick(nearest) ? OsdId.None : nearest;
     }
 
     private OsdId FirstAtSite(Stretch stretch, OsdId[] acting) =>

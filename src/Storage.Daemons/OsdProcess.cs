@@ -28,6 +28,8 @@ public sealed class OsdProcess(
     string? bind = null
 ) : IDaemon
 {
+    private static readonly TimeSpan s_hopelessStall = TimeSpan.FromSeconds(10);
+
     private FaultSocket? _faults;
     private DaemonWeb? _web;
     private IdentityKeeper? _keeper;
@@ -37,6 +39,7 @@ public sealed class OsdProcess(
     private OsdDiskIndicator? _indicator;
     private int _recounted = -1; // percent
     private SmartWatch? _smart;
+    private bool _isStuck; // the loop has requests that may never end
 
     private void LogRecount(double share)
     {
@@ -68,6 +71,32 @@ public sealed class OsdProcess(
         }
     }
 
+    private IBlockDevice? OpenDatabaseProbe()
+    {
+        try
+        {
+            return BlockDevices.CreateDatabaseProbe(_thread!.Loop, Path.Combine(folder, DiskObjectStore.DatabaseName));
+        }
+        catch (IOException error)
+        {
+            context.Warn($"{context.Name} cannot probe the device of its database: {error.Message}");
+            return null;
+        }
+    }
+
+    // A last checkpoint only shortens the next start. Whoever replaces a hanging disk must not wait for it.
+    private async Task CloseStoreAsync(DiskObjectStore store)
+    {
+        if (store.Devices.Any(device => device.Stall >= s_hopelessStall))
+        {
+            context.Warn($"{context.Name} stops without a checkpoint, because a device does not answer");
+            _isStuck = true;
+            return;
+        }
+
+        await store.CloseAsync();
+    }
+
     /// <inheritdoc/>
     public async Task StartAsync(CancellationToken cancellation)
     {
@@ -83,6 +112,7 @@ public sealed class OsdProcess(
             ListenAddress = AddressRules.Parse(file.Listen),
             BindHost = bind,
             Device = OsdDiskIndicator.Describe(folder),
+            MetadataDevice = OsdDiskIndicator.DescribeMetadata(folder),
             Disks = () => smart.Disks,
             EmptyDisks = () => smart.EmptyDisks,
             Blink = length => _indicator!.Blink(length),
@@ -99,7 +129,12 @@ public sealed class OsdProcess(
                     folder,
                     points,
                     device => _indicator = new OsdDiskIndicator(_thread.Loop, device),
-                    new DiskStoreOptions { RecountProgress = LogRecount, OpenReadCache = OpenReadCache }
+                    new DiskStoreOptions
+                    {
+                        RecountProgress = LogRecount,
+                        OpenReadCache = OpenReadCache,
+                        OpenDatabaseProbe = OpenDatabaseProbe,
+                    }
                 );
                 context.Web = WebPort.Open(context, options.ListenAddress, bind);
                 OsdIdentity identity = OsdDaemon.ReadIdentity(_store)
@@ -215,11 +250,11 @@ public sealed class OsdProcess(
 
                 if (_store is { Failure: null })
                 {
-                    await _store.CloseAsync();
+                    await CloseStoreAsync(_store);
                 }
             })
             .ConfigureAwait(false);
-        if (context.Shared is null)
+        if (context.Shared is null && !_isStuck)
         {
             _thread.Dispose();
         }

@@ -89,6 +89,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
             _peers.HeartbeatNow();
         }
 
+        _disk.Tick();
         _boot.Tick();
         _monitor.Tick();
         _membership.EndIfStranger(_monitor.OpenFor);

@@ -31,6 +31,7 @@ public sealed partial class OsdDaemon
     private readonly ScrubTurns _scrubs;
     private readonly DatabaseRoom _database;
     private readonly DiskSpace _space;
+    private readonly DiskWatch _disk;
     private readonly StoreSettings _storeSettings;
     private readonly MonitorLink _monitor;
     private readonly Membership _membership;
@@ -85,6 +86,7 @@ public sealed partial class OsdDaemon
         _scrubs = new ScrubTurns(_state, _groups);
         _database = new DatabaseRoom(_state);
         _space = new DiskSpace(_state, settings, _database);
+        _disk = new DiskWatch(_state, s_tick);
         _storeSettings = new StoreSettings(_state, settings);
         _monitor = new MonitorLink(_state, transport, random, this);
         _membership = new Membership(_state, Fail);
@@ -97,8 +99,8 @@ public sealed partial class OsdDaemon
         _tiers.Policy = policy;
         _clients = new ClientGate(_state, _groups, _follower, _monitor, _work, _operations, _accepted, policy);
         _inbound = new InboundPeers(_accepted);
-        _boot = new BootRequests(_state, _membership, _monitor, _peers, _database);
-        _reports = new StatisticsReports(_state, _monitor, _groups, _space, _database, _operations, policy);
+        _boot = new BootRequests(_state, _membership, _monitor, _peers, _database, _disk);
+        _reports = new StatisticsReports(_state, _monitor, _groups, _space, _database, _disk, _operations, policy);
         _orders = new MonitorOrders(_state, _groups, _scrubs, _reports, _operations, policy);
         _host = new GroupHost(
             _state,

@@ -183,6 +183,10 @@ public sealed record OsdOptions
     /// <summary>The disk, for people: its file, model and serial number.</summary>
     public string Device { get; init; } = "";
 
+    /// <summary>Likewise for the device of the database, which also has the journal and the read cache if those are
+    /// not on the disk.</summary>
+    public string MetadataDevice { get; init; } = "";
+
     /// <summary>Makes the disk's light blink for so long; called on the loop. Null if it cannot.</summary>
     public Action<TimeSpan>? Blink { get; init; }
 

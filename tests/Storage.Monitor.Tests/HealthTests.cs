@@ -58,6 +58,8 @@ public sealed class HealthTests
             { "OSD_DATABASE_LOW", "osd.1 on host host1 has 2.0 GiB left for its database, which takes 100 MiB of" },
             { "OSD_DATABASE_FULL", "it steps aside when the other copies can go on" },
             { "OSD_DISK_FAILING", "/dev/sdb on host host1 (Disk 20, serial Z1), under osd.1: 8 bad sectors" },
+            { "OSD_DISK_HUNG", "osd.1 on host host1: its data device is ill" },
+            { "OSD_DISK_SLOW", "osd.1 on host host1: its data device is ill" },
             { "OSD_READ_CACHE_FAILING", "osd.1 on host host1 reads from its data disk instead" },
             { "OSD_READ_ERRORS", "osd.1 met 5 checksum or disk errors, 2 repaired" },
             { "OSD_LOST_WRITES", "its journal is damaged, and was cut off" },
@@ -438,6 +440,12 @@ public sealed class HealthTests
                         : code == "OSD_BACKFILLFULL" ? 91
                         : 96
                 );
+                break;
+            case "OSD_DISK_HUNG":
+            case "OSD_DISK_SLOW":
+                SickCause cause = code == "OSD_DISK_HUNG" ? SickCause.HungDisk : SickCause.SlowDisk;
+                _core.Leader.Sick.Suspect(new OsdId(1), cause, "its data device is ill", _core.Now);
+                _core.Pass(1);
                 break;
             case "OSD_DATABASE_LOW":
             case "OSD_DATABASE_FULL":

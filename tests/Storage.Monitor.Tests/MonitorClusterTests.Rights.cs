@@ -19,7 +19,7 @@ public sealed partial class MonitorClusterTests
     private const string Buckets = "TierWishSet"; // a request that names no pool is about a bucket
     private const string Osds = "OsdCreate OsdOut OsdIn OsdReweight OsdPurge OsdMove OsdSetDevice";
     private const string Changes =
-        "OsdDown OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
+        "OsdDown OsdTrust OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
         + "CrushSet ConfigSet BlocklistRemove OsdClearErrors CrushEdit HealthMute HealthUnmute Balance "
         + "FinishUpgrade OsdIdentify StretchEnable StretchDisable GatewayRemove PoolTierAdd PoolTierDrain "
         + "PoolTierPause";

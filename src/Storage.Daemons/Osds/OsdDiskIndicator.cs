@@ -17,9 +17,16 @@ internal sealed class OsdDiskIndicator(ReactorLoop loop, IBlockDevice device) : 
     private PageBuffer? _buffer;
     private TimeSpan _until;
 
-    public static string Describe(string folder)
+    /// <summary>Names the device that holds the database; the database's folder if it has no partition.</summary>
+    public static string DescribeMetadata(string folder) =>
+        File.Exists(Path.Combine(folder, DiskObjectStore.JournalFileName))
+            ? Describe(folder, DiskObjectStore.JournalFileName)
+        : OsdDisk.IsOnDisk(folder) ? Describe(folder)
+        : Path.Combine(folder, DiskObjectStore.DatabaseName);
+
+    public static string Describe(string folder, string file = DiskObjectStore.BlockFileName)
     {
-        string link = Path.Combine(folder, DiskObjectStore.BlockFileName),
+        string link = Path.Combine(folder, file),
             path = new FileInfo(link).LinkTarget ?? link;
         return Disk.At(path) is { } disk ? $"/dev/{disk.KernelName} {disk.Model} {disk.Serial}".TrimEnd() : path;
     }

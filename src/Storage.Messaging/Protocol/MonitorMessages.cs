@@ -399,7 +399,7 @@ public sealed record OsdStatistics(
     public byte Level { get; init; } = FormatLevel.Newest;
 
     /// <summary>How long transactions took lately until they were durable, at the mean; zero if there were
-    /// none.</summary>
+    /// none. While a device stalls, it is at least the length of that stall.</summary>
     public TimeSpan CommitLatency { get; init; }
 
     /// <summary>Clients' operations since the OSD's start, by pool.</summary>
@@ -422,6 +422,9 @@ public sealed record OsdStatistics(
 
     /// <summary>What its disk has confirmed and lost; sent only together with <see cref="Database"/>.</summary>
     public DiskDurability Durability { get; init; }
+
+    /// <summary>How its devices have answered; sent only together with <see cref="Database"/>.</summary>
+    public IReadOnlyList<DeviceReport> Devices { get; init; } = [];
 
     /// <summary>Its complete shards of erasure-coded PGs, whether it leads them or not; sent only together with
     /// <see cref="Database"/>.</summary>
@@ -502,6 +505,7 @@ public sealed record OsdStatistics(
             ShardStatistics.EncodeAll(writer, Shards);
             TierStatistics.EncodeAll(writer, Tiers);
             EmptyDisk.EncodeAll(writer, EmptyDisks);
+            DeviceReport.EncodeAll(writer, Devices);
             Durability.Encode(writer);
             foreach (PgStatistics group in Groups)
             {
@@ -608,6 +612,7 @@ public sealed record OsdStatistics(
             Shards = reader.Remaining > 0 ? ShardStatistics.DecodeAll(ref reader) : Shards,
             Tiers = reader.Remaining > 0 ? TierStatistics.DecodeAll(ref reader) : Tiers,
             EmptyDisks = reader.Remaining > 0 ? EmptyDisk.DecodeAll(ref reader) : [],
+            Devices = reader.Remaining > 0 ? DeviceReport.DecodeAll(ref reader) : [],
             Durability = reader.Remaining > 0 ? DiskDurability.Decode(ref reader) : default,
             Groups = reader.Remaining > 0 ? WithLosses(groups, ref reader) : groups,
         };

@@ -39,6 +39,7 @@ internal sealed partial class AdminChanges(
         new NamespaceVerbs(leader, random).AddTo(verbs);
         new Tiers.TierVerbs(leader).AddTo(verbs);
         new TierWishVerbs(leader).AddTo(verbs);
+        new Sickness.TrustVerb(leader).AddTo(verbs);
         verbs.Change<CrushSetRequest>("CrushSet", SetCrush);
         verbs.Change<CrushEditRequest>("CrushEdit", EditCrush);
         verbs.Change<ConfigSetRequest>("ConfigSet", SetConfiguration);

@@ -124,6 +124,8 @@ internal sealed partial class AdminQueries
                     : null,
                 Database = OsdDiskReplies.DatabaseOf(report),
                 Disks = { OsdDiskReplies.DisksOf(report) },
+                Devices = { OsdDiskReplies.DevicesOf(leader.Statistics, osd.Id, clock()) },
+                Sickness = OsdDiskReplies.SicknessOf(leader.Statistics.Sick.Find(osd.Id)),
             };
             foreach ((string type, string name) in leader.Domains.LocationOf(osd.Id))
             {

@@ -400,6 +400,7 @@ internal sealed partial class AdminQueries(
                     !GatewayRecord.IsKey(entry.Key)
                     && !Disks.SharedDevice.IsKey(entry.Key)
                     && !TierWishes.IsKey(entry.Key)
+                    && !SickMark.IsKey(entry.Key)
                     && !entry.Key.StartsWith(VolumeTenants.Section, StringComparison.Ordinal)
                 )
             )

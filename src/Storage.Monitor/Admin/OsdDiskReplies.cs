@@ -1,4 +1,8 @@
+using System.Text.Json;
+using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Monitor.Sickness;
+using Storage.Monitor.Status;
 using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
@@ -6,6 +10,27 @@ namespace Storage.Monitor.Admin;
 /// <summary>What an OSD has reported of its database and its disks, as the API gives it.</summary>
 internal static class OsdDiskReplies
 {
+    public static IEnumerable<OsdDeviceInfo> DevicesOf(ClusterStatistics statistics, OsdId osd, TimeSpan now) =>
+        from device in statistics.IsReporting(osd, now) ? statistics.Of(osd)!.Devices : []
+        select new OsdDeviceInfo
+        {
+            Osd = osd.Value,
+            Role = device.Role.ToString().ToLowerInvariant(),
+            Device = device.Name,
+            LatencyMs = device.Figures.All.Mean.TotalMilliseconds,
+            StallMs = device.Stall.TotalMilliseconds,
+        };
+
+    public static OsdSicknessInfo? SicknessOf(SickOsd? sick) =>
+        sick is null
+            ? null
+            : new OsdSicknessInfo
+            {
+                Cause = JsonNamingPolicy.SnakeCaseLower.ConvertName(sick.Cause.ToString()),
+                Evidence = sick.Evidence,
+                Consequence = sick.Consequence,
+            };
+
     /// <summary>Null for an OSD that has not reported, or is of a release that does not tell.</summary>
     public static OsdDatabaseInfo? DatabaseOf(OsdStatistics? report) =>
         report?.Database is { } database

@@ -15,13 +15,13 @@ internal sealed class DatabaseGuard(MapLeader leader, string name)
 {
     private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
 
-    // Longer than the peering after an OSD has stepped aside, and than a new leader waits for its first reports.
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(8);
-    private readonly Dictionary<OsdId, Watch> _watches = [];
+    private readonly Dictionary<OsdId, AsideWatch> _watches = [];
     private TimeSpan _nextAt;
 
-    /// <summary>True if a process that was marked down stays down although it asks to come up.</summary>
-    public bool KeepsAside(OsdId osd) => IsExhausted(osd) && _watches.GetValueOrDefault(osd)?.MayReturn != true;
+    /// <summary>True if a process that was marked down stays down although it asks to come up. One that would
+    /// get no PG may: only an OSD that is up removes its copies, which makes room.</summary>
+    public bool KeepsAside(OsdId osd) =>
+        IsExhausted(osd) && _watches.GetValueOrDefault(osd) is not ({ IsNeeded: true } or { IsEmptied: true });
 
     /// <summary>Time passed; called while this monitor leads.</summary>
     public void Tick(ClusterMap map, TimeSpan now)
@@ -46,8 +46,8 @@ internal sealed class DatabaseGuard(MapLeader leader, string name)
         PgView[] views = [.. leader.Statistics.Views(map, now, leader.Policy.StaleAfter)];
         foreach (OsdInfo osd in exhausted)
         {
-            _watches.TryAdd(osd.Id, new Watch());
-            _watches[osd.Id].Judge(map, views, osd, now);
+            _watches.TryAdd(osd.Id, new AsideWatch());
+            _watches[osd.Id].Judge(map, views, osd, pool => pool.MinSize, now);
         }
 
         OsdInfo[] calm = [.. exhausted.Where(osd => !_watches[osd.Id].IsTroubled)];
@@ -98,42 +98,5 @@ internal sealed class DatabaseGuard(MapLeader leader, string name)
         }
 
         return Verdict.Drafted;
-    }
-
-    /// <summary>Follows the pools of one exhausted OSD. Every PG of those pools counts: the map alone does not tell
-    /// which OSDs an inactive PG waits for.</summary>
-    private sealed class Watch
-    {
-        private HashSet<long>? _pools; // null if this leader has not seen the OSD up: then all pools count
-        private TimeSpan? _troubledSince;
-
-        /// <summary>True while a PG does not serve all its objects.</summary>
-        public bool IsTroubled => _troubledSince is not null;
-
-        /// <summary>True if a PG may need the OSD, or if it can come up without getting a PG.</summary>
-        public bool MayReturn { get; private set; }
-
-        public void Judge(ClusterMap map, PgView[] all, OsdInfo osd, TimeSpan now)
-        {
-            if (osd.IsUp)
-            {
-                _pools ??= [];
-                _pools.UnionWith(
-                    all.Where(view => view.Mapping.Acting.Contains(osd.Id)).Select(view => view.Group.Pool)
-                );
-            }
-
-            PgView[] views = [.. all.Where(view => _pools?.Contains(view.Group.Pool) ?? true)];
-            bool lacksCopies = views.Any(view => view.Mapping.Acting.Length < map.FindPool(view.Group.Pool)!.MinSize);
-            bool isTroubled =
-                lacksCopies
-                || views.Any(view => !view.Is("active") || view.Is("stale") || view.Report is { UnfoundObjects: > 0 });
-            _troubledSince = isTroubled ? _troubledSince ?? now : null;
-
-            // Only an OSD that is up removes its copies, which makes room. One that the monitors have marked out would
-            // be marked in by its boot.
-            bool isEmptied = osd is { IsIn: false, AutoOut: false } && views.All(view => view.Is("clean"));
-            MayReturn = lacksCopies || now - _troubledSince >= s_patience || isEmptied;
-        }
     }
 }

@@ -47,6 +47,14 @@ public static class KnownSettings
             1
         ),
         Setting.Number(
+            "mon_osd_disk_timeout",
+            "an OSD whose disk does not answer is marked down after this",
+            s_usual.DiskTimeout.TotalSeconds,
+            "s",
+            3,
+            86_400
+        ),
+        Setting.Number(
             "mon_osd_down_out_interval",
             "a down OSD is marked out after this; 0: never",
             s_usual.DownOutInterval.TotalSeconds,
@@ -94,6 +102,14 @@ public static class KnownSettings
             "s",
             5,
             86_400
+        ),
+        Setting.Number(
+            "mon_osd_slow_disk_latency",
+            "a disk that is faster never counts as slow; 0: none does",
+            s_usual.SlowDiskLatency.TotalSeconds,
+            "s",
+            0,
+            10
         ),
         Setting.Number(
             "mon_target_pg_per_osd",

@@ -115,6 +115,8 @@ public sealed partial class MapLeader
         EndMutes(map);
         Gateways.Tick(now, unixMilliseconds);
         _databases.Tick(map, now);
+        _slowDisks.Tick(map, now);
+        Sick.Tick(map, Hung, now);
         JudgeFull(map, now);
         PurgeSnapshots(map, now);
         _drains.Tick(map, now);

@@ -117,6 +117,7 @@ public sealed partial class MapLeader
         {
             _lastSeen[statistics.Osd.Value] = now;
             Statistics.Record(statistics, map, now);
+            _slowDisks.Record(statistics, map);
         }
     }
 
@@ -167,7 +168,11 @@ public sealed partial class MapLeader
         }
 
         // A new process comes up in any case: whoever started it waits for that.
-        if (!osd.IsUp && osd.Instance == boot.Instance && _databases.KeepsAside(boot.Osd))
+        if (
+            !osd.IsUp
+            && osd.Instance == boot.Instance
+            && (_databases.KeepsAside(boot.Osd) || Sick.KeepsAside(boot.Osd))
+        )
         {
             return Verdict.NoChange;
         }

@@ -21,6 +21,7 @@ public sealed partial class MapLeader
     private readonly List<(EventLevel Level, string Source, string Text)> _events = [];
     private readonly DatabaseGuard _databases;
     private readonly Tiers.DrainFinisher _drains;
+    private readonly Sickness.SlowDisks _slowDisks;
     private MonitorPolicy _policy;
     private ClusterMap? _policyOf;
     private bool _isInFlight;
@@ -41,7 +42,16 @@ public sealed partial class MapLeader
         _databases = new DatabaseGuard(this, name);
         _drains = new Tiers.DrainFinisher(this, name);
         Gateways = new Gateways.GatewayTracker(this);
+        Sick = new Sickness.SickOsds(this, name);
+        Hung = new Sickness.HungDisks(this);
+        _slowDisks = new Sickness.SlowDisks(this);
     }
+
+    /// <summary>Sets OSDs aside that run but harm their PGs.</summary>
+    internal Sickness.SickOsds Sick { get; }
+
+    /// <summary>Whose disks do not answer at present.</summary>
+    internal Sickness.HungDisks Hung { get; }
 
     /// <summary>Which NBD and S3 gateways live.</summary>
     internal Gateways.GatewayTracker Gateways { get; }
@@ -99,6 +109,8 @@ public sealed partial class MapLeader
         Statistics.Clear();
         Progress.Clear();
         _drains.Clear();
+        Sick.Clear();
+        _slowDisks.Clear();
         Gateways.Start(now);
         _events.Add((EventLevel.Info, _name, text));
     }

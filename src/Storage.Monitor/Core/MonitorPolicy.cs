@@ -16,6 +16,14 @@ public sealed record MonitorPolicy
     /// <c>mon_osd_report_timeout</c>, in seconds.</summary>
     public TimeSpan ReportTimeout { get; init; } = TimeSpan.FromSeconds(30);
 
+    /// <summary>Time without an answer from a device after which its OSD is marked down. It is longer than the 7 s in
+    /// which a server's hard disk gives a sector up. Setting <c>mon_osd_disk_timeout</c>, in seconds.</summary>
+    public TimeSpan DiskTimeout { get; init; } = TimeSpan.FromSeconds(15);
+
+    /// <summary>Mean latency below which no device counts as slow, however fast its peers are; with zero none ever
+    /// does. Setting <c>mon_osd_slow_disk_latency</c>, in seconds.</summary>
+    public TimeSpan SlowDiskLatency { get; init; } = TimeSpan.FromMilliseconds(15);
+
     /// <summary>Time after which a gateway that does not report is marked down. Setting
     /// <c>mon_gateway_report_timeout</c>, in seconds.</summary>
     public TimeSpan GatewayTimeout { get; init; } = TimeSpan.FromSeconds(6);
@@ -116,6 +124,8 @@ public sealed record MonitorPolicy
         {
             DownOutInterval = Seconds(map, "mon_osd_down_out_interval", DownOutInterval),
             ReportTimeout = Seconds(map, "mon_osd_report_timeout", ReportTimeout),
+            DiskTimeout = Seconds(map, "mon_osd_disk_timeout", DiskTimeout),
+            SlowDiskLatency = Seconds(map, "mon_osd_slow_disk_latency", SlowDiskLatency),
             GatewayTimeout = Seconds(map, "mon_gateway_report_timeout", GatewayTimeout),
             MinDownReporters = (int)Number(map, "mon_osd_min_down_reporters", MinDownReporters),
             MinUpRatio = Number(map, "mon_osd_min_up_ratio", MinUpRatio),

@@ -89,15 +89,26 @@ internal sealed class OsdOrderVerbs(MonitorContext context, OsdRequests requests
                 ? request.Osds
                 : context.Map!.Osds.Where(osd => osd.IsUp).Select(osd => osd.Id.Value);
         var result = new OsdMetricsReply();
+        var answers = new SortedDictionary<int, OsdMetrics>();
+
+        // From the reports, because an OSD whose disk hangs is down and cannot be asked.
+        result.Devices.Add(
+            from osd in context.Map!.Osds
+            where request.Osds.Count == 0 || request.Osds.Contains(osd.Id.Value)
+            from device in OsdDiskReplies.DevicesOf(context.Leader.Statistics, osd.Id, context.Loop.Now)
+            select device
+        );
         OrderEach(
             osds,
             PgCommand.ListMetrics,
             (osd, json) =>
-                result.Osds.Add(new OsdMetrics { Osd = osd, Metrics = s_metrics.Parse<DaemonMetrics>(json) }),
+                answers.Add(osd, new OsdMetrics { Osd = osd, Metrics = s_metrics.Parse<DaemonMetrics>(json) }),
             refusals =>
             {
+                result.Osds.Add(answers.Values);
                 result.Failures.Add(refusals.Select(refusal => refusal.Message));
-                reply(result.Osds.Count == 0 && refusals.Count > 0 ? refusals[^1] : Refusal.None, result);
+                bool tellsWhy = result.Devices.Any(device => context.Map.IsSick(new OsdId(device.Osd)));
+                reply(result.Osds.Count == 0 && !tellsWhy && refusals.Count > 0 ? refusals[^1] : Refusal.None, result);
             }
         );
     }

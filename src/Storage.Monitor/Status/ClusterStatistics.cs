@@ -71,6 +71,7 @@ public readonly record struct PgView(
 public sealed class ClusterStatistics
 {
     private static readonly TimeSpan RateLifetime = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan ReportLifetime = TimeSpan.FromSeconds(6);
     private readonly Dictionary<int, OsdReport> _osds = [];
     private readonly Dictionary<PgId, PgReport> _groups = [];
     private readonly Dictionary<long, Traffic> _pools = [];
@@ -85,6 +86,9 @@ public sealed class ClusterStatistics
     /// <summary>The hosts for whose data the other hosts have no room.</summary>
     internal HealingRoom Healing { get; } = new();
 
+    /// <summary>The OSDs that run but harm their PGs.</summary>
+    internal Sickness.SickList Sick { get; } = new();
+
     /// <summary>Forgets everything.</summary>
     public void Clear()
     {
@@ -94,6 +98,7 @@ public sealed class ClusterStatistics
         Tiers.Clear();
         Pace.Clear();
         Healing.Clear();
+        Sick.All = [];
         _expiredFor = null;
     }
 
@@ -178,6 +183,10 @@ public sealed class ClusterStatistics
     /// <param name="osd">The OSD.</param>
     /// <returns>The report, or null.</returns>
     public OsdStatistics? Of(OsdId osd) => _osds.GetValueOrDefault(osd.Value)?.Statistics;
+
+    /// <summary>Whether an OSD's newest report is recent enough to tell of the present.</summary>
+    internal bool IsReporting(OsdId osd, TimeSpan now) =>
+        now - _osds.GetValueOrDefault(osd.Value)?.At <= ReportLifetime;
 
     /// <summary>The shard of an erasure-coded PG that an OSD has reported; null if it has reported none.</summary>
     public ShardStatistics? ShardOn(OsdId osd, PgId group) =>

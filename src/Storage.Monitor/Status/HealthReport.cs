@@ -42,6 +42,8 @@ public static class HealthReport
         "OSD_DATABASE_FULL",
         "OSD_DATABASE_LOW",
         "OSD_DISK_FAILING",
+        "OSD_DISK_HUNG",
+        "OSD_DISK_SLOW",
         "OSD_DOWN",
         "OSD_FULL",
         "OSD_MAP_FORKED",
@@ -108,7 +110,7 @@ public static class HealthReport
             osd =>
                 OsdDiskHealth.IsAside(osd, statistics)
                     ? ": its database has no room, see OSD_DATABASE_FULL"
-                    : GraceOf(osd, state, quorum, policy),
+                    : Sickness.SickDiskHealth.ExplainDown(osd, statistics) ?? GraceOf(osd, state, quorum, policy),
             osd => PlaceOf(osd, domains.Value, statistics)
         );
         Disks.SharedDeviceHealth.Judge(findings, map);

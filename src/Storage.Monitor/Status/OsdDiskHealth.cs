@@ -27,6 +27,7 @@ internal static class OsdDiskHealth
         string OnHost(OsdId osd) => hostOf(osd) is { } host ? $" on host {host}" : "";
         JudgeDatabases(findings, map, reports, OnHost);
         JudgeDisks(findings, reports, OnHost);
+        Sickness.SickDiskHealth.Judge(findings, statistics.Sick, OnHost);
         OsdStatistics[] failing =
         [
             .. reports.Where(one => one.Database is { IsReadCacheFailing: true } && map.IsUp(one.Osd)),

@@ -198,6 +198,9 @@ internal sealed class GroupState
     /// <summary>Whether objects with a hash belong to this PG.</summary>
     public bool Holds(uint hash) => PgSplit.Holds(hash, Id.Seed, HashBits);
 
+    /// <summary>Whether the OSDs of the up set act, and no others. Another one than the first may lead.</summary>
+    public bool IsPlaced => LeaderChoice.HaveSameMembers(Up, Acting);
+
     public bool IsActing(OsdId osd) => Array.IndexOf(Acting, osd) >= 0;
 
     /// <summary>Whether another OSD is a member, or to become one.</summary>

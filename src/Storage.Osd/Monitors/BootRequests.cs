@@ -11,7 +11,8 @@ internal sealed partial class BootRequests(
     Membership membership,
     MonitorLink monitor,
     PeerTable peers,
-    DatabaseRoom database
+    DatabaseRoom database,
+    DiskWatch disk
 )
 {
     private static readonly TimeSpan s_longestDelay = TimeSpan.FromSeconds(30);
@@ -32,7 +33,7 @@ internal sealed partial class BootRequests(
     /// time.</param>
     public void OnDown(bool wasUp)
     {
-        if (wasUp && !membership.MustLeave && !database.MayBeAside)
+        if (wasUp && !membership.MustLeave && !database.MayBeAside && !disk.MayBeAside)
         {
             state.RarePaths.Reached(RarePath.WronglyMarkedDown);
             Log.WronglyDown(state.Logger, state.Id, state.Epoch);
@@ -84,7 +85,7 @@ internal sealed partial class BootRequests(
             return;
         }
 
-        if (state.Now < _dueAt)
+        if (state.Now < _dueAt || disk.IsStalled)
         {
             return;
         }
@@ -98,7 +99,14 @@ internal sealed partial class BootRequests(
         _askedAt = state.Now;
         WireWriter body = state.Body();
         new OsdBoot(state.Id, state.Identity!.Uuid, state.Options.Instance, state.Address, state.Epoch).Encode(body);
-        monitor.Ask(MessageType.OsdBoot, body.WrittenSpan);
+        if (state.Map.IsSick(state.Id))
+        {
+            monitor.Send(MessageType.OsdBoot, body.WrittenSpan); // a monitor that gives no map is right, and is kept
+        }
+        else
+        {
+            monitor.Ask(MessageType.OsdBoot, body.WrittenSpan);
+        }
     }
 
     /// <summary>Asks to be marked down at once.</summary>

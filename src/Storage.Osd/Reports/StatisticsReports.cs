@@ -13,6 +13,7 @@ internal sealed class StatisticsReports(
     HostedGroups groups,
     DiskSpace space,
     DatabaseRoom database,
+    DiskWatch disk,
     OperationsUnderWay operations,
     TierPolicy tiers
 )
@@ -38,7 +39,10 @@ internal sealed class StatisticsReports(
 
     public void Tick()
     {
-        if ((state.IsUp || database.MayBeAside) && (_isDue || state.Now - _sentAt >= state.Options.StatisticsInterval))
+        if (
+            (state.IsUp || database.MayBeAside || disk.MayBeAside)
+            && (_isDue || state.Now - _sentAt >= state.Options.StatisticsInterval)
+        )
         {
             Send();
         }
@@ -92,6 +96,7 @@ internal sealed class StatisticsReports(
             Database = database.Space,
             Disks = state.Options.Disks(),
             EmptyDisks = state.Options.EmptyDisks(),
+            Devices = disk.TakeReports(),
             Shards = ShardFigures(),
             Tiers = tiers.Statistics(),
             RecoveryObjects = counters.RecoveryObjects,
@@ -100,13 +105,14 @@ internal sealed class StatisticsReports(
         monitor.Send(MessageType.OsdStatistics, body.WrittenSpan);
     }
 
-    /// <summary>The mean of all commits since the last report.</summary>
+    /// <summary>The mean of all commits since the last report. Commits that hang must not look fast.</summary>
     private TimeSpan NewCommits()
     {
         (long Count, TimeSpan Time) now = (state.Counters.CommitLatency.Count, state.Counters.CommitLatency.Sum),
             before = _commits;
         _commits = now;
-        return now.Count == before.Count ? TimeSpan.Zero : (now.Time - before.Time) / (now.Count - before.Count);
+        TimeSpan mean = new RequestTimes(now.Count - before.Count, now.Time - before.Time).Mean;
+        return disk.IsStalled && disk.Stall > mean ? disk.Stall : mean;
     }
 
     private Dictionary<PgId, ShardStatistics> ShardFigures()

@@ -210,7 +210,20 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
             Device = random.Text(),
             Database = new DatabaseSpace(Figure(), Figure(), Figure(), (DatabaseState)random.Next(4)),
             Disks = [new DiskHealth(random.Text(), (DiskCondition)random.Next(4), random.Text())],
+            Devices = [SomeDevice(), SomeDevice()],
         };
+
+    private DeviceReport SomeDevice()
+    {
+        var figures = new DeviceFigures
+        {
+            Bytes = Figure(),
+            Busy = new(Figure()),
+            LongestStall = new(Figure()),
+        };
+        figures.Add((DeviceRequestKind)random.Next(4), new RequestTimes(Figure(), new(Figure())));
+        return new DeviceReport((DeviceRole)random.Next(5), random.Text(), figures, new(Figure()));
+    }
 
     private PgStatistics GroupStatistics(OsdId self) =>
         new(

@@ -98,10 +98,11 @@ internal sealed class DirectReads(IGroupEnvironment host, GroupState state)
         && !state.Missing.ContainsKey(operation.Object)
         && (state.Map.Flags & ClusterFlags.Pause) == 0
         && !state.IsFenced(operation)
+        && !state.Map.IsSick(state.Self)
         && IsPlainRead(operation)
         && (state.Layout is null || IsWithinOwnShard(state.Layout, operation));
 
-    /// <summary>As the primary: the acting members that hold the data shards, by shard.</summary>
+    /// <summary>As the primary: the acting members that hold the data shards, by shard, without sick ones.</summary>
     /// <returns>Null in a pool of copies, and while the shards have not been given out.</returns>
     public OsdId[]? ListShardHolders()
     {
@@ -114,7 +115,9 @@ internal sealed class DirectReads(IGroupEnvironment host, GroupState state)
         Array.Fill(holders, OsdId.None);
         foreach (OsdId osd in state.Acting)
         {
-            holders[osd == state.Self ? state.Info.Shard : state.Peers[osd].Info.Shard] = osd;
+            holders[osd == state.Self ? state.Info.Shard : state.Peers[osd].Info.Shard] = state.Map.IsSick(osd)
+                ? OsdId.None
+                : osd;
         }
 
         return holders[..layout.DataShards];

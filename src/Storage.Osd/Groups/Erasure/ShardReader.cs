@@ -125,7 +125,9 @@ internal sealed class ShardReader(
             peer is null
                 ? state.Missing.ContainsKey(id)
                 : !peer.IsActivated || !peer.Info.Covers(id) || peer.Missing.ContainsKey(id)
-        ) || (avoidsSlow && _pools.IsSlow(peer?.Osd ?? state.Self, host.Now));
+        ) || (avoidsSlow && IsSlow(peer?.Osd ?? state.Self));
+
+    private bool IsSlow(OsdId osd) => _pools.IsSlow(osd, host.Now) || state.Map.IsSick(osd);
 
     private void Advance(ShardGather gather)
     {

@@ -111,9 +111,9 @@ internal sealed class ActingChoice(IGroupEnvironment host, GroupState state)
     {
         PgInfo best = InfoOf(authority);
         OsdId primary = authority;
-        if (state.Up.Length > 0 && CanServe(state.Up[0], best.LogTail))
+        if (LeaderChoice.SoundFirst(state.Map, state.Up) is [var first, ..] && CanServe(first, best.LogTail))
         {
-            primary = state.Up[0];
+            primary = first;
         }
         else if (CanServe(state.Self, best.LogTail))
         {

@@ -415,6 +415,18 @@ internal sealed class Peering
             AskForActing();
         }
 
+        // Neither does a member that becomes sick, or sound again.
+        if (
+            _state.Phase == GroupPhase.Active
+            && _host.Now - _peeringSentAt >= s_retry
+            && LeaderChoice.OrderOf(_state) is var order
+            && !GroupState.Same(order, _state.Acting)
+        )
+        {
+            Wanted = order;
+            AskForActing();
+        }
+
         Continue();
     }
 
@@ -446,7 +458,7 @@ internal sealed class Peering
             return;
         }
 
-        if (!GroupState.Same(_state.Up, _state.Acting))
+        if (!_state.IsPlaced)
         {
             // All of the up set is whole now; stand-ins stay only where it is too small.
             Wanted = _shards?.AfterBackfill()
@@ -456,6 +468,7 @@ internal sealed class Peering
                         .Up.Concat(_state.Acting.Except(_state.Up))
                         .Take(Math.Max(_state.Pool.Size, _state.Up.Length)),
                 ];
+            Wanted = LeaderChoice.SoundFirst(_state.Map, Wanted, among: _state.Up.Length);
             if (!GroupState.Same(Wanted, _state.Acting) && _host.Now - _peeringSentAt >= s_retry)
             {
                 AskForActing();

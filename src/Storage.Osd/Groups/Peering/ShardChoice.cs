@@ -69,8 +69,9 @@ internal sealed class ShardChoice(IGroupEnvironment host, GroupState state, Acti
         OsdId[] known = [.. choice.Infos().Select(copy => copy.Osd)];
         OsdId[] candidates = [.. state.Up.Concat(state.Acting).Concat(known).Distinct().Where(known.Contains)];
         Select(candidates, best, best.LogTail, largestLag);
-        OsdId primary = state
-            .Up.Take(1)
+        OsdId primary = LeaderChoice
+            .SoundFirst(state.Map, state.Up)
+            .Take(1)
             .Concat([state.Self, authority, .. candidates])
             .FirstOrDefault(_shards.ContainsKey, OsdId.None);
         if (!primary.IsSome)

@@ -80,7 +80,7 @@ internal sealed class GroupReport
                     break;
             }
 
-            if (!GroupState.Same(_state.Up, _state.Acting))
+            if (!_state.IsPlaced)
             {
                 Add("remapped");
             }
@@ -121,7 +121,7 @@ internal sealed class GroupReport
                     Add("degraded");
                 }
 
-                if (!missing && GroupState.Same(_state.Up, _state.Acting) && _state.Acting.Length >= _state.Pool.Size)
+                if (!missing && _state.IsPlaced && _state.Acting.Length >= _state.Pool.Size)
                 {
                     Add("clean");
                 }

@@ -99,7 +99,7 @@ internal sealed class Scrubber
             || !_state.CanServe
             || _host.Now < _retryAt
             || _state.HasMissing
-            || !GroupState.Same(_state.Up, _state.Acting)
+            || !_state.IsPlaced
         )
         {
             return false;

@@ -1,0 +1,38 @@
+using Storage.Cluster;
+using Storage.Monitor.Status;
+
+namespace Storage.Monitor.Sickness;
+
+/// <summary>Whether the PGs can spare an OSD that still works. Speed is not worth the last redundancy, so this asks for
+/// more than <see cref="OsdSafety.JudgeStop"/>: each PG must still survive the loss of another disk.</summary>
+internal static class SpareRedundancy
+{
+    /// <summary>The members that a PG keeps when an OSD is set aside.</summary>
+    public static int LeastMembers(PoolInfo pool) =>
+        Math.Min(pool.Size, Math.Max(pool.MinSize, (pool.Layout?.DataShards ?? 1) + 1));
+
+    /// <summary>Why an OSD has to stay up; null if it may be set aside.</summary>
+    public static string? FindObstacle(ClusterMap map, PgView[] views, OsdId osd)
+    {
+        if (OsdSafety.JudgeStop(map, views, [osd]) is { Safe: false } verdict)
+        {
+            return verdict.Reasons[0];
+        }
+
+        foreach (PgView view in views.Where(view => view.Mapping.Acting.Contains(osd)))
+        {
+            int spare = view.Mapping.Acting.Length - 1 - LeastMembers(map.FindPool(view.Group.Pool)!);
+            string? obstacle =
+                !view.Report!.Acting.SequenceEqual(view.Mapping.Acting) ? "has not reported since its OSDs changed"
+                : view.Report.ScrubErrors > 0 ? "is damaged"
+                : spare < 0 || (spare == 0 && view.Report.MissingCopies > 0) ? "would have no redundancy left"
+                : null;
+            if (obstacle is not null)
+            {
+                return $"pg {view.Group} {obstacle}";
+            }
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,72 @@
+using Storage.Cluster;
+using Storage.Monitor.Admin;
+using Storage.Monitor.Core;
+using Storage.Rpc.Admin;
+
+namespace Storage.Monitor.Sickness;
+
+/// <summary>The admin request by which an operator takes sick OSDs back.</summary>
+internal sealed class TrustVerb(MapLeader leader)
+{
+    public void AddTo(AdminVerbs verbs) => verbs.Change<OsdIdsRequest>("OsdTrust", Trust);
+
+    private void Trust(OsdIdsRequest request, AdminReplyTo reply)
+    {
+        if (request.Osds.Count == 0)
+        {
+            throw new RefusedException(RefusalReason.InvalidRequest, "no OSD is named");
+        }
+
+        OsdId[] osds = [.. request.Osds.Distinct().Select(id => new OsdId(id))];
+        var answer = new OsdIdsReply();
+        leader.Request(
+            new MapChange(
+                (draft, change) => Draft(draft, change, osds, answer),
+                outcome =>
+                {
+                    answer.Epoch = outcome.Epoch.Value;
+                    reply(outcome.Failure, answer);
+                }
+            )
+        );
+    }
+
+    private Verdict Draft(MapDraft draft, MapChange change, OsdId[] osds, OsdIdsReply answer)
+    {
+        foreach (OsdId osd in osds)
+        {
+            if (draft.FindOsd(osd) is null)
+            {
+                return change.Refuse(RefusalReason.NotFound, $"osd.{osd.Value} does not exist");
+            }
+
+            if (leader.Hung.Contains(osd))
+            {
+                return change.Refuse(
+                    RefusalReason.NotAllowedNow,
+                    $"a disk of {osd} still hangs, and clients would wait for it: 'storage health --detail' names it"
+                );
+            }
+        }
+
+        answer.Changed.Clear();
+        long ends = draft.ClockMilliseconds + (long)SickOsds.Probation.TotalMilliseconds;
+        foreach (OsdId osd in osds)
+        {
+            if (SickMark.Parse(draft.GetConfiguration(SickMark.KeyOf(osd))) is { State: SickState.Sick } mark)
+            {
+                SickMark trusted = mark with { State = SickState.Trusted, Strikes = 0, Ends = ends };
+                draft.SetConfiguration(SickMark.KeyOf(osd), trusted.Encode());
+                draft.Log(EventLevel.Info, "admin", $"{osd} is taken back by an operator");
+                answer.Changed.Add(osd.Value);
+            }
+        }
+
+        answer.Message =
+            answer.Changed.Count == 0
+                ? "none of these OSDs is marked as sick"
+                : $"taken back: {string.Join(", ", answer.Changed.Select(id => new OsdId(id)))}; for a day, only a "
+                    + "hanging disk is a reason to be set aside again";
+        return answer.Changed.Count > 0 ? Verdict.Drafted : Verdict.NoChange;
+    }
+}

@@ -1,0 +1,242 @@
+using Storage.Cluster;
+using Storage.Messaging;
+using Storage.Monitor.Status;
+using Storage.Rpc.Admin;
+using Storage.Wire;
+using Xunit;
+
+namespace Storage.Monitor.Tests;
+
+/// <summary>How the leader judges disks that hang and crawl, in a cluster of four OSDs with three copies.</summary>
+public sealed class SickDiskTests
+{
+    private static readonly DeviceFigures s_sound = Load(requests: 300, latencyMs: 1);
+    private static readonly DeviceFigures s_crawling = Load(requests: 5, latencyMs: 200);
+
+    private readonly DeviceFigures[] _disks = [s_sound, s_sound, s_sound, s_sound];
+    private readonly Dictionary<int, TimeSpan> _hungSince = [];
+    private readonly HashSet<int> _running = [0, 1, 2, 3];
+    private CoreHarness _core = NewCluster(FormatLevel.Newest);
+
+    private int[] Down => [.. _core.Map.Osds.Where(osd => !osd.IsUp).Select(osd => osd.Id.Value)];
+
+    [Fact]
+    public void AHungDiskIsNamedAndStaysDownUntilItHasAnsweredForAWhile()
+    {
+        Hang(2);
+        Pass(13);
+        Assert.Empty(Down);
+        Pass(4);
+        Assert.Equal([2], Down);
+        Assert.StartsWith("osd.2 on host host2: its data device /dev/sd2 Z2 gave no answer", Detail("OSD_DISK_HUNG"));
+        Assert.Equal(RefusalReason.NotAllowedNow, Trust(2).Reason);
+
+        _hungSince.Clear();
+        Pass(15);
+        Assert.Equal([2], Down);
+        Pass(15);
+        Assert.Empty(Findings());
+    }
+
+    [Fact]
+    public void BeforeTheUpgradeIsFinishedAHungDiskGoesDownAndASlowOneIsOnlyNamed()
+    {
+        _core = NewCluster(FormatLevel.SickDisks - 1);
+        _disks[1] = s_crawling;
+        Hang(2);
+        Pass(60);
+        Assert.Equal([2], Down);
+        Assert.EndsWith("until the upgrade is finished", Detail("OSD_DISK_SLOW"));
+        Assert.Empty(_core.Map.SickMarks);
+    }
+
+    [Fact]
+    public void DisksThatStallTogetherStayUpAlsoIfOneReportsLate()
+    {
+        Hang(0, 1, 2, 3);
+        Pass(40);
+        Assert.EndsWith("most disks of the cluster stall too", Detail("OSD_DISK_HUNG"));
+        Array.ForEach([0, 1, 2], osd => _hungSince.Remove(osd));
+        Pass(3);
+        _hungSince.Clear();
+        Pass(15);
+        Assert.Empty(_core.Map.SickMarks);
+        Assert.Empty(Findings());
+    }
+
+    [Theory]
+    [InlineData(20, 60, 2)]
+    [InlineData(4, 11, 1)]
+    public void ADiskThatStallsAgainAndAgainStaysAway(int stall, int pause, int strikes)
+    {
+        for (int round = 0; round < 15; round++)
+        {
+            Hang(2);
+            Pass(stall);
+            _hungSince.Clear();
+            Pass(pause);
+        }
+
+        Assert.Equal([2], Down);
+        Assert.Equal(strikes, _core.Map.SickMarkOf(new OsdId(2))!.Strikes);
+    }
+
+    [Fact]
+    public void ASlowDiskStaysAsideUnderANewLeaderUntilAnOperatorTrustsIt()
+    {
+        _disks[2] = s_crawling;
+        Pass(40);
+        Epoch aside = _core.Osd(2).DownAt;
+        _core.Elect();
+        Pass(120);
+        Assert.Equal([2], Down);
+        Assert.Equal(aside, _core.Osd(2).DownAt);
+        Assert.Contains("/dev/sd2 Z2 took 200 ms for a write, and its peers about 1 ms", Detail("OSD_DISK_SLOW"));
+
+        Assert.True(Trust(2).IsNone);
+        Pass(90);
+        Assert.Empty(Down);
+        Assert.EndsWith("an operator has taken it back", Detail("OSD_DISK_SLOW"));
+    }
+
+    [Fact]
+    public void OfTwoSlowDisksOnlyOneIsSetAside()
+    {
+        _disks[1] = _disks[2] = s_crawling;
+        Pass(90);
+        Assert.Single(Down);
+        Assert.True(_core.Map.IsSick(new OsdId(1)) && _core.Map.IsSick(new OsdId(2)));
+    }
+
+    [Fact]
+    public void ASlowDiskIsRecalledWhenAnotherDies()
+    {
+        _disks[2] = s_crawling;
+        Pass(40);
+        _running.Remove(0);
+        _core.Report(by: 1, target: 0, refused: true);
+        Pass(3);
+        Assert.Equal([0], Down);
+        Pass(60);
+        Assert.Contains("writes wait for it, because pg", Detail("OSD_DISK_SLOW"));
+    }
+
+    [Fact]
+    public void TheLastSpareCopyIsNotGivenUpForSpeed()
+    {
+        _core.Change(draft => draft.Set(draft.FindPool("p")! with { Size = 2, MinSize = 1 }));
+        _disks[2] = s_crawling;
+        Pass(90);
+        Assert.Empty(Down);
+        Assert.EndsWith("would have no redundancy left", Detail("OSD_DISK_SLOW"));
+    }
+
+    [Theory]
+    [InlineData(5, 900, 5, 300)] // all are overloaded
+    [InlineData(120, 800, 60, 10)] // twice the work has filled its queue
+    [InlineData(120, 800, 2, 0.2)] // the others are idle, and answer from their caches
+    [InlineData(100, 8, 100, 0.1)] // far slower, but fast enough
+    public void LoadAloneMakesNoDiskSick(int requests, double latencyMs, int othersRequests, double othersMs)
+    {
+        Array.Fill(_disks, Load(othersRequests, othersMs));
+        _disks[2] = Load(requests, latencyMs);
+        Pass(180);
+        Assert.Empty(Findings());
+    }
+
+    [Fact]
+    public void DisksOfAnotherClassAreNoPeers()
+    {
+        _core.Change(draft =>
+            draft.SetCrush(draft.Crush.WithDevice(2, "osd.2", 1, "tape", [("root", "default"), ("host", "host2")]))
+        );
+        _disks[2] = s_crawling;
+        Pass(90);
+        Assert.Empty(Findings());
+    }
+
+    [Fact]
+    public void TheMarkGoesWithTheDisk()
+    {
+        Hang(2);
+        Pass(20);
+        _running.Remove(2);
+        Pass(60);
+        Assert.EndsWith("does not report at present", Detail("OSD_DISK_HUNG"));
+        _core.Change(draft => draft.Set(_core.Osd(2) with { Uuid = CoreHarness.Uuid(9) }));
+        Pass(2);
+        Assert.Empty(_core.Map.SickMarks);
+        Assert.DoesNotContain(Findings(), finding => finding.Code == "OSD_DISK_HUNG");
+    }
+
+    private static CoreHarness NewCluster(byte level)
+    {
+        var core = new CoreHarness(osds: 4, hosts: 4, level: level);
+        core.Admin("PoolCreate", new PoolCreateRequest { Name = "p", PgNum = 16 });
+        return core;
+    }
+
+    /// <summary>One second of durable writes.</summary>
+    private static DeviceFigures Load(int requests, double latencyMs)
+    {
+        var figures = new DeviceFigures { Busy = TimeSpan.FromMilliseconds(Math.Min(1000, requests * latencyMs)) };
+        figures.Add(
+            DeviceRequestKind.Sync,
+            new RequestTimes(requests, TimeSpan.FromMilliseconds(requests * latencyMs))
+        );
+        return figures;
+    }
+
+    private void Hang(params int[] osds) => Array.ForEach(osds, osd => _hungSince[osd] = _core.Now);
+
+    private Refusal Trust(int osd) => _core.Admin("OsdTrust", new OsdIdsRequest { Osds = { osd } }).Refusal;
+
+    private IReadOnlyList<HealthFinding> Findings() =>
+        HealthReport.Make(
+            _core.State,
+            _core.Leader.Statistics,
+            new QuorumView(["a"], ["a"], "a", 1, _core.Now),
+            _core.Leader.Policy,
+            _core.Now
+        );
+
+    private string Detail(string code) => Assert.Single(Findings(), finding => finding.Code == code).Detail[0];
+
+    private void Pass(int seconds)
+    {
+        for (int second = 0; second < seconds; second++)
+        {
+            foreach (int osd in _running)
+            {
+                var wire = new WireWriter(256);
+                ReportOf(osd).Encode(wire);
+                _core.Leader.HandleStatistics(OsdStatistics.Decode(wire.WrittenSpan), _core.Now);
+                if (!_hungSince.ContainsKey(osd))
+                {
+                    _core.Boot(osd, 100);
+                }
+            }
+
+            _core.Pass(1);
+        }
+    }
+
+    private OsdStatistics ReportOf(int osd)
+    {
+        PgStatistics[] groups =
+        [
+            .. from seed in Enumerable.Range(0, 16)
+            let id = new PgId(1, (uint)seed)
+            let mapping = _core.Map.Locate(id)
+            where mapping.Primary.Value == osd
+            select new PgStatistics(id, "active+clean", mapping.Up, mapping.Acting, default, 0, 0, 0, 0, 0, 0),
+        ];
+        TimeSpan stall = _core.Now - _hungSince.GetValueOrDefault(osd, _core.Now);
+        DeviceFigures figures = stall > TimeSpan.Zero ? new DeviceFigures { LongestStall = stall } : _disks[osd];
+        return new OsdStatistics(new OsdId(osd), _core.Map.Epoch, 100, 10, 0, 0, 0, 0, 0, 0, 0, groups)
+        {
+            Database = new DatabaseSpace(0, 0, 1L << 40, DatabaseState.Ample),
+            Devices = [new DeviceReport(DeviceRole.Data, $"/dev/sd{osd} Z{osd}", figures, stall)],
+        };
+    }
+}
