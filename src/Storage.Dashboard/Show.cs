@@ -60,6 +60,7 @@ internal static class Show
     public static (string Tone, string Text) JudgeOsd(OsdInfo osd) =>
         osd switch
         {
+            { Sickness: { } sick } => (osd.Up ? "warn" : "bad", $"{StateOf(osd)}, {sick.Cause.Replace('_', ' ')}"),
             { Up: false } => ("bad", StateOf(osd)),
             _ when osd.Disks.Any(disk => disk.State == "failing") => ("warn", "disk failing"),
             { Database: { State: not "ok" } database } => ("warn", $"database {database.State}"),

@@ -40,6 +40,7 @@ public sealed class FaultControl(ClusterFile cluster)
                 is FaultKind.DiskFull
                     or FaultKind.BitFlip
                     or FaultKind.SlowDisk
+                    or FaultKind.HungDisk
                     or FaultKind.DiskError
                     or FaultKind.LostWrites
                     or FaultKind.MisdirectedWrites

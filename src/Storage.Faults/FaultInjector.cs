@@ -136,12 +136,15 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
                                     {
                                         FaultKind.DiskFull => FaultAction.DiskFull,
                                         FaultKind.SlowDisk => FaultAction.SlowDisk,
+                                        FaultKind.HungDisk => FaultAction.HungDisk,
                                         FaultKind.LostWrites => FaultAction.LostWrites,
                                         FaultKind.MisdirectedWrites => FaultAction.MisdirectedWrites,
                                         _ => FaultAction.DiskError,
                                     },
                                     DelayMs = (long)request.Delay.TotalMilliseconds,
-                                    Operation = request.Kind == FaultKind.DiskError ? request.Operation : null,
+                                    Operation = request.Kind is FaultKind.DiskError or FaultKind.HungDisk
+                                        ? request.Operation
+                                        : null,
                                 },
                                 cancellation
                             )

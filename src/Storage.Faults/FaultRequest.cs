@@ -31,6 +31,9 @@ public enum FaultKind
     /// <summary>Daemons do not hear each other.</summary>
     Cut,
 
+    /// <summary>An OSD's disk answers no operations, or none of one kind, and reports no error.</summary>
+    HungDisk,
+
     /// <summary>An OSD's disk confirms writes and drops them. In the end the OSD is killed and started again.</summary>
     LostWrites,
 
@@ -65,7 +68,7 @@ public sealed record FaultRequest
     /// <summary>Slow disk: how long each operation waits.</summary>
     public TimeSpan Delay { get; init; } = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>Disk error: <c>read</c>, <c>write</c> or <c>sync</c>.</summary>
+    /// <summary>Disk error: <c>read</c>, <c>write</c> or <c>sync</c>. Hung disk: also <c>all</c>.</summary>
     public string Operation { get; init; } = "write";
 
     /// <summary>Bit flip: how many.</summary>
@@ -84,6 +87,7 @@ public sealed record FaultRequest
             FaultKind.Pause => TimeSpan.FromSeconds(10),
             FaultKind.Cut => TimeSpan.FromSeconds(15),
             FaultKind.DiskFull or FaultKind.SlowDisk => TimeSpan.FromSeconds(30),
+            FaultKind.HungDisk => TimeSpan.FromSeconds(60),
             _ => TimeSpan.Zero,
         };
 
@@ -129,6 +133,7 @@ public sealed record FaultRequest
                 CultureInfo.InvariantCulture,
                 $"slow disk on {targets}, {Delay.TotalMilliseconds:0} ms"
             ),
+            FaultKind.HungDisk => $"hung disk on {targets}, {Operation} operations",
             FaultKind.DiskError => $"disk error on every {Operation} of {targets}",
             _ => $"cut {targets} {(OneWay ? "to" : "from")} "
                 + $"{(Peers.Count == 0 ? "everyone" : string.Join(", ", Peers))}{(OneWay ? ", one way" : "")}",
@@ -142,6 +147,7 @@ public sealed record FaultRequest
             FaultKind.DiskFull => "disk-full",
             FaultKind.BitFlip => "bit-flip",
             FaultKind.SlowDisk => "slow-disk",
+            FaultKind.HungDisk => "hung-disk",
             FaultKind.DiskError => "disk-error",
             FaultKind.LostWrites => "lost-writes",
             FaultKind.MisdirectedWrites => "misdirected-writes",

@@ -42,6 +42,11 @@ internal static class OsdCommands
                 "Marks OSDs down; one that lives comes up again by itself.",
                 (admin, request, cancellation) => admin.OsdDownAsync(request, cancellationToken: cancellation)
             ),
+            Change(
+                "trust",
+                "Takes back OSDs that the monitors have set aside as sick.",
+                (admin, request, cancellation) => admin.OsdTrustAsync(request, cancellationToken: cancellation)
+            ),
             OsdMaintenance.OkToStop(),
             OsdMaintenance.SafeToDestroy(),
             OsdMaintenance.Purge(),
@@ -239,7 +244,7 @@ internal static class OsdCommands
             {
                 var request = new OsdIdsRequest { Confirmed = run.Get(Changes.Sure) };
                 request.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
-                if (name != "down")
+                if (name is "in" or "out")
                 {
                     await MovePreview.ShowAsync(run, $"osd {name} {string.Join(' ', request.Osds)}", cancellation);
                 }

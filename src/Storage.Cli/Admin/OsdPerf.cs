@@ -96,10 +96,36 @@ internal static class OsdPerf
 
         console.Write(table);
         PrintReadCaches(reply, console);
+        PrintDevices(reply, console);
         foreach (string failure in reply.Failures)
         {
             console.WriteLine(failure);
         }
+    }
+
+    // The first table counts only what has ended, so it cannot show a disk that hangs.
+    private static void PrintDevices(OsdMetricsReply reply, IAnsiConsole console)
+    {
+        const double StallMs = 1000;
+        if (reply.Devices.Count == 0)
+        {
+            return;
+        }
+
+        Table table = Terminal.Table("OSD", "DEVICE OF", ">RECENT MEAN", ">NO ANSWER FOR", "NAME");
+        foreach (OsdDeviceInfo device in reply.Devices)
+        {
+            table.Row(
+                $"osd.{device.Osd}",
+                device.Role,
+                device.LatencyMs == 0 ? "" : Time(device.LatencyMs * 1000),
+                device.StallMs < StallMs ? "" : Terminal.Colored($"{device.StallMs / 1000:0} s", false),
+                device.Device
+            );
+        }
+
+        console.WriteLine();
+        console.Write(table);
     }
 
     private static void PrintReadCaches(OsdMetricsReply reply, IAnsiConsole console)

@@ -37,6 +37,7 @@ internal static class FaultCommands
             ),
             BitFlip(),
             SlowDisk(),
+            HungDisk(),
             DiskError(),
             OneDisk(
                 FaultKind.LostWrites,
@@ -216,6 +217,43 @@ internal static class FaultCommands
                         Targets = [run.Get(osd)],
                         Delay = Durations.Parse(run.Get(delay)!, most: FaultRequest.LongestDuration),
                         Duration = Duration(run, duration, FaultKind.SlowDisk),
+                    },
+                    cancellation
+                )
+        );
+    }
+
+    private static Verb HungDisk()
+    {
+        Argument<string> osd = Osd();
+        var kind = new Option<string>("--kind")
+        {
+            Description = "Which operations hang: all, read, write or sync.",
+            DefaultValueFactory = _ => "all",
+        };
+        kind.AcceptOnlyFromAmong("all", "read", "write", "sync");
+        Option<string?> duration = For(FaultKind.HungDisk);
+        return new Verb(
+            "hung-disk",
+            "Makes an OSD's disk stop answering, without an error.",
+            "storage fault hung-disk osd.2 --for 1m",
+            "storage fault hung-disk osd.2 --kind read"
+        )
+        {
+            osd,
+            kind,
+            duration,
+        }.Does(
+            (run, cancellation) =>
+                InjectAsync(
+                    run,
+                    null,
+                    new FaultRequest
+                    {
+                        Kind = FaultKind.HungDisk,
+                        Targets = [run.Get(osd)],
+                        Operation = run.Get(kind)!,
+                        Duration = Duration(run, duration, FaultKind.HungDisk),
                     },
                     cancellation
                 )

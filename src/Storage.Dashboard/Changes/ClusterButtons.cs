@@ -28,6 +28,9 @@ internal static class ClusterButtons
         Of("osd identify", Privilege.Cluster, "{osd}", async (admin, run) =>
             (await admin.OsdIdentifyAsync(OsdOf(run))).Message
         ),
+        Of("osd trust", Privilege.Cluster, "{osd}", async (admin, run) =>
+            (await admin.OsdTrustAsync(OsdOf(run))).Message
+        ),
         Of("osd safe-to-destroy", Privilege.Cluster, "{osd}", AskSafetyAsync),
         Of("gateway rm", Privilege.Cluster, "!{gateway}", async (admin, run) =>
             ChangeText.Of(

@@ -166,7 +166,7 @@ public sealed record Scenario
                 OneWay = step.OneWay,
                 Duration = Range(step.For, FaultRequest.DefaultDuration(kind)),
                 Delay = step.Delay is { } delay ? Time(delay) : TimeSpan.FromMilliseconds(50),
-                Operation = step.Operation ?? "write",
+                Operation = step.Operation ?? (kind == FaultKind.HungDisk ? "all" : "write"),
                 Count = step.Count ?? 16,
             };
         }

@@ -35,7 +35,7 @@ public sealed record FaultCommand
     /// <summary>Slow disk: added to each operation.</summary>
     public long DelayMs { get; init; }
 
-    /// <summary>Disk error: <c>read</c>, <c>write</c> or <c>sync</c>.</summary>
+    /// <summary>Disk error: <c>read</c>, <c>write</c> or <c>sync</c>. Hung disk: also <c>all</c>.</summary>
     public string? Operation { get; init; }
 
     /// <summary>Used blocks: how many.</summary>
@@ -68,6 +68,9 @@ public enum FaultAction
 
     /// <summary>Asks an OSD for places of blocks that hold data, so that the caller can damage them.</summary>
     UsedBlocks,
+
+    /// <summary>Lets an OSD's disk keep its operations without an answer.</summary>
+    HungDisk,
 
     /// <summary>Lets an OSD's disk confirm writes and drop them.</summary>
     LostWrites,

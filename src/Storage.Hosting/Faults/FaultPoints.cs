@@ -137,14 +137,16 @@ public sealed class FaultPoints(IEventLoop loop)
         _ = NeedStore();
         string name = NameOf(command);
         TimeSpan duration = DurationOf(command);
-        BlockOperations failing =
-            command.Action != FaultAction.DiskError
+        bool hangs = command.Action == FaultAction.HungDisk;
+        BlockOperations operations =
+            command.Action != FaultAction.DiskError && !hangs
                 ? BlockOperations.None
                 : command.Operation switch
                 {
                     "read" => BlockOperations.Reads,
                     "write" => BlockOperations.Writes,
                     "sync" => BlockOperations.Syncs,
+                    "all" when hangs => BlockOperations.Reads | BlockOperations.Writes | BlockOperations.Syncs,
                     _ => throw new OperatorException(
                         $"'{command.Operation}' is no disk operation; there are read, write and sync."
                     ),
@@ -158,6 +160,7 @@ public sealed class FaultPoints(IEventLoop loop)
         string what = command.Action switch
         {
             FaultAction.DiskFull => "disk full",
+            FaultAction.HungDisk => $"hung disk, {command.Operation} operations",
             FaultAction.LostWrites => "the disk loses writes",
             FaultAction.MisdirectedWrites => "the disk misdirects writes",
             FaultAction.SlowDisk => string.Create(
@@ -173,8 +176,9 @@ public sealed class FaultPoints(IEventLoop loop)
                 what,
                 loop.Now + duration,
                 loop.Schedule(duration, _ => Heal(name), null),
-                failing,
-                delay,
+                hangs ? BlockOperations.None : operations,
+                hangs ? operations : BlockOperations.None,
+                command.Action == FaultAction.SlowDisk ? delay : TimeSpan.Zero,
                 command.Action
             )
         );
@@ -217,6 +221,7 @@ public sealed class FaultPoints(IEventLoop loop)
         Device.Failing = _disk.Aggregate(BlockOperations.None, (all, fault) => all | fault.Failing);
         LyingDevice!.LosesWrites = _disk.Any(fault => fault.Action == FaultAction.LostWrites);
         LyingDevice.MisdirectsWrites = _disk.Any(fault => fault.Action == FaultAction.MisdirectedWrites);
+        Device.Hanging = _disk.Aggregate(BlockOperations.None, (all, fault) => all | fault.Hanging);
         Store!.WithholdSpace(_disk.Any(fault => fault.Action == FaultAction.DiskFull) ? long.MaxValue : 0);
     }
 
@@ -240,6 +245,7 @@ public sealed class FaultPoints(IEventLoop loop)
         TimeSpan Ends,
         ILoopTimer Timer,
         BlockOperations Failing,
+        BlockOperations Hanging,
         TimeSpan Delay,
         FaultAction Action
     );

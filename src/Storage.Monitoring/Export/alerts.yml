@@ -92,6 +92,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.daemon }} takes {{ $value | humanizeDuration }}, far longer than others"
           description: All writes to its PGs wait for it. Compare with 'storage osd perf'; 'storage osd out' ends that.
+      - alert: StorageDiskSick
+        expr: max by (cluster, code) (storage_health_check{code=~"OSD_DISK_(HUNG|SLOW)"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.code }}: a disk hangs, or stays far slower than its peers"
+          description: "'storage health --detail' names host, device and serial, and tells whether it is set aside."
       - alert: StorageDiskDamage
         expr: increase(storage_osd_read_errors_total[10m]) > 0 or increase(storage_osd_write_losses_total[10m]) > 0
         labels: {severity: warning}
@@ -174,7 +180,7 @@ groups:
           max by (cluster, code)
           (storage_health_check{code!~"(MON|OSD)_DOWN|(OSD|POOL)_FULL|PG_DAMAGED|OSD_SCRUB_ERRORS|OBJECT_UNFOUND",
           code!="SCHEDULE_MISSED", code!="DATA_LOST",
-          code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_FAILING|OSD_DATABASE_(LOW|FULL)"}) > 0
+          code!~"GATEWAY_DOWN|MIRROR_(LATE|SPLIT)|SITE_LOST|OSD_DISK_(FAILING|HUNG|SLOW)|OSD_DATABASE_(LOW|FULL)"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -82,6 +82,16 @@ public static class ClusterMetrics
         page.Gauge("storage_osd_up", "Whether it serves").Add(osd.Up, of);
         page.Gauge("storage_osd_in", "Whether data is placed on it").Add(osd.In, of);
         page.Gauge("storage_osd_stopped", "Whether it was stopped in order").Add(osd.Stopped, of);
+        page.Gauge("storage_osd_sick", "Whether health names its disk or link as sick")
+            .Add(osd.Sickness is not null, of);
+        foreach (OsdDeviceInfo device in osd.Devices)
+        {
+            page.Gauge("storage_osd_device_latency_seconds", "Mean of the device's requests in the last seconds")
+                .Add(device.LatencyMs / 1000, of, ("used_for", device.Role));
+            page.Gauge("storage_osd_device_stall_seconds", "How long it has waited for the device's oldest request")
+                .Add(device.StallMs / 1000, of, ("used_for", device.Role));
+        }
+
         if (osd.Database is { } database)
         {
             page.Gauge("storage_osd_database_size_bytes", "Its database's file system").Add(database.TotalBytes, of);
