@@ -168,6 +168,42 @@ public sealed class UndoTests
         Assert.Equal(_content, _cluster.Read(Name));
     }
 
+    [Fact]
+    public void ARevertedObjectIsNotRebuiltFromANewerCloneThatHasSurvived()
+    {
+        var kit = new SnapshotKit(_cluster);
+        kit.Change(pool => pool with { MinSize = 2 });
+        Array.ForEach(_members[2..], _cluster.Crash);
+        Assert.Equal(ResultCode.Ok, _cluster.Write(Name, Bytes(2, 4 * Block)));
+        ObjectId clone = s_id.WithSnapshot(kit.Take());
+        Assert.Equal(
+            ResultCode.Ok,
+            kit.Run(Name, new ObjectOperation().AddData(OperationCode.Write, 0, Bytes(3, 2 * Block)))
+        );
+
+        // One of the two that have the live object is lost when only the clone has been recovered.
+        Array.ForEach(_members[2..], _cluster.Start);
+        for (int step = 0; step < 1_000_000 && !_cluster.Store(_members[3]).TryStat(Collection, clone, out _); step++)
+        {
+            _cluster.Loop.RunFor(TimeSpan.FromMicroseconds(50));
+        }
+
+        _cluster.Crash(_members[1]);
+        _cluster.RunFor(5);
+        _cluster.Monitor.Edit(new OsdId(_members[1]), osd => osd with { LostAt = _cluster.Monitor.Map.Epoch.Next });
+        _cluster.RunUntil(
+            () => _cluster.Daemon(Acting[0]).TryGiveUpUnfound(_cluster.Group, revert: true, out _),
+            "the order is taken"
+        );
+        Assert.Equal(_content, _cluster.Read(Name));
+
+        _cluster.ReplaceDisk(_members[1]);
+        _cluster.Start(_members[1]);
+        _cluster.WaitClean();
+        Array.ForEach(_members[2..], _cluster.Crash);
+        Assert.Equal(_content, _cluster.Read(Name));
+    }
+
     private static byte[] Bytes(int seed, int length)
     {
         byte[] bytes = new byte[length];

@@ -26,8 +26,11 @@ internal sealed class TransferPlanner(IGroupEnvironment host, GroupState state, 
         List<DataExtent> all = source.ListData(),
             data = all;
         var kept = new List<KeptRange>();
+
+        // An overwrite keeps a block's tag. So an outdated shard may have the tags of a newer clone, and other bytes.
+        bool isComparable = mayShare && !IsOutdated(id);
         List<HeldVersion> current = held.FindAll(other =>
-            mayShare && other.Snapshot != id.Snapshot && IsHere(id.WithSnapshot(other.Snapshot), other.Version)
+            isComparable && other.Snapshot != id.Snapshot && IsHere(id.WithSnapshot(other.Snapshot), other.Version)
         );
         foreach (HeldVersion other in NearestFirst(current, id.Snapshot).TakeWhile(_ => data.Count > 0))
         {
@@ -79,7 +82,11 @@ internal sealed class TransferPlanner(IGroupEnvironment host, GroupState state, 
         return older.Index().Concat(newer.Index()).OrderBy(entry => entry.Index).Select(entry => entry.Item);
     }
 
-    private bool IsHere(ObjectId id, PgVersion version) => store.VersionOf(id) == version && !store.HasGarbledMap(id);
+    private bool IsHere(ObjectId id, PgVersion version) =>
+        store.VersionOf(id) == version && !store.HasGarbledMap(id) && !IsOutdated(id);
+
+    private bool IsOutdated(ObjectId id) =>
+        !state.Info.Covers(id) || (state.Missing.TryGetValue(id, out PgVersion need) && need != store.VersionOf(id));
 
     // The blocks in which the object may differ from an earlier state of the live object; null if the log does not tell.
     private List<DataExtent>? ListWrittenSince(ITransferSource source, HeldVersion older)
