@@ -105,7 +105,7 @@ internal sealed class LedGroup(PlacementGroup group, PendingSplits splits, uint 
 
             SnapHead head = group.Clones.Peek(id);
             SnapClone[] clones = head.IsTombstone ? head.ToSet().Clones : [];
-            State.Content.TryStat(State.Collection, id, out long size);
+            long size = State.EstimateSize(id);
             long bytes = clones.Length > 0 ? clones.Max(clone => clone.Size) : size;
             bool isMetadata = MayBeMetadataByOmap(id) ? HasOmap(id) : TierChoice.IsMetadata(State, id.Name);
             TierWish wish = isMetadata ? TierWish.Fast : TierChoice.WishOf(State, id.Name);

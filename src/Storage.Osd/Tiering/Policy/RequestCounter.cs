@@ -124,7 +124,7 @@ internal sealed class RequestCounter(
         else if (GroupOf(pool, id) is { } group)
         {
             // The operation has just brought the object's metadata into memory.
-            group.State.Content.TryStat(group.State.Collection, operation.Target, out long size);
+            long size = group.State.EstimateSize(operation.Target);
             if (group.IsPrimary)
             {
                 Count(pool, sums, id, access with { Size = Whole(size) }, weight);
