@@ -274,6 +274,10 @@ public sealed class ObjectMover(IObjectClient client, Random random, Action<Rare
                 : move.Copy!.HasOmap ? s_holdForOmap
                 : s_hold;
             ObjectOutline now = await at.OutlineAsync(move.From, known.Version, hold);
+            if (now.Record != handOver.Expected || now.Version == PgVersion.Zero)
+            {
+                return MoveOutcome.GaveWay; // the move was called off, or no version could guard the handover
+            }
 
             // Writing all of it again would end its sharing with its newest clone.
             bool isReplaced = now.Written?.Contains(TouchedRange.Everything) ?? true;

@@ -64,6 +64,7 @@ internal sealed class Settlement(long directory, SortedDictionary<long, TierReco
             DropsRivalsAt is { } versions
             && holder != 0
             && records.FirstOrDefault(one => one.Key != holder && one.Value.Generation != 0) is { Key: not 0 } rival
+            && versions[rival.Key] != 0
         )
         {
             var drop = new RecordSwap(rival.Value, default) { IfVersion = versions[rival.Key] };
