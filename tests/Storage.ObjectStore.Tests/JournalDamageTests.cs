@@ -48,7 +48,7 @@ public sealed class JournalDamageTests : IDisposable
     [InlineData(1000)] // data
     public void ADamagedEndIsDroppedAndReported(int offset)
     {
-        _kit.Image[BatchOf(4) + offset] ^= 2;
+        _kit.Image[BatchOf(4) + offset] ^= 6;
         AssertMounts("22221", new(TornAt: 2, 0, 0));
     }
 
@@ -60,6 +60,27 @@ public sealed class JournalDamageTests : IDisposable
     {
         _kit.Image[BatchOf(2) + offset] ^= 2;
         AssertMounts("22111", new(0, RottenAt: 2, CutAt: 2));
+    }
+
+    [Theory]
+    [InlineData(80, "22221", 2u)]
+    [InlineData(1000, "2222!", 0u)]
+    [InlineData(4100, "2222!", 0u)]
+    public void OneFlippedBitAtTheEndIsNotTakenForATornWrite(int offset, string versions, uint cutAt)
+    {
+        _kit.Image[BatchOf(4) + offset] ^= 8;
+        AssertMounts(versions, new(0, RottenAt: 2, cutAt));
+    }
+
+    [Fact]
+    public void ADamagedPageOfALongBatchCostsOnlyTheBlocksThatTouchIt()
+    {
+        DiskObjectStore store = _kit.Open();
+        _kit.Settle();
+        WriteAll(store, version: 3, inOneBatch: true);
+        store.Abandon();
+        _kit.Image[_kit.Image.AsSpan().IndexOf(Content(2, 3))] ^= 1;
+        AssertMounts("3!!33", new(0, RottenAt: 3, 0));
     }
 
     [Fact]
@@ -120,7 +141,7 @@ public sealed class JournalDamageTests : IDisposable
 
     private int BatchOf(int block) => DataOf(block) / Block * Block;
 
-    private void WriteAll(DiskObjectStore store, int version)
+    private void WriteAll(DiskObjectStore store, int version, bool inOneBatch = false)
     {
         for (int block = 0; block < Writes; block++)
         {
@@ -131,7 +152,10 @@ public sealed class JournalDamageTests : IDisposable
             store.Submit(transaction, null, 0);
             transaction.Clear();
             data.Buffer!.Release();
-            _kit.Settle();
+            if (!inOneBatch || block == Writes - 1)
+            {
+                _kit.Settle();
+            }
         }
     }
 

@@ -54,7 +54,8 @@ internal sealed class JournalBatch
         Transactions = 0;
         Sequence = FirstTransaction = LastTransaction = 0;
         Position = -1;
-        Durable = IsRotten = false;
+        Durable = false;
+        Damage = null;
         References = 1;
     }
 
@@ -79,8 +80,8 @@ internal sealed class JournalBatch
     /// <summary>Everything in it would survive a crash.</summary>
     public bool Durable { get; set; }
 
-    /// <summary>The disk has damaged its data. Only a mount has such a batch.</summary>
-    public bool IsRotten { get; set; }
+    /// <summary>What the disk has done to it. Only a mount has a damaged batch.</summary>
+    public BatchDamage? Damage { get; set; }
 
     public int References { get; private set; } = 1;
 

@@ -10,6 +10,7 @@ namespace Storage.ObjectStore.Disk;
 /// 32 transactions(4)  36 payload length(4)  40 store id(16)  56 CRC-32C of all of it with this field zero(4)
 /// 60 CRC-32C of the first 56 bytes and of the payload without its data(4); zero up to release 1.4, which ignores it
 /// 64 payload: per transaction meta length(4), data length(4), meta, data
+/// padding: see <see cref="PageChecksums"/>
 /// </code>
 /// The epoch grows with every mount, the sequence by one with every batch: what an earlier turn of the ring left behind
 /// never passes for a continuation.
@@ -35,7 +36,10 @@ internal static class JournalFormat
         BinaryPrimitives.WriteInt32LittleEndian(header[36..], bytes.Length - HeaderSize);
         store.TryWriteBytes(header[40..]);
         BinaryPrimitives.WriteUInt32LittleEndian(header[StepsCrcOffset..], ChecksumOfSteps(bytes)!.Value);
-        BinaryPrimitives.WriteUInt32LittleEndian(header[CrcOffset..], Crc32C.Compute(bytes));
+        BinaryPrimitives.WriteUInt32LittleEndian(
+            header[CrcOffset..],
+            PageChecksums.Write(batch.Span[..batch.PaddedLength], bytes.Length)
+        );
     }
 
     /// <summary>Reads the fixed part; false if it is not the start of a batch of this store with this
@@ -90,14 +94,17 @@ internal static class JournalFormat
     }
 
     /// <summary>Checks the whole batch and fills in its numbers; false if its header or its steps are damaged. Damage
-    /// to data alone makes it <see cref="JournalBatch.IsRotten"/>.</summary>
+    /// of any kind is noted in <see cref="JournalBatch.Damage"/>.</summary>
     public static bool TryComplete(Span<byte> bytes, JournalBatch batch)
     {
         uint stored = BinaryPrimitives.ReadUInt32LittleEndian(bytes[CrcOffset..]);
         bytes.Slice(CrcOffset, 4).Clear();
-        batch.IsRotten = Crc32C.Compute(bytes) != stored;
+        batch.Damage =
+            Crc32C.Compute(bytes) == stored
+                ? null
+                : PageChecksums.Examine(batch.Span[..batch.PaddedLength], bytes.Length, stored);
         if (
-            batch.IsRotten
+            batch.Damage is not null
             && ChecksumOfSteps(bytes) != BinaryPrimitives.ReadUInt32LittleEndian(bytes[StepsCrcOffset..])
         )
         {

@@ -14,6 +14,7 @@ internal sealed class JournalReader(RingWindow ring, Superblock super, BufferPoo
     private long _head = state.TailPosition;
     private ulong _nextSequence = state.TailSequence;
     private ulong _nextTransaction = state.LastTransaction + 1;
+    private ulong _unusable; // the sequence of a batch that was written whole, and whose steps are damaged
 
     // A batch that does not fit before the ring's end lies at its start.
     private long NextTurn => (_head + super.RingLength - 1) / super.RingLength * super.RingLength;
@@ -35,12 +36,12 @@ internal sealed class JournalReader(RingWindow ring, Superblock super, BufferPoo
             isCut = !await ReadRunAsync(batches);
         }
 
-        if (isCut)
+        if (isCut || _unusable == _nextSequence)
         {
-            return damage with { CutAt = mount };
+            return damage with { RottenAt = mount, CutAt = mount };
         }
 
-        if (batches is [.., { IsRotten: true } last] && last.LastTransaction > state.LastTransaction)
+        if (batches is [.., { Damage.MayBeTorn: true } last] && last.LastTransaction > state.LastTransaction)
         {
             // If it is torn, applying it would replace sound blocks by damaged ones.
             batches.RemoveAt(batches.Count - 1);
@@ -57,7 +58,7 @@ internal sealed class JournalReader(RingWindow ring, Superblock super, BufferPoo
             damage = damage with { TornAt = mount, RottenAt = mount };
         }
 
-        return batches.Exists(batch => batch.IsRotten) ? damage with { RottenAt = mount } : damage;
+        return batches.Exists(batch => batch.Damage is not null) ? damage with { RottenAt = mount } : damage;
     }
 
     // Reads on until a batch does not pass. Returns whether it has taken any.
@@ -188,15 +189,16 @@ internal sealed class JournalReader(RingWindow ring, Superblock super, BufferPoo
         bool passes = false;
         try
         {
-            for (int done = 0; done < length; )
+            for (int done = 0; done < batch.PaddedLength; )
             {
                 BufferSegment rest = await ring.ReadFromAsync(position + done);
-                int count = Math.Min(rest.Length, length - done);
+                int count = Math.Min(rest.Length, batch.PaddedLength - done);
                 rest.Span[..count].CopyTo(batch.Span[done..]);
                 done += count;
             }
 
             passes = JournalFormat.TryComplete(batch.Span[..length], batch);
+            _unusable = !passes && !batch.Damage!.MayBeTorn ? sequence : _unusable;
             return passes ? batch : null;
         }
         finally

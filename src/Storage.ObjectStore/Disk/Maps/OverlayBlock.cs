@@ -59,7 +59,7 @@ internal sealed class OverlayBlock
         {
             foreach (ref readonly Piece piece in Pieces)
             {
-                if (piece.Batch is { IsRotten: true })
+                if (piece.Batch?.Damage?.Touches(piece.Source, piece.Length) == true)
                 {
                     return true;
                 }

@@ -60,7 +60,7 @@ internal sealed class MountedJournal
             Position = position,
             Length = length,
             Durable = true,
-            IsRotten = true,
+            Damage = BatchDamage.Anywhere,
         };
     }
 }
