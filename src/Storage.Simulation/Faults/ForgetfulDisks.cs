@@ -46,7 +46,8 @@ internal sealed class ForgetfulDisks(
         if (cluster.Osds.Length > 0)
         {
             // The budget cannot see which blocks a real store has lost, so only one disk of such a run is faulty.
-            Strike(fault, cluster.Osds[isReal ? 0 : fault.Targets[0] % cluster.Osds.Length]);
+            OsdNode victim = cluster.Osds[isReal ? 0 : fault.Targets[0] % cluster.Osds.Length];
+            WhenSpared(victim, () => Strike(fault, victim));
         }
 
         return true;
@@ -54,20 +55,26 @@ internal sealed class ForgetfulDisks(
 
     private static bool Forgets(FaultKind kind) => kind is FaultKind.LostWrites or FaultKind.OlderDisk;
 
+    private void WhenSpared(OsdNode victim, Action action)
+    {
+        if (victim.IsRunning && budget.CountDestroyable(victim) > 0)
+        {
+            action();
+        }
+        else
+        {
+            after(s_poll, () => WhenSpared(victim, action));
+        }
+    }
+
     private void Strike(Fault fault, OsdNode victim)
     {
-        if (!victim.IsRunning || budget.CountDestroyable(victim) == 0)
-        {
-            after(s_poll, () => Strike(fault, victim));
-            return;
-        }
-
         cluster.Coverage.Count($"fault.{fault.Kind}");
         switch (fault.Kind)
         {
             case FaultKind.MisdirectedWrite:
                 victim.MisdirectDeviceWrite();
-                after(s_poll * (1 + (fault.Targets[1] % 8)), () => CutPower(fault, victim));
+                after(s_poll * (1 + (fault.Targets[1] % 8)), () => WhenSpared(victim, () => CutPower(fault, victim)));
                 return;
             case FaultKind.LostWrites:
                 victim.LoseWrites(fault.Targets[1]);

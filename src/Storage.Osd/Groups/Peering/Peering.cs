@@ -151,7 +151,7 @@ internal sealed class Peering
         }
 
         PgInfo best = _choice.InfoOf(authority);
-        if (_state.Map.AreEnough(_state.Pool, wanted) && _survivors.IsBlockedByDoubt(best))
+        if (_survivors.IsBlockedByDoubt(best))
         {
             _state.Phase = GroupPhase.Down;
             return;

@@ -247,7 +247,6 @@ internal sealed class Survivors(IGroupMessages host, GroupState state)
     public void Abandon()
     {
         ClearBlockers();
-        _witnesses.Abandon();
         _gapMetAt = GroupState.Never;
     }
 }

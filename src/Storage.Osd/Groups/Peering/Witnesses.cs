@@ -15,7 +15,8 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
     // The absent members may be dead for good, and one witness whose disk shows no damage is very likely right.
     private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(60);
 
-    private TimeSpan? _waitingSince;
+    // Since when the PG has waited, and for which life of its witness. A new interval does not prolong the wait.
+    private (Epoch UpFrom, TimeSpan Since) _wait;
 
     private enum Credit
     {
@@ -26,9 +27,6 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
         /// <summary>Its process has run since the interval began, so it does not depend on its disk to know.</summary>
         Running,
     }
-
-    /// <summary>The interval is over.</summary>
-    public void Abandon() => _waitingSince = null;
 
     /// <summary>Lists the OSDs that the PG has to wait for before it follows a log, and why.</summary>
     public List<(OsdId Osd, PastInterval Interval, string Why)> FindAwaited(PgInfo chosen) =>
@@ -80,12 +78,11 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
         string writes = $"writes of interval {interval.First}..{interval.Last}";
         return highest switch
         {
-            Credit.Restarted when mayHaveMore && host.Now - (_waitingSince ??= host.Now) < s_patience => absent.Select(
-                osd =>
-                    (
-                        osd,
-                        $"waits up to {s_patience.TotalSeconds} s for {osd} (down) to confirm that {best} has all {writes}"
-                    )
+            Credit.Restarted when mayHaveMore && IsPatientWith(best) => absent.Select(osd =>
+                (
+                    osd,
+                    $"waits up to {s_patience.TotalSeconds} s for {osd} (down) to confirm that {best} has all {writes}"
+                )
             ),
             Credit.Doubted or Credit.Lost when mayHaveMore => absent.Select(osd =>
                 (osd, $"waits for {osd} (down): the disk of {best} may have lost {writes}")
@@ -98,6 +95,13 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
             ),
             _ => [],
         };
+    }
+
+    private bool IsPatientWith(OsdId witness)
+    {
+        Epoch upFrom = state.Map.FindOsd(witness)!.UpFrom;
+        _wait = upFrom > _wait.UpFrom ? (upFrom, host.Now) : _wait;
+        return host.Now - _wait.Since < s_patience;
     }
 
     private (PgInfo Info, Epoch DiskSince, DiskTrust Trust)? AnswerOf(OsdInfo member) =>
