@@ -59,7 +59,7 @@ public sealed class LostWriteTests
     }
 
     [Theory]
-    [InlineData("2", 1, 70)]
+    [InlineData("2", 1, 50)]
     [InlineData("3", 2, 10)]
     [InlineData("2+1", 2, 10)]
     public void SoundDisksGoOnWithoutAMemberThatStaysAway(string redundancy, int left, int seconds)

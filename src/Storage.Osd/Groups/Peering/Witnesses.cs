@@ -13,7 +13,7 @@ namespace Storage.Osd;
 internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
 {
     // The absent members may be dead for good, and one witness whose disk shows no damage is very likely right.
-    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan s_patience = TimeSpan.FromSeconds(45);
 
     // Since when the PG has waited, and for which life of its witness. A new interval does not prolong the wait.
     private (Epoch UpFrom, TimeSpan Since) _wait;
