@@ -139,6 +139,9 @@ class HostsCase(unittest.TestCase):
 
         def remount():
             run("umount", folder)
+            # A mount namespace that was made meanwhile has a copy of the mount. Then umount succeeds and writes
+            # nothing, and e2fsck would check a file system that is in use.
+            until("the file system to be unmounted in all namespaces", lambda: not run("losetup", "-j", image))
             with open(image, "rb") as file:
                 os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
             run("e2fsck", "-fn", image)
