@@ -99,8 +99,8 @@ public sealed class VolumeSession : IDisposable
     /// <summary>Some completed writes are not durable before <see cref="FlushAsync"/> has succeeded.</summary>
     public bool HasUnflushedWrites => Volume.HasUnflushedWrites;
 
-    /// <summary>To be set before disposal if the client did not say goodbye. It may come back soon, and the volume is
-    /// kept open for it.</summary>
+    /// <summary>To be set before <see cref="HangUp"/> and disposal if the client did not say goodbye. It may come back
+    /// soon, and the volume is kept open for it.</summary>
     public bool WasCutOff { get; set; }
 
     /// <summary>The protocol tells its client of a new size, so it need not reconnect for that.</summary>

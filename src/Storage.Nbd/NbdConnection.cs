@@ -139,6 +139,7 @@ internal sealed partial class NbdConnection : IStreamHandler, IServedConnection
         _deadline?.Cancel();
         _gone.Cancel();
         _gone.Dispose();
+        _session?.WasCutOff = !_saidGoodbye;
         _session?.HangUp();
         ReleasePayload();
         Settle();

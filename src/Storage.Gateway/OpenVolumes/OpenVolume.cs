@@ -38,6 +38,11 @@ internal sealed class OpenVolume
         Load = new VolumeLoad(registry.Time);
         Absent = new AbsentClients(this);
         volume.HeaderRead = OnHeaderRead;
+        if (volume.Lock is { } exclusive)
+        {
+            LockWaiters.AfterStall(exclusive, FailIfGuestHasMoved);
+        }
+
         Entry = new HeaderEntry(registry, registry.Prepare(volume, first, Load), earlierClosed);
         Ready = BuildAsync();
     }
@@ -108,12 +113,21 @@ internal sealed class OpenVolume
     /// <summary>What the attachments allow a client, as the header was last read.</summary>
     public Access AccessOf(VolumeClient client) => AccessOf(Volume.Info, client);
 
-    /// <summary>A connection is gone. Once all are, requests that wait for the limits are given up.</summary>
+    /// <summary>A connection is gone. Once all are, requests that wait for the limits are given up. So are
+    /// those that wait for the lock, if the connections have broken.</summary>
     public void OnHungUp()
     {
         if (Sessions.TrueForAll(session => session.HasHungUp))
         {
             _layers.Limits?.GiveUpWaiting();
+            if (
+                Volume.Lock is { } exclusive
+                && !Served.HasUnflushedWrites
+                && Sessions.TrueForAll(session => session.WasCutOff)
+            )
+            {
+                LockWaiters.Drop(exclusive);
+            }
         }
     }
 
@@ -159,6 +173,27 @@ internal sealed class OpenVolume
     {
         await Entry.BeginAsync();
         await _layers.BuildAsync(Load);
+    }
+
+    // A gateway that was cut off does not see its connections break. A guest that is still here connects again, and
+    // repeats its writes. The hosts of targets are protected by their lease.
+    private void FailIfGuestHasMoved(TimeSpan waited)
+    {
+        long began = (_registry.Time.GetUtcNow() - waited).ToUnixTimeMilliseconds();
+        VolumeOpener? successor = Volume.Info.Openers.All.FirstOrDefault(other =>
+            other.Gateway != _registry.Name
+            && other.Writes
+            && other.SinceUnixMilliseconds > began
+            && other.Clients.Any(client => Sessions.Exists(own => own.Client.Host == new VolumeClient(client, []).Host))
+        );
+        if (successor is not null && Export is null)
+        {
+            _registry.Warn(
+                $"the guest of volume {Volume.Info.Name} has moved to {successor.Gateway}: its old writes here are dropped"
+            );
+            Fail();
+            LockWaiters.Drop(Volume.Lock!);
+        }
     }
 
     private void OnHeaderRead()

@@ -88,6 +88,7 @@ internal sealed class GatewayGuests(SimulatedNode node, GatewayCore core, DiskMo
             guest.WasSentAway =
                 !session.Listing.IsCompleted && (model.HadCommandSince(guest) || session.Info.UnflushedBy != 0);
         };
+        session.Failed += () => guest.WasSentAway = true; // a guest of its stalled gateway writes through another one
         if (!session.Listing.IsCompleted)
         {
             Coverage.Count("core.opened_unlisted");

@@ -581,7 +581,11 @@ public sealed partial class Volume : IVolume
 
     private void OnLockChanged(ResultCode result, Exception? failure)
     {
-        for (int i = _waitingForLock.Count; i > 0 && (result != ResultCode.Ok || Lock!.AllowsWrites); i--)
+        for (
+            int i = _waitingForLock.Count;
+            i > 0 && _waitingForLock.Count > 0 && (result != ResultCode.Ok || Lock!.AllowsWrites);
+            i--
+        )
         {
             VolumeRequest request = _waitingForLock.Dequeue();
             if (result == ResultCode.Ok && request.End > Info.Size)

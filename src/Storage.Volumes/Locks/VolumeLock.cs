@@ -120,6 +120,9 @@ public sealed class VolumeLock
     /// gone.</summary>
     internal Func<ValueTask>? Taken { get; set; }
 
+    /// <summary>See <see cref="LockWaiters.AfterStall"/>.</summary>
+    internal Action<TimeSpan>? TakenAfterStall { get; set; }
+
     /// <summary>As <see cref="VolumeStore.CallGateway"/>.</summary>
     internal GatewayCall? CallGateway { get; init; }
 
@@ -213,6 +216,7 @@ public sealed class VolumeLock
         _livesSeen = 0;
         _hasFenced = false;
         _waitingSince = _time.GetTimestamp();
+        bool hasStalled = false;
         while (!_closing)
         {
             try
@@ -221,8 +225,14 @@ public sealed class VolumeLock
                 bool isTaken = await TryTakeAsync();
                 await (isTaken ? LookAtVolumeAsync() : ValueTask.CompletedTask);
                 Lease?.OnStepEnded(began);
+                hasStalled |= _time.GetElapsedTime(began) >= LockLease.TermOf(_times);
                 if (isTaken)
                 {
+                    if (hasStalled)
+                    {
+                        TakenAfterStall?.Invoke(_time.GetElapsedTime(_waitingSince));
+                    }
+
                     _mustYield = false;
                     (_confirmed, _taken) = (began, _time.GetTimestamp());
                     State = VolumeLockState.Held;
@@ -323,7 +333,8 @@ public sealed class VolumeLock
 
     private TimeSpan PollSince(long since) => Lease?.PollSince(since) ?? _times.ContendedPoll;
 
-    private void Tell(ResultCode result, Exception? failure)
+    /// <summary>Lets all who wait go on with Ok, and ends their wait with any other result.</summary>
+    internal void Tell(ResultCode result, Exception? failure)
     {
         Changed?.Invoke(result, failure);
         Pins.OnLockChanged(result);
