@@ -136,6 +136,7 @@ public sealed partial class MonitoringTests(ClusterFixture cluster)
         using JsonDocument proof = await own.JsonAsync("prove", "volume", "vm", "--now"),
             counted = await own.JsonAsync("osd", "perf", "osd.1");
         Assert.True(proof.RootElement.GetProperty("since_unix_ms").GetInt64() >= asked);
+        Assert.NotEqual(0, proof.RootElement.GetProperty("damage")[0].GetProperty("repaired_objects").GetInt64());
         Assert.NotEqual(
             0,
             counted

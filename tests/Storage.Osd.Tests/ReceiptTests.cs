@@ -9,7 +9,7 @@ public sealed class ReceiptTests
 {
     private OsdCluster _cluster = ScrubTests.Filled();
 
-    private ReceiptBook Book => _cluster.Daemon(_cluster.Primary(_cluster.Group)).FindGroup(_cluster.Group)!.Receipts;
+    private ReceiptBook Book => BookOf(_cluster.Group);
 
     [Theory]
     [InlineData(0, 1, "Recovery")]
@@ -86,6 +86,63 @@ public sealed class ReceiptTests
         Assert.DoesNotContain(gone, receipt.Copies);
         Assert.True(receipt.Since > before.Since && receipt.Follows(before));
     }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void WhatCameFromAnotherTierIsComparedAlsoAfterItsPrimaryDied(bool isCoded)
+    {
+        (long tier, ObjectMover mover) = AddTier(isCoded ? new StripeLayout(2, 1, 4096) : null);
+        SetFlags(ClusterFlags.NoDeepScrub);
+        PgId group = Move(mover, "object7", tier);
+        Assert.Equal(ProofState.Comparing, BookOf(group).Proof.State);
+        int primary = _cluster.Primary(group);
+        _cluster.Crash(primary);
+        _cluster.RunFor(6);
+        Assert.True(BookOf(group).WantsComparison);
+        _cluster.Start(primary);
+        _cluster.WaitClean();
+
+        SetFlags(ClusterFlags.None);
+        _cluster.RunUntil(() => BookOf(group).Proof.State == ProofState.Verified, "verified");
+        Assert.Equal((ReceiptCause.Move, 1), (BookOf(group).All[^1].Cause, BookOf(group).All[^1].Objects));
+    }
+
+    [Fact]
+    public void WhatArrivesDuringAComparisonWaitsForTheNextReceipt()
+    {
+        (long tier, ObjectMover mover) = AddTier(null);
+        ReceiptBook book = BookOf(GroupIn(tier, "object7"));
+        book.OnComparing();
+        var scrub = new Scrub(ScrubWish.None, deep: true, requested: false, []) { DoubtsBefore = book.Changes };
+        Move(mover, "object7", tier);
+
+        Assert.True(book.OnCompared(scrub));
+        Assert.Equal(ProofState.Comparing, book.Proof.State);
+        Assert.Equal([Placement.ObjectOf("object7").SortHash], book.Places!);
+    }
+
+    private (long Tier, ObjectMover Mover) AddTier(StripeLayout? layout)
+    {
+        long tier = _cluster.AddTier(layout);
+        _cluster.WaitClean();
+        return (tier, _cluster.NewMover(20));
+    }
+
+    private PgId Move(ObjectMover mover, string name, long tier)
+    {
+        MoveResult move = _cluster.Loop.Run(
+            () => mover.MoveAsync(OsdCluster.Pool, name, OsdCluster.Pool, tier),
+            TimeSpan.FromSeconds(60)
+        );
+        Assert.Equal(MoveOutcome.Moved, move.Outcome);
+        return GroupIn(tier, name);
+    }
+
+    private PgId GroupIn(long tier, string name) =>
+        ClusterMap.GroupOf(_cluster.Monitor.Map.FindPool(tier)!, Placement.HashName(name));
+
+    private ReceiptBook BookOf(PgId group) => _cluster.Daemon(_cluster.Primary(group)).FindGroup(group)!.Receipts;
 
     private int Member(int position) => _cluster.Monitor.Map.Locate(_cluster.Group).Acting[position].Value;
 

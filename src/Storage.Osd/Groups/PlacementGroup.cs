@@ -102,7 +102,7 @@ internal sealed partial class PlacementGroup
         _counts = new ObjectCounts(host, _state, _store, _faults, _snapshots, () => _recoveries!.Operations.Count > 0);
         _recount = new UsageRecount(host, _state, _store.Usage);
         _replication = new Replication(host, _state, _store, _log, _counts, this);
-        _receipts = new ReceiptBook(host, _state);
+        _receipts = _store.Receipts;
         _findings = new ScrubFindings(host, _state, _store, _faults, _receipts);
         var diskReads = new StoreReads(host, _state) { WantsDisk = true };
         _resharing = new Resharing(host, _state, _store, _faults, diskReads);

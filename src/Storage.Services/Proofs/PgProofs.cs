@@ -14,6 +14,14 @@ internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
     // Reports of primaries take a moment, and a repair that has begun shows as damage.
     private const int PollsOfTrouble = 10;
 
+    // A tier that keeps receiving objects always has some that are not compared yet.
+    private const int PollsOfArrivals = 60;
+
+    private Dictionary<string, Renewal> _renewals = [];
+
+    /// <summary>How many objects of a PG were repaired during <see cref="RenewAsync"/>.</summary>
+    public long RepairedIn(string group) => _renewals.GetValueOrDefault(group)?.Repaired ?? 0;
+
     public async Task<PgInfo[]> ListAsync(CancellationToken cancellation) =>
         [
             .. (await admin.PgListAsync(new PgListRequest(), cancellationToken: cancellation))
@@ -38,10 +46,11 @@ internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
             throw TooOld();
         }
 
-        Dictionary<string, Renewal> open = (await ListAsync(cancellation)).ToDictionary(
+        _renewals = (await ListAsync(cancellation)).ToDictionary(
             group => group.Pgid,
             group => new Renewal(group.Proof.SinceUnixMs)
         );
+        var open = new Dictionary<string, Renewal>(_renewals);
         while (open.Count > 0)
         {
             PgInfo[] next =
@@ -64,7 +73,18 @@ internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
             progress(1 - ((double)open.Count / groups.Count));
             await Task.Delay(s_pollInterval, cancellation);
         }
+
+        for (
+            int polls = 0;
+            polls < PollsOfArrivals && Array.Exists(await ListAsync(cancellation), IsComparing);
+            polls++
+        )
+        {
+            await Task.Delay(s_pollInterval, cancellation);
+        }
     }
+
+    private static bool IsComparing(PgInfo group) => group.Proof.Unknown == Proof.Comparing;
 
     private static ServiceException TooOld() =>
         new(ErrorCode.Refused, "receipts begin when the upgrade is over: run 'storage upgrade finish'.");
@@ -82,7 +102,9 @@ internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
                 new PgQueryRequest { Pgid = group.Pgid },
                 cancellationToken: cancellation
             );
-            bool isPending = (bool)JsonNode.Parse(state.Json)!["scrub_pending"]!,
+            JsonNode answer = JsonNode.Parse(state.Json)!;
+            renewal.CountRepairs(group.Acting.FirstOrDefault(), (long?)answer["repaired_objects"] ?? 0);
+            bool isPending = (bool)answer["scrub_pending"]!,
                 wasPending = renewal.IsPending;
             renewal.IsPending = isPending;
             if (renewal.WasOrdered && (isPending || wasPending))
@@ -95,7 +117,11 @@ internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
                 return ++renewal.Troubled > PollsOfTrouble;
             }
 
-            if (renewal.WasOrdered && group.Proof.Unknown.Length == 0 && group.Proof.SinceUnixMs != renewal.Before)
+            if (
+                renewal.WasOrdered
+                && (group.Proof.Unknown.Length == 0 || IsComparing(group))
+                && group.Proof.SinceUnixMs != renewal.Before
+            )
             {
                 return true;
             }
@@ -119,8 +145,18 @@ internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
 
     private sealed record Renewal(long Before)
     {
+        private (int Primary, long Total)? _last;
+
         public bool WasOrdered { get; set; }
         public bool IsPending { get; set; }
         public int Troubled { get; set; }
+        public long Repaired { get; private set; }
+
+        // Each primary counts from its own start.
+        public void CountRepairs(int primary, long total)
+        {
+            Repaired += _last is { } last && last.Primary == primary ? Math.Max(0, total - last.Total) : 0;
+            _last = (primary, total);
+        }
     }
 }

@@ -59,7 +59,7 @@ public sealed class ProofService(ServiceContext context)
             await proofs.RenewAsync(caller.Progress, cancellation);
         }
 
-        return Describe(await proofs.ListAsync(cancellation), await proofs.GetMapAsync(cancellation));
+        return Describe(await proofs.ListAsync(cancellation), await proofs.GetMapAsync(cancellation), proofs);
     }
 
     /// <summary>Asks a PG's primary for its newest receipts, oldest first.</summary>
@@ -76,7 +76,7 @@ public sealed class ProofService(ServiceContext context)
         return s_parser.Parse<PgReceipts>(reply.Json).Receipts;
     }
 
-    private static ProofReport Describe(PgInfo[] pgs, ClusterMap map)
+    private static ProofReport Describe(PgInfo[] pgs, ClusterMap map, PgProofs proofs)
     {
         ILookup<bool, PgInfo> byIsCoded = pgs.ToLookup(pg =>
             PgId.TryParse(pg.Pgid, out PgId id) && map.FindPool(id.Pool)?.Layout is not null
@@ -94,6 +94,16 @@ public sealed class ProofService(ServiceContext context)
             Copies = byIsCoded[false].Select(pg => pg.Acting.Count).DefaultIfEmpty().Min(),
             CodedPgs = (ulong)byIsCoded[true].Count(),
             VerifiedCodedPgs = (ulong)byIsCoded[true].Count(pg => pg.Proof.Unknown.Length == 0),
+            Damage =
+            {
+                pgs.Select(pg => new PgDamage
+                    {
+                        Pgid = pg.Pgid,
+                        RepairedObjects = proofs.RepairedIn(pg.Pgid),
+                        UnrepairedErrors = (long)pg.ScrubErrors,
+                    })
+                    .Where(pg => pg.RepairedObjects + pg.UnrepairedErrors > 0),
+            },
             Unknown =
             {
                 pgs.Where(pg => pg.Proof.Unknown.Length > 0)

@@ -39,6 +39,18 @@ public static class ProofText
                 + (pg.LastUnixMs == 0 ? "" : $"; last verified {Amount.LocalTime(pg.LastUnixMs)}");
         }
 
+        if (report.Damage.Where(pg => pg.RepairedObjects > 0).ToArray() is [_, ..] repaired)
+        {
+            yield return $"  damaged objects that were found and repaired: {repaired.Sum(pg => pg.RepairedObjects)}, "
+                + $"in pg {string.Join(", ", repaired.Take(MostListed).Select(pg => pg.Pgid))}"
+                + (repaired.Length > MostListed ? $" and {repaired.Length - MostListed} more" : "");
+        }
+
+        foreach (PgDamage pg in report.Damage.Where(pg => pg.UnrepairedErrors > 0).Take(MostListed))
+        {
+            yield return $"  pg {pg.Pgid} has damage that is not repaired: see 'storage pg list-inconsistent {pg.Pgid}'";
+        }
+
         yield return "  not known: what disks have done to data since then, and to what was written later";
     }
 }

@@ -9,11 +9,13 @@ using Storage.Simulation.Running;
 namespace Storage.Simulation.Checking;
 
 /// <summary>No receipt that is not true: chains have no gap, no damage outlives a comparison of everything, and no PG
-/// is called verified by a receipt that is older than a copy on one of its members.</summary>
+/// is called verified by a receipt that is older than a copy, an undone write or a tier's move on one of its members.
+/// </summary>
 internal sealed class ReceiptWatch(SimulatedCluster cluster)
 {
     private readonly Dictionary<(PgId Group, Epoch Epoch, long Number), TimeSpan> _firstSeen = [];
     private readonly Dictionary<(OsdId Osd, PgId Group), TimeSpan> _copied = [];
+    private readonly Dictionary<(OsdId Osd, PgId Group, Epoch Interval), (TimeSpan At, string Name)> _moved = [];
     private readonly Dictionary<(OsdId Osd, string Name), TimeSpan> _damaged = [];
 
     // When each primary was last seen without a scrub: the next one begins later.
@@ -26,6 +28,31 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
         if (PeerClaims.ObjectTaken(body) is not null)
         {
             _copied[(osd, GroupHeader.Of(body).Group)] = cluster.Loop.Now;
+        }
+    }
+
+    /// <summary>Notes the bytes that a transaction has moved: into a copy that arrives from another tier, or into an
+    /// object from where its PG had put them aside.</summary>
+    public void OnApplied(OsdNode osd, Transaction transaction)
+    {
+        foreach (ref readonly TransactionStep step in transaction.Steps)
+        {
+            bool moves = step.Code switch
+            {
+                TransactionCode.Move or TransactionCode.CloneRange => !StoredGroups.IsContent(step.Object!)
+                    && StoredGroups.IsContent(step.Destination!),
+                TransactionCode.Write => cluster.Tiers is not null
+                    && StoredGroups.StayOf(osd.Store!.Inner, step.Collection, step.Object!)
+                        is { Record.IsArriving: true },
+                _ => false,
+            };
+            if (moves && osd.FindGroup(step.Collection.Group) is { } group)
+            {
+                _moved[(osd.Id, group.Id, group.Interval)] = (
+                    cluster.Loop.Now,
+                    (step.Destination ?? step.Object)!.Name
+                );
+            }
         }
     }
 
@@ -65,6 +92,15 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
             )
             {
                 throw Untrue(osd, last, $"{member} has taken a copy since");
+            }
+
+            if (
+                _moved.TryGetValue((member, group.Id, group.Interval), out var moved)
+                && moved.At > _firstSeen[(last.Group, last.Epoch, last.Number)]
+                && group.Proof.State == ProofState.Verified
+            )
+            {
+                throw Untrue(osd, last, $"bytes of {moved.Name} have moved on {member} since");
             }
         }
     }

@@ -460,6 +460,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         IObjectStore? real = Cluster.Scenario.RealStores ? MountRealStore(loop, random) : null;
         Store = new NodeStore(loop, new MemoryObjectStore(loop, random, Disk, options), Durable, real);
         Store.Submitted = Cluster.Losses.OnSubmitted;
+        Store.Submitted += transaction => Cluster.Receipts.OnApplied(this, transaction);
         IsFailing = false;
         _daemon = OsdProcess.Start(this, loop, transport, instance, logger);
     }

@@ -235,6 +235,7 @@ internal sealed class LogMerger(
                 prior <= common,
                 "the oldest divergent entry of an object says that the object was changed after the logs parted"
             );
+            store.Receipts.Doubt(id, ReceiptCause.Recovery); // also if no OSD has to send anything for it
             if (!TryUndo(id, prior, divergent))
             {
                 Require(id, prior);

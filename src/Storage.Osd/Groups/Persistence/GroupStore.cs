@@ -44,6 +44,9 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     /// <summary>Objects whose versions may hold the same block twice in this copy.</summary>
     public UnsharedObjects Unshared { get; } = new(host, state);
 
+    /// <summary>What is known to be equal on all members, and what has moved since.</summary>
+    public ReceiptBook Receipts { get; } = new(host, state);
+
     /// <summary>What the next submission carries out. Not to be kept beyond that: it is another group's then.</summary>
     public Transaction Transaction => _open ??= _pools.TakeTransaction();
 

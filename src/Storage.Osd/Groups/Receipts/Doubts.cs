@@ -15,7 +15,7 @@ internal sealed class Doubts
 
     public bool AreAny => Cause != ReceiptCause.Scrub;
 
-    /// <summary>Grows with each doubt, so that a comparison knows whether one came while it ran.</summary>
+    /// <summary>Grows with each <see cref="Add"/>, so that a comparison knows whether one came while it ran.</summary>
     public long Changes { get; private set; }
 
     /// <summary>In ascending order; null if any object is in doubt.</summary>
@@ -25,7 +25,25 @@ internal sealed class Doubts
     public void Add(uint? place, ReceiptCause cause)
     {
         Changes++;
-        Cause = cause > Cause ? cause : Cause;
+        Include(place, cause);
+    }
+
+    /// <summary>Adds another set's places, without a change of <see cref="Changes"/>.</summary>
+    public void Include(Doubts other)
+    {
+        foreach (uint? place in other._places?.Cast<uint?>() ?? [null])
+        {
+            Include(place, other.Cause);
+        }
+    }
+
+    /// <summary>Doubts one place, or with null all, without a change of <see cref="Changes"/>.</summary>
+    public void Include(uint? place, ReceiptCause cause)
+    {
+        Cause =
+            Cause is ReceiptCause.Scrub or ReceiptCause.Move || (cause > Cause && cause != ReceiptCause.Move)
+                ? cause
+                : Cause;
         if (place is { } one && _places is { Count: < MostPlaces })
         {
             _places.Add(one);

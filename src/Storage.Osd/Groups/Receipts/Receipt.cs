@@ -8,7 +8,8 @@ using Storage.Wire;
 
 namespace Storage.Osd;
 
-/// <summary>Why copies were compared; of several causes the last in this order is named.</summary>
+/// <summary>Why copies were compared; of several causes the last in this order is named, and
+/// <see cref="Move"/> only if it is the only one.</summary>
 public enum ReceiptCause : byte
 {
     /// <summary>A deep scrub was due, or asked for.</summary>
@@ -25,6 +26,9 @@ public enum ReceiptCause : byte
 
     /// <summary>Damaged objects were replaced.</summary>
     Repair,
+
+    /// <summary>Objects have come from another tier. From format level 6 on.</summary>
+    Move,
 }
 
 /// <summary>Says that a PG's copies were read and found equal, or that its shards were read and fit their

@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.ObjectStore;
+using Storage.Osd.Protocol;
 using Storage.Wire;
 
 namespace Storage.Osd;
@@ -19,6 +20,7 @@ internal sealed class ReceiptBook(IPlacementGroupHost host, GroupState state)
     private const string DoubtAttribute = "doubt";
 
     private readonly Doubts _doubts = new();
+    private readonly Arrivals _arrivals = new(host, state);
     private Receipt[] _receipts = [];
     private bool _isDoubtOnDisk;
 
@@ -28,13 +30,16 @@ internal sealed class ReceiptBook(IPlacementGroupHost host, GroupState state)
     /// <summary>See <see cref="Doubts.Changes"/>.</summary>
     public long Changes => _doubts.Changes;
 
-    /// <summary>Whether anything has come into doubt since the newest receipt.</summary>
-    public bool HasDoubts => _doubts.AreAny;
+    /// <summary>Whether anything but objects from another tier has come into doubt since the newest receipt.</summary>
+    public bool HasDoubts => _doubts.AreAny && _doubts.Cause != ReceiptCause.Move;
 
     /// <summary>Whether a comparison is due as soon as the PG is clean. What is known to be unequal is repaired
     /// first.</summary>
     public bool WantsComparison =>
         (_doubts.AreAny || (Last is not null && !CoversMembers)) && state.Info.ScrubErrors == 0;
+
+    /// <summary>Whether that comparison should wait for the objects that a mover is still bringing.</summary>
+    public bool AwaitsArrivals => _arrivals.AreGoingOn;
 
     /// <summary>What that comparison has to look at; null for everything.</summary>
     public Queue<uint>? Places => CoversMembers && _doubts.Places is { } places ? new Queue<uint>(places) : null;
@@ -67,6 +72,27 @@ internal sealed class ReceiptBook(IPlacementGroupHost host, GroupState state)
             Persist(_receipts);
         }
     }
+
+    /// <summary>A write is about to be applied here. If it moves an object in, or gives one up, then the receipts do not
+    /// cover that object any more.</summary>
+    public void BeforeWrite(in PgLogEntry entry, Transaction steps)
+    {
+        if (entry.IsLost)
+        {
+            Doubt(entry.Object, ReceiptCause.Repair);
+        }
+        else if (_arrivals.IsPartOfMove(entry.Object, steps))
+        {
+            // It does not void a comparison that runs, or a busy tier would never get a receipt.
+            ReceiptCause cause = state.Map.Level >= FormatLevel.SickDisks ? ReceiptCause.Move : ReceiptCause.Recovery;
+            _doubts.Include(entry.Object.SortHash, cause);
+            _arrivals.Add(entry.Object, cause);
+            Persist(_receipts);
+        }
+    }
+
+    /// <summary>A scrub begins.</summary>
+    public void OnComparing() => _arrivals.OnComparisonBegun();
 
     /// <summary>Copies of a PG that was never written to are equal without being read.</summary>
     public void OnClean()
@@ -210,6 +236,7 @@ internal sealed class ReceiptBook(IPlacementGroupHost host, GroupState state)
                 Code = state.Pool.Layout?.ToString() ?? "",
             };
             _doubts.Clear();
+            _doubts.Include(_arrivals.Fresh);
             Persist([.. _receipts.TakeLast(Kept - 1), receipt]);
         }
     }

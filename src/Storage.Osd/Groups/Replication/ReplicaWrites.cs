@@ -184,6 +184,7 @@ internal sealed class ReplicaWrites(
 
     private bool TryApply(in StalledWrite write)
     {
+        store.Receipts.BeforeWrite(write.Entry, write.Transaction);
         store.Erasure?.Undo.Save(write.Entry, write.Transaction);
         (ObjectId Id, PgVersion Need, bool IsDamaged)[] wereMissing = write.Entry.IsLost ? TakeLoss(write) : [];
         Invariant.Holds(

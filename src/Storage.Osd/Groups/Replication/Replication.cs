@@ -146,6 +146,7 @@ internal sealed class Replication : IEntryWriter
         PgVersion trimTo = write.Entry.IsLost ? PgVersion.Zero : ChooseTrim();
         write.Counts = new PgVersionAndCounts(trimTo, _state.Info.Objects, _state.Info.Bytes);
 
+        _store.Receipts.BeforeWrite(in write.Entry, write.Transaction);
         AppendOwn(write);
         SnapshotIndex.Follow(_host.Store, _store.Transaction, _state.Collection, id, write.Transaction);
         _log.AppendWrite(

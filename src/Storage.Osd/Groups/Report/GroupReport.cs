@@ -418,6 +418,7 @@ internal sealed class GroupReport
             json.WriteNumber("last_scrub_unix_ms", _state.Info.LastScrub);
             json.WriteNumber("last_deep_scrub_unix_ms", _state.Info.LastDeepScrub);
             json.WriteBoolean("scrub_pending", _scrubber.Current is not null || _scrubber.IsWanted);
+            json.WriteNumber("repaired_objects", _scrubber.Repaired);
             json.WriteStartArray("inconsistents");
             int left = 0;
             IEnumerable<ScrubFinding> unread = _state

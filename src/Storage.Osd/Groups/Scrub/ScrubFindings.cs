@@ -27,6 +27,9 @@ internal sealed class ScrubFindings(
     /// <summary>Objects whose bad copies are being replaced.</summary>
     public int Repairing => _repairing.Count;
 
+    /// <summary>Objects whose bad copies this OSD has had replaced since it started.</summary>
+    public long Repaired { get; private set; }
+
     /// <summary>The bad copies of an object are marked, so that recovery replaces them.</summary>
     public void BeginRepair(ObjectId id) => _repairing.Add(id);
 
@@ -43,6 +46,7 @@ internal sealed class ScrubFindings(
         {
             host.Reached(RarePath.ScrubErrorRepaired);
             host.Counters.ScrubRepairs++;
+            Repaired++;
             Forget(id);
         }
     }

@@ -75,8 +75,12 @@ internal sealed class Scrubber
     /// <summary>A scrub was asked for and has not begun.</summary>
     public bool IsWanted => _wish.IsSome;
 
+    /// <inheritdoc cref="ScrubFindings.Repaired"/>
+    public long Repaired => _findings.Repaired;
+
     private bool IsVerificationDue =>
         _receipts.WantsComparison
+        && !_receipts.AwaitsArrivals
         && !_store.IsTakingCopy
         && _host.Now >= _verifyAt
         && (_state.Map.Flags & ClusterFlags.NoDeepScrub) == 0;
@@ -131,6 +135,7 @@ internal sealed class Scrubber
         deep |= verifies;
         _state.Begun.DeepScrubs += deep && !wish.IsSome ? 1 : 0;
         _state.Begun.Scrubs += deep || wish.IsSome ? 0 : 1;
+        _receipts.OnComparing();
         Current = new Scrub(wish, deep, wish.IsSome, [.. _state.Acting.Order()])
         {
             Since = _host.Now,

@@ -238,6 +238,13 @@ internal sealed class SnapSet(ulong sequence, bool isTombstone, SnapClone[] clon
         );
     }
 
+    /// <summary>Whether a set belongs to an arriving copy that is more than a prepared place. False if it is damaged.
+    /// </summary>
+    public static bool IsOfArrivingContent(ReadOnlySpan<byte> packed) =>
+        packed.Length >= CountOffset + TierRecord.PackedLength
+        && PeekRecord(packed).IsArriving
+        && (packed[1] & TombstoneFlag) == 0;
+
     /// <summary>Reads the record of a set that <see cref="Peek"/> has taken.</summary>
     public static TierRecord PeekRecord(ReadOnlySpan<byte> packed)
     {

@@ -74,8 +74,19 @@ internal static class SnapshotIndex
         Transaction changes
     )
     {
+        if (TryFindNewSet(id, changes, out ReadOnlyMemory<byte> after))
+        {
+            store.TryGetAttribute(collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> before);
+            Update(transaction, collection, id, before.Span, after.Span);
+        }
+    }
+
+    /// <summary>Finds the packed snapshot set that some changes give an object; empty if they leave it none.</summary>
+    /// <returns>False if they do not touch its set.</returns>
+    public static bool TryFindNewSet(ObjectId id, Transaction changes, out ReadOnlyMemory<byte> after)
+    {
         bool touched = false;
-        ReadOnlyMemory<byte> after = default;
+        after = default;
         foreach (ref readonly TransactionStep step in changes.Steps)
         {
             switch (step.Code)
@@ -94,11 +105,7 @@ internal static class SnapshotIndex
             }
         }
 
-        if (touched)
-        {
-            store.TryGetAttribute(collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> before);
-            Update(transaction, collection, id, before.Span, after.Span);
-        }
+        return touched;
     }
 
     /// <summary>Lists objects with a clone that shows a snapshot.</summary>
