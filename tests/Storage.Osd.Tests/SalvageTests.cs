@@ -239,12 +239,35 @@ public sealed class SalvageTests
 
         ulong snapshot = _snapshots.Take();
         Write(0, Block);
-        LoseBothCopies();
+        LoseDisks(_holders, revert: true);
 
         Assert.Equal(Blocks, Unreadable().Count);
         Assert.Equal(Blocks, Unreadable(_content, snapshot).Count);
         Write(7 * Block, Block);
         Assert.Equal([7], Enumerable.Range(0, Blocks).Except(Unreadable()));
+        AssertHealed();
+    }
+
+    [Theory]
+    [InlineData(true, new[] { 9 })]
+    [InlineData(false, new[] { 3, 9 })]
+    public void LostWritesCostOnlyTheirBlocksAndLeaveNoZeroes(bool revert, int[] lost)
+    {
+        Begin("2");
+        Assert.Equal(
+            ResultCode.Ok,
+            _snapshots.Run(Name, new ObjectOperation().Add(OperationCode.Zero, 9 * Block, Block))
+        );
+        byte[] older = [.. _content];
+        _cluster.Crash(_holders[0]);
+        Write(3 * Block, Block);
+        Write(9 * Block, Block);
+        _cluster.Monitor.ChangeNow(increment => increment.Flags = ClusterFlags.NoRecover);
+        _cluster.Start(_holders[0]);
+        _cluster.RunFor(15);
+        LoseDisks([_holders[1]], revert);
+
+        Assert.Equal(lost, Unreadable(older));
         AssertHealed();
     }
 
@@ -361,10 +384,10 @@ public sealed class SalvageTests
     }
 
     // Each disk in turn is replaced and gets the log, but no object.
-    private void LoseBothCopies()
+    private void LoseDisks(int[] osds, bool revert)
     {
         _cluster.Monitor.ChangeNow(increment => increment.Flags = ClusterFlags.NoRecover);
-        foreach (int osd in _holders)
+        foreach (int osd in osds)
         {
             _cluster.Crash(osd);
             _cluster.RunFor(10);
@@ -376,7 +399,7 @@ public sealed class SalvageTests
 
         _cluster.Monitor.ChangeNow(increment => increment.Flags = ClusterFlags.None);
         _cluster.RunFor(5);
-        Assert.True(Primary.TryGiveUpUnfound(_cluster.Group, revert: true, out string text), text);
+        Assert.True(Primary.TryGiveUpUnfound(_cluster.Group, revert, out string text), text);
         _cluster.WaitClean();
     }
 

@@ -28,6 +28,44 @@ public sealed class ObjectMapTests
     }
 
     [Fact]
+    public void LostMarksHideNoDataAndStopNoWriter()
+    {
+        VolumeInfo info = null!;
+        Run(async () =>
+        {
+            VolumeStore store = NewStore();
+            await store.CreateAsync(s_disk, Objects * ObjectBytes, VolumeInfo.SmallestObjectOrder);
+            Volume volume = await store.OpenAsync(s_disk);
+            await WriteAsync(volume, 3, 17);
+            info = volume.Info;
+        });
+        string map = ObjectMap.NameOf(info.Id);
+        PgId group = _cluster.GroupOf(map);
+        foreach (OsdId osd in _cluster.Monitor.Map.Locate(group).Acting)
+        {
+            Assert.True(_cluster.Store(osd.Value).FlipBit(new(group), Placement.ObjectOf(map), 30));
+        }
+
+        Assert.Throws<InvalidOperationException>(() => _cluster.Read(map));
+        Assert.True(
+            _cluster.Daemon(_cluster.Primary(group)).TryGiveUpUnfound(group, revert: true, out string text),
+            text
+        );
+        _cluster.WaitClean();
+
+        Run(async () =>
+        {
+            VolumeStore store = NewStore();
+            Volume volume = await store.OpenAsync(s_disk);
+            await WriteAsync(volume, 5);
+            Assert.Equal(Objects, (await ReadAsync(volume)).ToList().Count);
+            await new LostRangeRepair(store).RunAsync(info, map, 0, long.MaxValue, default);
+            Assert.Equal(Objects, (await ReadAsync(volume)).ToList().Count);
+        });
+        Assert.Equal(Objects * sizeof(ulong), _cluster.Read(map)!.Length);
+    }
+
+    [Fact]
     public void NamesWhatMayExistAndWhatMayHaveChanged() =>
         Run(async () =>
         {

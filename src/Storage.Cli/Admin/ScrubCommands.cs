@@ -175,16 +175,8 @@ internal static class ScrubCommands
                 ChangeReply reply = await run
                     .Admin.PgMarkUnfoundLostAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);
-                var scope = new Contracts.LossRequest { Pg = request.Pgid };
                 run.Print(reply, reply.Message);
-                Contracts.LossList left = await run.CallAsync(
-                    (services, caller) => services.Losses.RepairAsync(scope, caller, cancellation),
-                    cancellation
-                );
-                if (!run.Json && left.Losses.Count > 0)
-                {
-                    run.Print(left, console => Monitoring.LossCommands.Print(console, left));
-                }
+                await Monitoring.LossCommands.FollowUpAsync(run, request.Pgid, cancellation);
             }
         );
     }

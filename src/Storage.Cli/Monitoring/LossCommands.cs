@@ -23,7 +23,7 @@ internal static class LossCommands
             )
         );
 
-    public static void Print(IAnsiConsole console, LossList list)
+    private static void Print(IAnsiConsole console, LossList list)
     {
         Table table = Terminal.Table("DATA", ">OFFSET", ">BYTES", "STATE", "PG");
         foreach (Loss loss in list.Losses)
@@ -42,7 +42,7 @@ internal static class LossCommands
         }
     }
 
-    /// <summary>Adds the first volumes and keys to the health checks on lost data. Monitors know only the PGs.</summary>
+    /// <summary>Adds the first volumes and keys to the health checks on lost data. Monitors know only PGs.</summary>
     public static async Task AddNamesAsync(Invocation run, Rpc.Admin.HealthReply health, CancellationToken cancellation)
     {
         foreach (
@@ -52,7 +52,13 @@ internal static class LossCommands
         )
         {
             foreach (
-                string line in await NameSomeAsync(run, check.Code == "DATA_LOST" ? "lost" : "unfound", cancellation)
+                string line in await NameSomeAsync(
+                    run,
+                    losses => losses.ListAsync,
+                    "",
+                    check.Code == "DATA_LOST" ? "lost" : "unfound",
+                    cancellation
+                )
             )
             {
                 check.Detail.Insert(check.Detail.Count - 1, line); // the advice stays last
@@ -60,9 +66,20 @@ internal static class LossCommands
         }
     }
 
+    /// <summary>Repairs and names what a PG has just given up.</summary>
+    public static async Task FollowUpAsync(Invocation run, string pg, CancellationToken cancellation)
+    {
+        foreach (string line in await NameSomeAsync(run, losses => losses.RepairAsync, pg, null, cancellation))
+        {
+            await Console.Error.WriteLineAsync(line);
+        }
+    }
+
     private static async Task<IEnumerable<string>> NameSomeAsync(
         Invocation run,
-        string state,
+        Func<LossService, Func<LossRequest, Caller, CancellationToken, Task<LossList>>> method,
+        string pg,
+        string? state,
         CancellationToken cancellation
     )
     {
@@ -71,17 +88,17 @@ internal static class LossCommands
         try
         {
             LossList list = await run.CallAsync(
-                (services, caller) => services.Losses.ListAsync(new LossRequest(), caller, limit.Token),
+                (services, caller) => method(services.Losses)(new LossRequest { Pg = pg }, caller, limit.Token),
                 limit.Token
             );
             return list
-                .Losses.Where(loss => loss.State == state)
+                .Losses.Where(loss => state is null || loss.State == state)
                 .Take(10)
                 .Select(loss => $"{LossText.SubjectOf(loss)}: {LossText.LengthOf(loss)} bytes at offset {loss.Offset}");
         }
         catch (Exception failure) when (!cancellation.IsCancellationRequested)
         {
-            // Health has to answer without the right to read pools, and while PGs do not serve.
+            // The command itself works without the right to read pools, and while PGs do not serve.
             return [$"volumes and keys were not named ({failure.Message}): try 'storage lost ls'"];
         }
     }

@@ -5,7 +5,7 @@ namespace Storage.Services;
 /// <summary>The words for a loss that commands and the dashboard share.</summary>
 public static class LossText
 {
-    /// <summary>What the bytes belong to, as in <c>volume volumes/vm1</c>.</summary>
+    /// <summary>What the bytes belong to, as in <c>volume vm1</c>.</summary>
     public static string SubjectOf(Loss loss) =>
         loss.Kind switch
         {

@@ -12,7 +12,7 @@ internal sealed class LostData(SimulatedCluster cluster, History history, RunClo
 {
     private TimeSpan? _outrunSince;
 
-    /// <summary>Whether damage has left an object that only an operator may give up, and waiting has not helped.</summary>
+    /// <summary>Whether a damaged object waits for an operator, and has done so for a while.</summary>
     public bool IsOutrun()
     {
         if (cluster.IsDataGivenUp || !OutrunDamage.NeedsOperator(cluster))

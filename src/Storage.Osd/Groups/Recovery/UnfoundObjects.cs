@@ -7,9 +7,8 @@ namespace Storage.Osd;
 /// <summary>
 /// Objects whose newest version no copy has that is at hand. Operations on them wait, until a copy comes back or an
 /// operator gives them up: then what becomes of them is a log entry like any write, so that no member ever thinks
-/// otherwise. An object of which some blocks are left goes to the <see cref="Salvager"/>. If nothing is left of the data
-/// of a volume or a bucket, an empty object whose bytes are all lost takes its place, because a missing one would read
-/// as zeroes.
+/// otherwise. An object of which some blocks are left goes to the <see cref="Salvager"/>. Others may leave
+/// <see cref="LossMarks"/>.
 /// </summary>
 internal sealed class UnfoundObjects
 {
@@ -25,6 +24,7 @@ internal sealed class UnfoundObjects
     private readonly IEntryWriter _writer;
     private readonly IRecoveryEvents _events;
     private readonly Salvager _salvager;
+    private readonly LossMarks _marks;
 
     // The last order, as far as it has not been carried out. It ends with its interval.
     private readonly HashSet<ObjectId> _ordered = [];
@@ -54,6 +54,7 @@ internal sealed class UnfoundObjects
         _operations = operations;
         _recovery = recovery;
         _salvager = salvager;
+        _marks = new LossMarks(host, state);
         _gate = gate;
         _writer = writer;
         _events = events;
@@ -120,12 +121,14 @@ internal sealed class UnfoundObjects
                 continue;
             }
 
-            if (_order.Reverts)
+            // Users keep the bytes that the lost writes have not touched in any case.
+            bool goesBack = _order.Reverts || _marks.AreKeptFor(versions.Key);
+            if (goesBack)
             {
                 FetchLeftOvers(wholly);
             }
 
-            GiveUp(versions.Key, _order.Reverts, ref given);
+            GiveUp(versions.Key, goesBack, ref given);
         }
 
         _recovery.Continue();
@@ -145,7 +148,7 @@ internal sealed class UnfoundObjects
         bool goesBack = _order.Reverts && HasOlderVersion(id);
         bool isSalvaged =
             survey.CanBeWritten
-            && (survey is { HasEnoughHolders: true, HasSoundData: true } || (!goesBack && LeavesMark(id)));
+            && (survey is { HasEnoughHolders: true, HasSoundData: true } || (!goesBack && _marks.AreKeptFor(id)));
         if (isSalvaged)
         {
             _salvager.Order(id);
@@ -158,28 +161,6 @@ internal sealed class UnfoundObjects
         _state.Layout is not null
             ? DecodableVersionOf(id) != PgVersion.Zero
             : _faults.BaseVersionOf(id) != PgVersion.Zero || _state.Peers.Values.Any(peer => peer.Held.ContainsKey(id));
-
-    // Whoever reads any other object is told that it is missing, and can make it again.
-    private bool LeavesMark(ObjectId id) =>
-        _salvager.IsEnabled
-        && (
-            VolumeObjects.TryParse(id.Name, out _)
-            || id.Name.StartsWith(TierWishes.BucketDataPrefix, StringComparison.Ordinal)
-        );
-
-    private void ReplaceByMark(Storage.ObjectStore.Transaction transaction, ObjectId id)
-    {
-        transaction.Remove(_state.Collection, id);
-        transaction.Touch(_state.Collection, id);
-        transaction.SetAttribute(_state.Collection, id, LostRanges.Attribute, LostRanges.All.Encode());
-    }
-
-    // The record that this OSD has of a lost object is an older one, if there is any.
-    private TierRecord RecordOfMark(SnapSet set) =>
-        _state.Pool.Tiering is { HasSeveral: true } && Array.TrueForAll(set.Clones, clone => clone.Size == 0)
-            ? TierRecord.Placeholder
-        : set.Record.Generation != 0 ? set.Record
-        : default;
 
     // What goes back goes back to the newest version that any member has whole, which need not be the primary.
     private void FetchLeftOvers(ObjectId[] objects)
@@ -274,12 +255,17 @@ internal sealed class UnfoundObjects
         bool stays = _store.VersionOf(head) != PgVersion.Zero && (!isLost || (revert && CanRevert(head)));
         var effects = new List<CloneEffect>();
         SnapSet set = WithClonesThatAreLeft(head, stays, revert, write.Transaction, version, effects);
-        bool isMarked = isLost && !stays && LeavesMark(head);
-        set = isMarked ? set.WithTombstone(false).WithRecord(RecordOfMark(set)) : set;
+        bool isMarked =
+            isLost && (!stays || (set.IsTombstone && set.Record.Forward == default)) && _marks.AreKeptFor(head);
+        set = isMarked ? set.WithTombstone(false).WithRecord(_marks.RecordOf(set)) : set;
         bool stands = !set.IsEmpty || set.Record.OutlivesObject(_state.IsDirectory);
         if (isMarked)
         {
-            ReplaceByMark(write.Transaction, head);
+            _marks.Replace(write.Transaction, head);
+        }
+        else if (isLost && !set.IsTombstone && _marks.AreKeptFor(head))
+        {
+            _marks.MarkWrittenSince(write.Transaction, head, _store.VersionOf(head), _order.Reverts);
         }
         else if (stands && (!stays || set.IsTombstone))
         {
@@ -436,7 +422,8 @@ internal sealed class UnfoundObjects
         {
             bool isLost = _state.Unfound.Contains(id);
             bool isThere = _store.VersionOf(id) != PgVersion.Zero && (!isLost || (revert && CanRevert(id)));
-            ulong[] shown = isThere || (isLost && LeavesMark(id)) ? SnapshotsShownBy(known, id.Snapshot, before) : [];
+            ulong[] shown =
+                isThere || (isLost && _marks.AreKeptFor(id)) ? SnapshotsShownBy(known, id.Snapshot, before) : [];
             PgVersion prior = isLost ? _state.Missing[id] : _store.VersionOf(id);
             if (shown.Length == 0)
             {
@@ -445,7 +432,7 @@ internal sealed class UnfoundObjects
             }
             else if (!isThere)
             {
-                ReplaceByMark(transaction, id);
+                _marks.Replace(transaction, id);
                 _store.SetVersion(transaction, id, version);
                 left.Add(new SnapClone(id.Snapshot, 0, shown));
                 effects.Add(new CloneEffect(id.Snapshot, LogEntryKind.Modify, prior));
@@ -528,7 +515,7 @@ internal sealed class UnfoundObjects
         return clones;
     }
 
-    /// <summary>Notes that the members which got only the entry miss an object that was given up, and no others.</summary>
+    /// <summary>Notes that only the members which got the entry alone miss its object.</summary>
     public static void NoteGivenUp(GroupState state, ObjectId id, PgVersion version, OsdId[] entryOnly)
     {
         foreach (PeerState peer in state.Peers.Values)

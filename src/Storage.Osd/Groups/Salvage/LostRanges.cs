@@ -6,9 +6,9 @@ using Storage.Wire;
 namespace Storage.Osd;
 
 /// <summary>
-/// The bytes of one version of an object that were given up. They are stored as holes, and read as an error until a
-/// client writes them again. They are an attribute, and so follow the object into snapshots, rollbacks and recovered
-/// copies. Immutable.
+/// The bytes of one version of an object that were given up. Whatever is stored there, they read as an error
+/// until a client writes them again. They are an attribute, and so follow the object into snapshots, rollbacks and
+/// recovered copies. Immutable.
 /// <code>version u8, count i32, and for each range in ascending order: from i64, to i64</code>
 /// </summary>
 internal sealed class LostRanges
@@ -203,7 +203,7 @@ internal sealed class LostRanges
         return replaced;
     }
 
-    private LostRanges Without(LostRanges other)
+    public LostRanges Without(LostRanges other)
     {
         var left = new List<TouchedRange>();
         int next = 0;

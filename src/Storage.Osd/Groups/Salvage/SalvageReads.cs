@@ -21,7 +21,7 @@ internal sealed class SalvageReads(
 {
     private const int BlockBytes = StripeLayout.BlockBytes;
 
-    /// <summary>The survey from which reads of an object are answered; null for an object that is not missing.</summary>
+    /// <summary>The survey from which reads of an object are answered; null if it is not missing.</summary>
     public DamageSurvey? Find(ObjectId id) =>
         state.Missing.Count > 0 && salvager.Find(id) is { HasEnoughHolders: true } survey ? survey : null;
 
