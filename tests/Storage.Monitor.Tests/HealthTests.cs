@@ -72,6 +72,7 @@ public sealed class HealthTests
             { "PG_BACKFILL_FULL", "is active+backfill_toofull, acting" },
             { "PG_RECOVERY_FULL", "is active+recovery_toofull, acting" },
             { "OBJECT_UNFOUND", "pg 1.0: 2 unfound" },
+            { "DATA_LOST", "pg 1.0: 3 with lost bytes" },
             { "POOL_FULL", "pool 'p' holds 4000 bytes in 40 objects of 40" },
             { "POOL_NEARFULL", "pool 'p' holds 4000 bytes of 4200 in 40 objects" },
             { "POOL_NO_REDUNDANCY", "pool 'p' has size 1" },
@@ -509,6 +510,9 @@ public sealed class HealthTests
             case "OBJECT_UNFOUND":
                 Report("active+recovery_unfound", unfound: 2);
                 break;
+            case "DATA_LOST":
+                Report("active+clean", lost: 3);
+                break;
             case "POOL_FULL":
                 Set("quota_objects", "40");
                 break;
@@ -560,7 +564,7 @@ public sealed class HealthTests
             _core.Now
         );
 
-    private void Report(string state, long unfound = 0, long scrubErrors = 0)
+    private void Report(string state, long unfound = 0, long scrubErrors = 0, long lost = 0)
     {
         foreach (Storage.Cluster.OsdInfo osd in _core.Map.Osds.Where(osd => osd.IsUp))
         {
@@ -583,7 +587,10 @@ public sealed class HealthTests
                         0,
                         unfound,
                         scrubErrors
-                    )),
+                    )
+                    {
+                        LostObjects = lost,
+                    }),
             ];
             _core.Statistics(osd.Id.Value, 10, groups);
         }
