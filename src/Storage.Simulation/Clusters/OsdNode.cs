@@ -45,6 +45,9 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
     /// <summary>Its disk, as the process sees it; null before the first start.</summary>
     public NodeStore? Store { get; private set; }
 
+    /// <summary>Sees each transaction that the disk has taken, in all lives of the OSD.</summary>
+    public Action<IObjectStore, Transaction>? Submitted { get; set; }
+
     /// <summary>Its disk as a thing that outlives processes.</summary>
     public MemoryDisk Disk { get; private set; } = NewDisk();
 
@@ -461,6 +464,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         Store = new NodeStore(loop, new MemoryObjectStore(loop, random, Disk, options), Durable, real);
         Store.Submitted = Cluster.Losses.OnSubmitted;
         Store.Submitted += transaction => Cluster.Receipts.OnApplied(this, transaction);
+        Store.Submitted += transaction => Submitted?.Invoke(Store.Inner, transaction);
         IsFailing = false;
         _daemon = OsdProcess.Start(this, loop, transport, instance, logger);
     }

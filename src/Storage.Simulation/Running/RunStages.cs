@@ -21,12 +21,14 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
 
     private readonly LostData _lost = new(cluster, history, clock);
     private readonly FinalScrub _scrub = new(cluster, clock);
+    private readonly StoredSpaceCheck _space = new(cluster);
     private ClientNode? _reader;
     private bool _isGone;
 
     /// <summary>Lets clients work under faults, ends the faults, and waits until all is clean and answered.</summary>
     public void Work(FaultPlan plan)
     {
+        Array.ForEach(cluster.Osds, osd => osd.Submitted += _space.OnSubmitted);
         var buckets = new BucketModel();
         BucketNode[] gateways = StartS3Gateways(buckets);
         SnapshotNode? snapshots = StartSnapshots();
@@ -295,6 +297,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             Task decoded = _reader!.Do(() => DecodeCheck.RunAsync(cluster, _reader.Client!));
             clock.AwaitAll([decoded], TimeSpan.FromSeconds(30), "reads of whole objects without an answer");
             SnapshotCheck.Check(cluster, history);
+            _space.Run(clock);
             tiers?.Check();
             if (cluster.Tiers is null)
             {
