@@ -207,6 +207,7 @@ internal sealed class ReplicaWrites(
         if (write.Entry.IsLost)
         {
             counts.Doubt();
+            store.Unshared.Add(write.Entry.Object, store.Transaction); // each version is salvaged by itself
         }
 
         log.AppendWrite(write.Entry, trim > state.Info.LogTail ? trim : state.Info.LogTail);

@@ -140,6 +140,7 @@ internal sealed class Replication : IEntryWriter
         if (write.Entry.IsLost)
         {
             _counts.Doubt();
+            _store.Unshared.Add(id, _store.Transaction); // each version is salvaged by itself
         }
 
         // A loss writes the whole info down, which a restart would prefer to the tail in the same entry.
