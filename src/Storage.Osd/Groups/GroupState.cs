@@ -195,7 +195,7 @@ internal sealed class GroupState
 
     public static bool Same(OsdId[] left, OsdId[] right) => left.AsSpan().SequenceEqual(right);
 
-    /// <summary>An object's length for statistics and policies; 0 if it is absent or its block map is garbled.</summary>
+    /// <summary>An object's length for statistics; 0 if it is absent or its block map is garbled.</summary>
     public long EstimateSize(ObjectId id) =>
         Layout is not null ? BlockMap.OrNone(_host.Store, Collection, id).Size
         : _host.Store.TryStat(Collection, id, out long size) ? size

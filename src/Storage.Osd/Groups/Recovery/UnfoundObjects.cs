@@ -367,7 +367,7 @@ internal sealed class UnfoundObjects
         _events.OnReady(head);
     }
 
-    // A lost write overwrote a block and kept its tag. A later one made a clone, which is not lost. The object goes back
+    // A lost write overwrote a block and kept its tag. A later one made a clone, which survives. The object goes back
     // to before both, and so has other bytes than that clone under the same tag. Recovery would build the one from the
     // other, and a list of changes would leave the block out.
     private void Retag(ObjectId head, InFlightWrite write, StripeLayout layout, ulong sequence)

@@ -7,7 +7,7 @@ namespace Storage.Osd;
 
 /// <summary>
 /// Finds blocks that several versions of one object store at the same offset with the same bytes, but in different
-/// places. It takes one MiB of all versions at a time, oldest first. The store's checksums name the candidates, so plain
+/// places. It takes one MiB of all versions at a time, oldest first. Stored checksums name the candidates, so plain
 /// data without duplicates is not read. Only blocks whose bytes were compared count as equal.
 /// </summary>
 /// <param name="host">For the store.</param>
@@ -45,7 +45,7 @@ internal sealed class DuplicateSearch(
     /// <summary>False if a block was left out, because it was in the journal, unreadable or being changed.</summary>
     public bool IsComplete { get; private set; } = true;
 
-    /// <summary>The blocks that have to be read for <see cref="Compare"/>; if none, <see cref="Advance"/> is next.</summary>
+    /// <summary>The blocks to be read for <see cref="Compare"/>; if none, <see cref="Advance"/> is next.</summary>
     public List<(ObjectId Id, long Block)> Wanted { get; } = [];
 
     private ObjectId Current => versions[_index];

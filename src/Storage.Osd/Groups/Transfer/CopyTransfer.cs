@@ -3,7 +3,7 @@ using Storage.ObjectStore;
 
 namespace Storage.Osd;
 
-/// <summary>The source of a whole copy: this OSD's disk. Two versions share a block if it has one place there.</summary>
+/// <summary>The source of a whole copy: this OSD's disk. Versions share a block if it has one place there.</summary>
 /// <param name="host">For the store.</param>
 /// <param name="collection">The PG's.</param>
 /// <param name="reads">Reads the data.</param>

@@ -88,7 +88,7 @@ internal sealed class TransferPlanner(IGroupEnvironment host, GroupState state, 
     private bool IsOutdated(ObjectId id) =>
         !state.Info.Covers(id) || (state.Missing.TryGetValue(id, out PgVersion need) && need != store.VersionOf(id));
 
-    // The blocks in which the object may differ from an earlier state of the live object; null if the log does not tell.
+    // The blocks in which the object may differ from an earlier state of the live object; null if the log cannot tell.
     private List<DataExtent>? ListWrittenSince(ITransferSource source, HeldVersion older)
     {
         if (older.Snapshot != ObjectId.NoSnapshot)
