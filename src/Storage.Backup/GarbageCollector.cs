@@ -232,7 +232,8 @@ internal sealed class GarbageCollector(Repository repository, Action<string>? no
             : []; // removed since it was listed
 
     // Sessions that were taken for dead, and may have finished a backup all the same. It counts if its session has
-    // confirmed it and all of it is there. That its chunks exist is not enough: another collection may be removing them.
+    // confirmed it and all of it is there. That its chunks exist is not enough: another collection may be removing
+    // them.
     private async Task<IReadOnlySet<uint>> SettleEndedAsync(HashSet<ChunkName> stored, CancellationToken cancellation)
     {
         SessionList sessions = await SessionList.ReadAsync(repository.Bucket, cancellation);

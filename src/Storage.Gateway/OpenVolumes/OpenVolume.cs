@@ -189,7 +189,7 @@ internal sealed class OpenVolume
         if (successor is not null && Export is null)
         {
             _registry.Warn(
-                $"the guest of volume {Volume.Info.Name} has moved to {successor.Gateway}: its old writes here are dropped"
+                $"the guest of volume {Volume.Info.Name} has moved to {successor.Gateway}: its old writes are dropped"
             );
             Fail();
             LockWaiters.Drop(Volume.Lock!);
