@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
 using Storage.Invariants;
 using Storage.Messaging;
+using Storage.Messaging.Links;
 using Storage.Reactor;
 using Storage.Wire;
 
@@ -21,6 +22,8 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     private static readonly TimeSpan s_stopPatience = TimeSpan.FromSeconds(3);
 
     private readonly WireWriter _body = new(256);
+    private readonly LinkWatch _links = new(client.Loop, client.Transport);
+    private readonly ulong _placeInRing = Coding.Crc32C.Compute(System.Text.Encoding.UTF8.GetBytes(self.Name));
     private GatewayReport _report = self;
     private ILoopTimer? _timer;
 
@@ -46,6 +49,7 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     public async Task<bool> StopAsync()
     {
         _timer?.Cancel();
+        _links.Close();
         _report = _report with { IsStopping = true };
         Report();
         TimeSpan limit = client.Loop.Now + s_stopPatience;
@@ -65,6 +69,8 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
     private TimeSpan TrySend()
     {
         MonitorLink link = client.MonitorLink;
+        bool hasBadLinks =
+            _report.Level >= FormatLevel.SickDisks && _links.Tick(client.Map, EntityKind.Client, _placeInRing);
 
         // A fenced gateway can serve nobody, so the monitors shall count it as down.
         if (link.Level is not { } level || (client.IsFenced && !_report.IsStopping))
@@ -83,6 +89,11 @@ public sealed class GatewayBeacon(ObjectClient client, GatewayReport self)
         _body.Clear();
         _report.Encode(_body);
         link.SendAsPing(MessageType.GatewayReport, _body.WrittenSpan);
+        if (hasBadLinks && level >= FormatLevel.SickDisks)
+        {
+            link.SendAsPing(MessageType.LinkReport, new LinkReport(_report.Name, _links.Bad).Encode());
+        }
+
         return _report.IsStopping ? s_retry : s_interval;
     }
 }

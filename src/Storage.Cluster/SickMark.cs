@@ -11,8 +11,11 @@ public enum SickCause
     /// <summary>One of its devices is far slower than those of its peers, or stalls again and again.</summary>
     SlowDisk,
 
-    /// <summary>Its network loses packets or large frames.</summary>
+    /// <summary>Its network loses packets.</summary>
     BadLink,
+
+    /// <summary>Its network drops large frames, so that no data passes.</summary>
+    BlockedLink,
 }
 
 /// <summary>What a <see cref="SickMark"/> means at present.</summary>

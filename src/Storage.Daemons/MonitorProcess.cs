@@ -59,7 +59,7 @@ public sealed class MonitorProcess(
             options.BindHost,
             PortLayout.WebAddressOf(options.Self.Address, options.Self.AdminAddress)
         );
-        FaultPoints? points = faultFolder is null ? null : new FaultPoints(_thread.Loop);
+        FaultPoints? points = faultFolder is null ? null : new FaultPoints(_thread.Loop) { IsMonitor = true };
         _daemon = await _thread
             .InvokeAsync(() =>
             {
@@ -73,7 +73,7 @@ public sealed class MonitorProcess(
                     {
                         Label = context.Label,
                         Place = $"host {context.Label.Host}, folder {folder}",
-                        DiskWorker = _disk,
+                        DiskWorker = points is null ? _disk : new FaultyDiskWorker(_disk, points, _thread.Loop),
                     },
                     ClientSession.NewRandom(),
                     TimeProvider.System,

@@ -45,7 +45,10 @@ public sealed class FaultControl(ClusterFile cluster)
                     or FaultKind.LostWrites
                     or FaultKind.MisdirectedWrites
                     or FaultKind.OldState
-            && targets.Find(name => !name.StartsWith("osd.", StringComparison.Ordinal)) is { } wrong
+            && targets.Find(name =>
+                !name.StartsWith("osd.", StringComparison.Ordinal) && !FitsMonitor(request.Kind, name)
+            )
+                is { } wrong
         )
         {
             throw new OperatorException($"{wrong} has no disk that holds objects; name an OSD.");
@@ -119,6 +122,10 @@ public sealed class FaultControl(ClusterFile cluster)
             },
         };
     }
+
+    private static bool FitsMonitor(FaultKind kind, string name) =>
+        name.StartsWith("mon.", StringComparison.Ordinal)
+        && kind is FaultKind.DiskFull or FaultKind.SlowDisk or FaultKind.HungDisk or FaultKind.OldState;
 
     // Returns each name once, and none of those in `taken`.
     private static async Task<List<string>> ResolveAsync(

@@ -54,6 +54,9 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
                 }
 
                 return null;
+            case FaultKind.OldState
+                when cluster.Monitors.All(monitor => request.Targets.Contains($"mon.{monitor.Name}")):
+                throw new OperatorException("that would not heal by itself: one monitor has to keep its state.");
             case FaultKind.OldState:
                 foreach (DaemonProcess target in targets)
                 {
@@ -295,7 +298,7 @@ internal sealed partial class FaultInjector(ClusterFile cluster)
         CancellationToken cancellation
     )
     {
-        command = command with { Action = FaultAction.Cut };
+        command = command with { Action = FaultAction.Cut, Defect = request.Defect };
         var commands = new List<(string Daemon, FaultCommand Command)>();
         foreach (string target in request.Targets)
         {

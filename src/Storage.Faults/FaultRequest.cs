@@ -1,5 +1,6 @@
 using System.Globalization;
 using Storage.Coding;
+using Storage.Messaging.Links;
 
 namespace Storage.Faults;
 
@@ -62,6 +63,9 @@ public sealed record FaultRequest
     /// <summary>Cut: only what the targets send is lost.</summary>
     public bool OneWay { get; init; }
 
+    /// <summary>Cut: what the link suffers instead of carrying nothing; null for a full cut.</summary>
+    public LinkDefect? Defect { get; init; }
+
     /// <summary>When it is healed by itself; zero for what is done in a moment.</summary>
     public TimeSpan Duration { get; init; }
 
@@ -94,6 +98,16 @@ public sealed record FaultRequest
     /// <summary>Whether a fault takes confirmed writes from an OSD, which finds that out at its next start.</summary>
     internal static bool LosesWrites(FaultKind kind) =>
         kind is FaultKind.LostWrites or FaultKind.MisdirectedWrites or FaultKind.OldState;
+
+    /// <summary>The <see cref="Defect"/> that a command or a scenario asks for.</summary>
+    /// <exception cref="OperatorException">It asks for both kinds, or the loss is out of range.</exception>
+    public static LinkDefect? DefectOf(int? lossPercent, bool largeFrames) =>
+        (lossPercent, largeFrames) switch
+        {
+            (null, false) => null,
+            (null, true) or (>= 1 and <= 90, false) => new LinkDefect(lossPercent ?? 0, largeFrames),
+            _ => throw new OperatorException("a link loses either 1 to 90 percent of its packets, or large frames."),
+        };
 
     /// <summary>Refuses numbers that are out of range.</summary>
     /// <exception cref="OperatorException">The duration or the count is.</exception>
@@ -135,6 +149,8 @@ public sealed record FaultRequest
             ),
             FaultKind.HungDisk => $"hung disk on {targets}, {Operation} operations",
             FaultKind.DiskError => $"disk error on every {Operation} of {targets}",
+            FaultKind.Cut when Defect is not null =>
+                $"the link from {targets} to {string.Join(", ", Peers.DefaultIfEmpty("everyone"))} {Defect}",
             _ => $"cut {targets} {(OneWay ? "to" : "from")} "
                 + $"{(Peers.Count == 0 ? "everyone" : string.Join(", ", Peers))}{(OneWay ? ", one way" : "")}",
         };

@@ -34,6 +34,12 @@ internal sealed class HostCuts(ClusterFile cluster)
             throw new OperatorException("no host is left on the other side.");
         }
 
+        string which = request.Defect switch
+        {
+            null => "",
+            { DropsLargeFrames: true } => "meta length > 1400 ",
+            { LossPercent: var loss } => $"numgen random mod 100 < {loss} ",
+        };
         Deafen(other, one);
         Deafen(request.OneWay ? [] : one, other);
 
@@ -50,7 +56,7 @@ internal sealed class HostCuts(ClusterFile cluster)
             string rules = $$"""
                 table inet {{id}} {
                     set cut { type {{type}}; flags timeout; elements = { {{sources}} }; }
-                    chain arriving { type filter hook input priority 0; {{protocol}} saddr @cut drop; }
+                    chain arriving { type filter hook input priority 0; {{protocol}} saddr @cut {{which}}drop; }
                 }
                 """;
             Array.ForEach(hearers, host => host.Run("nft", rules));

@@ -5,7 +5,8 @@ using Storage.ObjectStore.Disk;
 
 namespace Storage.Faults;
 
-/// <summary>A copy of an OSD's store within the OSD's folder, to which <see cref="FaultKind.OldState"/> returns.</summary>
+/// <summary>A copy of an OSD's store or a monitor's log within the daemon's folder, to which
+/// <see cref="FaultKind.OldState"/> returns.</summary>
 internal sealed class StoreCopy(DaemonProcess osd)
 {
     private static readonly string[] s_names =
@@ -13,6 +14,7 @@ internal sealed class StoreCopy(DaemonProcess osd)
         DiskObjectStore.BlockFileName,
         DiskObjectStore.JournalFileName,
         DiskObjectStore.DatabaseName,
+        Monitor.MonitorStore.RaftFolder(""),
     ];
 
     private string Folder => Path.Combine(osd.Folder, "old-state");
@@ -24,7 +26,7 @@ internal sealed class StoreCopy(DaemonProcess osd)
         string[] parts = [.. s_names.Select(name => Path.Combine(osd.Folder, name)).Where(Path.Exists)];
         if (
             osd.Daemon.Host is not null
-            || parts.Length < 2
+            || parts.Length < (osd.Daemon.Role == "mon" ? 1 : 2)
             || parts.Any(part => new FileInfo(part).LinkTarget is not null)
         )
         {

@@ -17,6 +17,9 @@ public interface ITransport
     /// <returns>The connection. Messages sent before it opens wait for it.</returns>
     IConnection Connect(NodeAddress address, IConnectionHandler handler);
 
+    /// <summary>Like <see cref="Connect"/>, for a connection that carries too little to need shared memory.</summary>
+    IConnection ConnectForProbes(NodeAddress address, IConnectionHandler handler) => Connect(address, handler);
+
     /// <summary>Starts to listen.</summary>
     /// <param name="address">Where; port 0 picks one.</param>
     /// <param name="accept">Called for each peer that said who it is; returns who handles it, or null to refuse

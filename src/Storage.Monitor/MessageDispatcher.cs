@@ -1,6 +1,7 @@
 using Storage.Cluster;
 using Storage.Consensus;
 using Storage.Messaging;
+using Storage.Messaging.Links;
 using Storage.Monitor.Quorum;
 using Storage.Monitor.Sessions;
 using Storage.Rpc.Admin;
@@ -137,6 +138,10 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
                     session.Connection?.Send(MessageType.MonitorPong, [1]);
                 }
 
+                break;
+            case MessageType.LinkReport:
+                _ = LinkReport.Decode(body);
+                parts.Reports.SubmitRepeated(session, type, body, FormatLevel.SickDisks);
                 break;
             case MessageType.NewestEpoch:
                 parts.NewestEpoch.OnQuestion(session, body);

@@ -172,6 +172,7 @@ public sealed class MonitorDaemon : IDisposable
         _policyTimer?.Cancel();
         _listener?.Dispose();
         _parts.Peers.Stop();
+        _parts.OwnLinks.Close();
         _parts.Sessions.CloseAll();
 
         var failure = new Refusal(RefusalReason.Unavailable, $"mon.{Name} stops");
@@ -297,6 +298,7 @@ public sealed class MonitorDaemon : IDisposable
         _parts.Fitness.Tick();
         _parts.Bulletins.Tick();
         _parts.History.Judge();
+        _parts.BadLinks.Tick(_context.Loop.Now);
         _parts.Clocks.Tick();
         _parts.Watcher.Tick();
         _parts.Reports.DropHeld();

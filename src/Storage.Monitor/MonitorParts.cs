@@ -1,4 +1,5 @@
 using Storage.Consensus;
+using Storage.Messaging.Links;
 using Storage.Monitor.Admin;
 using Storage.Monitor.Core;
 using Storage.Monitor.Disks;
@@ -7,6 +8,7 @@ using Storage.Monitor.Orders;
 using Storage.Monitor.Quorum;
 using Storage.Monitor.Reports;
 using Storage.Monitor.Sessions;
+using Storage.Monitor.Sickness;
 using Storage.Monitor.Sites;
 using Storage.Monitor.Status;
 
@@ -28,15 +30,22 @@ internal sealed class MonitorParts
         Driver = new RaftDriver(context, Roster, Disk, Messenger);
         Membership = new Membership(context, Roster, Peers, Sessions, Messenger, Driver);
         Bulletins = new BulletinExchange(context, Roster, Peers, Driver, Disk);
-        Fitness = new MonitorFitness(context, Disk, Driver, Bulletins, Membership, Roster);
+        OwnLinks = new LinkWatch(context.Loop, context.Transport);
+        BadLinks = new BadLinks(context.Leader);
+        Fitness = new MonitorFitness(context, Disk, Driver, Bulletins, Membership, Roster, OwnLinks);
         links.IsSick = () => Fitness.IsSick;
         History = new HistoryGuard(context, Driver);
         Clocks = new ClockSkew(context, Peers);
         Sites = new SiteProbes(context, Peers, links);
         Publisher = new MapPublisher(context, Sessions);
-        Reports = new ReportRouter(context, Peers, Driver, new ReportHandler(context, exposed, History));
-        Watcher = new SessionWatcher(context, Sessions, Reports);
-        Status = new QuorumStatus(context, Roster, Peers, Messenger, Clocks, exposed, Bulletins, History);
+        Reports = new ReportRouter(
+            context,
+            Peers,
+            Driver,
+            new ReportHandler(context, exposed, History, BadLinks, Roster)
+        );
+        Watcher = new SessionWatcher(context, Sessions, Reports, OwnLinks);
+        Status = new QuorumStatus(context, Roster, Peers, Messenger, Clocks, exposed, Bulletins, History, BadLinks);
         OsdRequests = new OsdRequests(context, Sessions);
         Executor = new AdminExecutor(context, Driver, verbs);
         AdminCalls = new AdminRouter(context, Roster, Peers, Driver, Executor, Status, random);
@@ -81,6 +90,10 @@ internal sealed class MonitorParts
     public MonitorFitness Fitness { get; }
 
     public HistoryGuard History { get; }
+
+    public LinkWatch OwnLinks { get; }
+
+    public BadLinks BadLinks { get; }
 
     public ClockSkew Clocks { get; }
 

@@ -139,8 +139,23 @@ public sealed class HealthTests
     }
 
     [Fact]
-    public void EachCheckIsTested() =>
-        Assert.Equal(HealthReport.Codes, Checks.Select(row => (string)row[0]).Order(StringComparer.Ordinal));
+    public void EachCheckIsTested()
+    {
+        // These need more than a leader's core. MonitorClusterTests and BadLinkTests raise each of them.
+        string[] elsewhere =
+        [
+            "MON_DISK_FULL",
+            "MON_DISK_SLOW",
+            "MON_FORKED",
+            "MON_STATE_OLD",
+            "NETWORK_LINK_BAD",
+            "OSD_MAP_FORKED",
+        ];
+        Assert.Equal(
+            HealthReport.Codes,
+            Checks.Select(row => (string)row[0]).Concat(elsewhere).Order(StringComparer.Ordinal)
+        );
+    }
 
     [Fact]
     public void LongListsAreCutAndSayHowManyMore()

@@ -66,7 +66,12 @@ internal static class FaultCommands
         new("DAEMON") { Description = $"{what}: {FaultTargets.Syntax}.", Arity = ArgumentArity.OneOrMore };
 
     private static Argument<string> Osd() =>
-        new("OSD") { Description = "An OSD, as in osd.1, osd.any or osd.primary." };
+        new("OSD")
+        {
+            Description =
+                "An OSD, as in osd.1, osd.any or osd.primary. A monitor, as in mon.leader, can have a full, slow or "
+                + "hung disk, and old state.",
+        };
 
     private static Option<string?> For(FaultKind kind) =>
         new("--for")
@@ -307,6 +312,15 @@ internal static class FaultCommands
         var to = new Argument<string>("B") { Description = "The other side.", DefaultValueFactory = _ => "" };
         var everyone = new Option<bool>("--from-all") { Description = "Cut A from everyone, daemons and clients." };
         var oneWay = new Option<bool>("--one-way") { Description = "Only what A sends is lost; A still hears." };
+        var loss = new Option<int?>("--loss")
+        {
+            Description = "Only this share of the packets is lost, 1 to 90.",
+            HelpName = "PERCENT",
+        };
+        var largeFrames = new Option<bool>("--large-frames")
+        {
+            Description = "Only large frames are lost, as with a wrong MTU.",
+        };
         Option<string?> duration = For(FaultKind.Cut);
         Option<int?> seed = Seed();
         return new Verb(
@@ -316,6 +330,8 @@ internal static class FaultCommands
             "storage fault cut osd.0 osd.1 --for 10s",
             "storage fault cut mon.leader --from-all",
             "storage fault cut osd.2 mons --one-way",
+            "storage fault cut osd.1 --from-all --loss 20 --for 1m",
+            "storage fault cut osd.1 --from-all --large-frames --for 1m",
             "storage fault cut host2 --from-all",
             "storage fault cut rack1 host4 --one-way"
         )
@@ -324,6 +340,8 @@ internal static class FaultCommands
             to,
             everyone,
             oneWay,
+            loss,
+            largeFrames,
             duration,
             seed,
         }.Does(
@@ -347,6 +365,7 @@ internal static class FaultCommands
                         Targets = [run.Get(from)],
                         Peers = other is null ? [] : [other],
                         OneWay = run.Get(oneWay),
+                        Defect = FaultRequest.DefectOf(run.Get(loss), run.Get(largeFrames)),
                         Duration = Duration(run, duration, FaultKind.Cut),
                     },
                     cancellation

@@ -21,7 +21,16 @@ internal sealed class DiskThread : IDiskWorker, IDisposable
         _thread.Start();
     }
 
-    public void Run(Action work, Action<Exception?> done) => _calls.Add((work, done));
+    public void Run(Action work, Action<Exception?> done)
+    {
+        lock (_gate)
+        {
+            if (_loop is not null)
+            {
+                _calls.Add((work, done));
+            }
+        }
+    }
 
     /// <summary>Waits a little for the last call: a disk that hangs must not keep the process from ending.</summary>
     public void Dispose()

@@ -265,6 +265,7 @@ public sealed class FaultRun(
                     Targets = names,
                     Peers = peers,
                     OneWay = template.OneWay,
+                    Defect = template.Defect,
                     Duration = duration,
                     Delay = template.Delay,
                     Operation = template.Operation,

@@ -1,4 +1,5 @@
 using Storage.Coding;
+using Storage.Messaging.Links;
 
 namespace Storage.Faults.Scenarios;
 
@@ -22,6 +23,9 @@ public sealed record FaultTemplate
 
     /// <summary>Cut: only what the target sends is lost.</summary>
     public bool OneWay { get; init; }
+
+    /// <summary>See <see cref="FaultRequest.Defect"/>.</summary>
+    public LinkDefect? Defect { get; init; }
 
     /// <summary>The range from which the fault's duration is drawn.</summary>
     public TimeRange Duration { get; init; }
@@ -82,7 +86,7 @@ public sealed record Scenario
         KillAllAtEnd
         || Steps
             .SelectMany(step => step.Among)
-            .Where(fault => fault.Kind is FaultKind.Kill or FaultKind.Pause or FaultKind.Restart)
+            .Where(fault => fault.Kind is FaultKind.Kill or FaultKind.Pause or FaultKind.Restart or FaultKind.OldState)
             .Select(fault => fault.Target.Split('*')[0])
             .Any(target => target == name || target is "all" or "mons" or "mon.leader" or "mon.follower" or "mon.any");
 
@@ -138,8 +142,10 @@ public sealed record Scenario
         FaultTemplate TemplateOf(StepFile step)
         {
             FaultKind kind;
+            LinkDefect? defect;
             try
             {
+                defect = FaultRequest.DefectOf(step.Loss, step.LargeFrames);
                 kind = FaultRequest.ParseKind(step.Fault);
             }
             catch (OperatorException e)
@@ -147,6 +153,7 @@ public sealed record Scenario
                 throw Wrong(e.Message);
             }
 
+            Require(kind == FaultKind.Cut || defect is null, "only a cut can have loss or large_frames");
             Require(step.Among is null, "only a step whose fault is 'any' has a list 'among'");
             Require(!string.IsNullOrEmpty(step.Target), $"the step '{step.Fault}' has no target");
             Require(
@@ -164,6 +171,7 @@ public sealed record Scenario
                 Target = step.Target!,
                 Peer = step.Peer,
                 OneWay = step.OneWay,
+                Defect = defect,
                 Duration = Range(step.For, FaultRequest.DefaultDuration(kind)),
                 Delay = step.Delay is { } delay ? Time(delay) : TimeSpan.FromMilliseconds(50),
                 Operation = step.Operation ?? (kind == FaultKind.HungDisk ? "all" : "write"),

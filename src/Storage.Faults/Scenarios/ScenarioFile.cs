@@ -75,6 +75,12 @@ internal sealed record StepFile
     /// <summary>Cut: only what the target sends is lost.</summary>
     public bool OneWay { get; set; }
 
+    /// <summary>Cut: only this share of the packets is lost, 1 to 90 percent.</summary>
+    public int? Loss { get; set; }
+
+    /// <summary>Cut: only large frames are lost.</summary>
+    public bool LargeFrames { get; set; }
+
     /// <summary>How long, or a range such as <c>2s-6s</c>; without it as long as on the command line.</summary>
     public string? For { get; set; }
 

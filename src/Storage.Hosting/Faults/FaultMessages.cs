@@ -32,6 +32,9 @@ public sealed record FaultCommand
     /// <summary>Cut: what goes to the peer is held.</summary>
     public bool Outbound { get; init; }
 
+    /// <summary>Cut: what the link suffers instead of carrying nothing; null for a full cut.</summary>
+    public Messaging.Links.LinkDefect? Defect { get; init; }
+
     /// <summary>Slow disk: added to each operation.</summary>
     public long DelayMs { get; init; }
 

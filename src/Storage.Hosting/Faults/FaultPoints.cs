@@ -29,6 +29,15 @@ public sealed class FaultPoints(IEventLoop loop)
     /// <summary>An OSD's store; null in other daemons.</summary>
     public DiskObjectStore? Store { get; set; }
 
+    /// <summary>Whether the daemon is a monitor, which asks before each write what its disk suffers.</summary>
+    public bool IsMonitor { get; init; }
+
+    /// <summary>How long each operation of the disk waits.</summary>
+    public TimeSpan DiskDelay => _disk.LastOrDefault(fault => fault.Delay > TimeSpan.Zero)?.Delay ?? TimeSpan.Zero;
+
+    /// <summary>Whether a fault of the disk is in force.</summary>
+    public bool Suffers(FaultAction action) => _disk.Exists(fault => fault.Action == action);
+
     /// <summary>From now on another loop of the daemon is cut off from the same peers as this one.</summary>
     internal void Lead(FaultPoints follower)
     {
@@ -92,7 +101,9 @@ public sealed class FaultPoints(IEventLoop loop)
         loop.Post(
             _ =>
             {
-                Array.ForEach(wanted, cut => Filter.Cut(cut.Name, cut.Peer, cut.Directions, cut.Ends - now));
+                Array.ForEach(wanted, cut =>
+                    Filter.Cut(cut.Name, cut.Peer, cut.Directions, cut.Ends - now, cut.Defect)
+                );
                 foreach (
                     string name in Filter.Cuts.Select(cut => cut.Name).Except(wanted.Select(cut => cut.Name)).ToArray()
                 )
@@ -128,13 +139,18 @@ public sealed class FaultPoints(IEventLoop loop)
             NameOf(command),
             new PeerSelector(kind, kind is null ? null : command.PeerId),
             directions,
-            DurationOf(command)
+            DurationOf(command),
+            command.Defect
         );
     }
 
     private void Injure(FaultCommand command)
     {
-        _ = NeedStore();
+        if (!IsMonitor || command.Action is not (FaultAction.SlowDisk or FaultAction.HungDisk or FaultAction.DiskFull))
+        {
+            _ = NeedStore();
+        }
+
         string name = NameOf(command);
         TimeSpan duration = DurationOf(command);
         bool hangs = command.Action == FaultAction.HungDisk;
@@ -200,10 +216,7 @@ public sealed class FaultPoints(IEventLoop loop)
         }
 
         HealDisk(name);
-        if (Store is not null)
-        {
-            ApplyDisk();
-        }
+        ApplyDisk();
     }
 
     private void HealDisk(string? name)
@@ -217,19 +230,26 @@ public sealed class FaultPoints(IEventLoop loop)
 
     private void ApplyDisk()
     {
-        Device!.Delay = _disk.LastOrDefault(fault => fault.Delay > TimeSpan.Zero)?.Delay ?? TimeSpan.Zero;
+        if (Store is null)
+        {
+            return;
+        }
+
+        Device!.Delay = DiskDelay;
         Device.Failing = _disk.Aggregate(BlockOperations.None, (all, fault) => all | fault.Failing);
         LyingDevice!.LosesWrites = _disk.Any(fault => fault.Action == FaultAction.LostWrites);
         LyingDevice.MisdirectsWrites = _disk.Any(fault => fault.Action == FaultAction.MisdirectedWrites);
         Device.Hanging = _disk.Aggregate(BlockOperations.None, (all, fault) => all | fault.Hanging);
-        Store!.WithholdSpace(_disk.Any(fault => fault.Action == FaultAction.DiskFull) ? long.MaxValue : 0);
+        Store.WithholdSpace(_disk.Any(fault => fault.Action == FaultAction.DiskFull) ? long.MaxValue : 0);
     }
 
     private List<FaultInForce> Active() =>
         [
             .. Filter.Cuts.Select(cut => new FaultInForce(
                 cut.Name,
-                $"cut from {cut.Peer}, {cut.Directions.ToString().ToLowerInvariant()}",
+                cut.Defect is { } defect
+                    ? $"the link to {cut.Peer} {defect}"
+                    : $"cut from {cut.Peer}, {cut.Directions.ToString().ToLowerInvariant()}",
                 (long)(cut.Ends - loop.Now).TotalMilliseconds
             )),
             .. _disk.Select(fault => new FaultInForce(

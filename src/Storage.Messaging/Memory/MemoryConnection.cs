@@ -317,7 +317,10 @@ internal sealed class MemoryConnection : IConnection
         }
 
         TimeSpan arrival =
-            _network.Loop.Now + _network.DrawLatency() + _network.SlownessOf(_transport.Host, RemoteAddress.Host);
+            _network.Loop.Now
+            + _network.DrawLatency()
+            + _network.SlownessOf(_transport.Host, RemoteAddress.Host)
+            + _network.DrawStall(_transport.Host, RemoteAddress.Host, packet.Length);
         _lastArrival = arrival > _lastArrival ? arrival : _lastArrival;
         packet.Arrival = _lastArrival;
         _network.Loop.Schedule(_lastArrival - _network.Loop.Now, static c => ((MemoryConnection)c!).DeliverDue(), this);
@@ -334,6 +337,12 @@ internal sealed class MemoryConnection : IConnection
 
         while (_outgoing.TryPeek(out Packet? packet) && packet.Arrival is { } arrival && arrival <= _network.Loop.Now)
         {
+            if (_network.Blocks(_transport.Host, RemoteAddress.Host, packet.Length))
+            {
+                OnBlocked();
+                break;
+            }
+
             _outgoing.Dequeue();
             if (peer._state == State.Ended || peer._transport.IsDead)
             {

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging.Links;
 using Storage.Reactor;
 
 namespace Storage.Messaging.Memory;
@@ -47,6 +48,7 @@ public sealed class MemoryNetwork
     private readonly HashSet<(string From, string To)> _blocked = [];
     private readonly Dictionary<(string From, string To), TimeSpan> _slow = [];
     private readonly List<MemoryConnection> _connections = []; // one end of each; in the order they were made
+    private readonly Dictionary<(string From, string To), LinkDefect?> _defects = [];
     private readonly Random _random;
     private int _nextPort = 32768;
 
@@ -131,6 +133,27 @@ public sealed class MemoryNetwork
             _slow.Remove((from, to));
         }
     }
+
+    /// <summary>Gives both ways between two machines a defect, or ends it.</summary>
+    /// <param name="one">Machine.</param>
+    /// <param name="other">Machine.</param>
+    /// <param name="defect">The defect; null for none.</param>
+    public void Impair(string one, string other, LinkDefect? defect)
+    {
+        _defects[(one, other)] = _defects[(other, one)] = defect;
+        foreach (MemoryConnection connection in _connections.Where(end => end.Joins(one, other)).ToArray())
+        {
+            connection.OnUnblocked();
+        }
+    }
+
+    /// <summary>Whether a defect stops a message of some length.</summary>
+    internal bool Blocks(string from, string to, long bytes) =>
+        _defects.GetValueOrDefault((from, to))?.Blocks(bytes) == true;
+
+    /// <summary>Draws by how much a defect delays a message of some length.</summary>
+    internal TimeSpan DrawStall(string from, string to, long bytes) =>
+        _defects.GetValueOrDefault((from, to))?.DrawStall(bytes, _random) ?? TimeSpan.Zero;
 
     /// <summary>Makes all ways as fast as ever.</summary>
     public void EndSlowness() => _slow.Clear();

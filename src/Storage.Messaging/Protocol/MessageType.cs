@@ -29,6 +29,12 @@ public enum MessageType : ushort
     /// monitor does not know: <see cref="Messaging.MapClaim"/>.</summary>
     MapClaim = 0x106,
 
+    /// <summary>Daemon → OSD, which sends the same message back. The body is only there for its length.</summary>
+    LinkProbe = 0x107,
+
+    /// <summary>Daemon → monitor: <see cref="Links.LinkReport"/>.</summary>
+    LinkReport = 0x108,
+
     /// <summary>OSD → monitor: <see cref="OsdBoot"/>.</summary>
     OsdBoot = 0x110,
 

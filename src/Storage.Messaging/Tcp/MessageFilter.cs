@@ -1,3 +1,4 @@
+using Storage.Messaging.Links;
 using Storage.Reactor;
 
 namespace Storage.Messaging.Tcp;
@@ -44,7 +45,11 @@ public readonly record struct PeerSelector(EntityKind? Kind, ulong? Id)
 /// <param name="Peer">Who is cut off.</param>
 /// <param name="Directions">In which directions.</param>
 /// <param name="Ends">On the loop's clock.</param>
-public sealed record MessageCut(string Name, PeerSelector Peer, CutDirections Directions, TimeSpan Ends);
+public sealed record MessageCut(string Name, PeerSelector Peer, CutDirections Directions, TimeSpan Ends)
+{
+    /// <summary>If this is set, the link is not cut, but what this process sends meets the defect.</summary>
+    public LinkDefect? Defect { get; init; }
+}
 
 /// <summary>
 /// Cuts this process off from chosen peers, for tests of failures on real processes. A cut is silent, as a pulled cable
@@ -65,15 +70,25 @@ public sealed class MessageFilter
     /// <summary>The cuts in force.</summary>
     public IEnumerable<MessageCut> Cuts => _cuts.Select(entry => entry.Cut);
 
+    /// <summary>Decides which packets are lost.</summary>
+    internal Random Random => field ??= new Random(_loop.Now.GetHashCode());
+
     /// <summary>Cuts peers off; a cut of the same name is replaced.</summary>
     /// <param name="name">By which it may be healed early.</param>
     /// <param name="peer">Who.</param>
     /// <param name="directions">In which directions.</param>
     /// <param name="duration">When it ends by itself.</param>
-    public void Cut(string name, PeerSelector peer, CutDirections directions, TimeSpan duration)
+    /// <param name="defect">What the link suffers instead of a cut; null for a cut.</param>
+    public void Cut(
+        string name,
+        PeerSelector peer,
+        CutDirections directions,
+        TimeSpan duration,
+        LinkDefect? defect = null
+    )
     {
         RemoveRule(name);
-        var cut = new MessageCut(name, peer, directions, _loop.Now + duration);
+        var cut = new MessageCut(name, peer, directions, _loop.Now + duration) { Defect = defect };
         _cuts.Add((cut, _loop.Schedule(duration, _ => Heal(name), null)));
         Apply();
     }
@@ -102,7 +117,7 @@ public sealed class MessageFilter
         CutDirections held = CutDirections.None;
         foreach ((MessageCut cut, _) in _cuts)
         {
-            if (cut.Peer.Matches(peer))
+            if (cut.Defect is null && cut.Peer.Matches(peer))
             {
                 held |= cut.Directions;
             }
@@ -110,6 +125,12 @@ public sealed class MessageFilter
 
         return held;
     }
+
+    /// <summary>The latest defect of the link to a peer; null if there is none.</summary>
+    internal LinkDefect? DefectTo(PeerIdentity peer) =>
+        Cuts.LastOrDefault(cut =>
+            cut.Defect is not null && cut.Directions.HasFlag(CutDirections.Outbound) && cut.Peer.Matches(peer)
+        )?.Defect;
 
     private bool RemoveRule(string? name)
     {

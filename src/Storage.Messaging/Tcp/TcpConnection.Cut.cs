@@ -1,3 +1,4 @@
+using Storage.Messaging.Links;
 using Storage.Reactor;
 using Storage.Wire;
 
@@ -11,6 +12,9 @@ internal sealed partial class TcpConnection
     private byte[]? _heldHello; // the peer's greeting that has come while its messages are held
     private bool _ownHelloHeld;
     private ILoopTimer? _cutTimer;
+    private LinkDefect? _defect;
+    private ILoopTimer? _stallTimer; // runs while the defect holds back what this end sends
+    private bool _isCatchingUp;
 
     private bool InboundHeld => (_held & CutDirections.Inbound) != 0;
 
@@ -19,8 +23,15 @@ internal sealed partial class TcpConnection
     /// <summary>Looks at the filter again: its rules changed, or who the peer is became known.</summary>
     internal void ApplyFilter()
     {
+        _defect = _transport.Options.Filter!.DefectTo(Peer);
+        if (_defect is null)
+        {
+            _stallTimer?.Cancel();
+            _stallTimer = null;
+        }
+
         CutDirections before = _held,
-            now = _transport.Options.Filter!.Held(Peer);
+            now = _transport.Options.Filter.Held(Peer) | (_stallTimer is null ? 0 : CutDirections.Outbound);
         if (!IsAlive || now == before)
         {
             return;
@@ -68,6 +79,33 @@ internal sealed partial class TcpConnection
                 _stream?.ResumeReceiving();
             }
         }
+    }
+
+    // A message that meets the defect waits, and all later ones wait behind it.
+    private void MeetDefect(LinkDefect defect, ReadOnlySpan<byte> body, ReadOnlySpan<BufferSegment> data)
+    {
+        long bytes = body.Length;
+        foreach (BufferSegment segment in data)
+        {
+            bytes += segment.Length;
+        }
+
+        TimeSpan stall =
+            defect.Blocks(bytes) ? TimeSpan.FromHours(1)
+            : _isCatchingUp ? TimeSpan.Zero
+            : defect.DrawStall(bytes, _transport.Options.Filter!.Random);
+        if (stall > TimeSpan.Zero)
+        {
+            _stallTimer = _transport.Loop.Schedule(stall, static c => ((TcpConnection)c!).EndStall(), this);
+            ApplyFilter();
+        }
+    }
+
+    private void EndStall()
+    {
+        (_stallTimer, _isCatchingUp) = (null, true);
+        ApplyFilter();
+        _isCatchingUp = false;
     }
 
     /// <summary>Greets, or remembers to once the cut is over.</summary>

@@ -43,6 +43,8 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         JoinFilter();
     }
 
+    public bool MayShareMemory { get; init; }
+
     public PeerIdentity Peer { get; private set; }
 
     public DaemonLabel? Label { get; private set; }
@@ -108,6 +110,11 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         if (!IsAlive)
         {
             return;
+        }
+
+        if (_defect is { } defect && !OutboundHeld)
+        {
+            MeetDefect(defect, body, data);
         }
 
         if (_stream is null || OutboundHeld)
@@ -219,6 +226,7 @@ internal sealed partial class TcpConnection : IConnection, IStreamHandler
         _transport.Incoming.Remove(this);
         _helloTimer?.Cancel();
         _cutTimer?.Cancel();
+        _stallTimer?.Cancel();
         _transport.Options.Filter?.Remove(this);
         DropWaiting();
         ReleaseReceiver();

@@ -117,10 +117,17 @@ public sealed class TcpTransport : ITransport
     internal AcceptedConnections Incoming { get; }
 
     /// <inheritdoc/>
-    public IConnection Connect(NodeAddress address, IConnectionHandler handler)
+    public IConnection Connect(NodeAddress address, IConnectionHandler handler) =>
+        Open(address, handler, mayShareMemory: true);
+
+    /// <inheritdoc/>
+    public IConnection ConnectForProbes(NodeAddress address, IConnectionHandler handler) =>
+        Open(address, handler, mayShareMemory: false);
+
+    private TcpConnection Open(NodeAddress address, IConnectionHandler handler, bool mayShareMemory)
     {
         ArgumentNullException.ThrowIfNull(handler);
-        var connection = new TcpConnection(this, address, handler);
+        var connection = new TcpConnection(this, address, handler) { MayShareMemory = mayShareMemory };
         if (TryParse(address) is { } endPoint)
         {
             connection.Dial(endPoint);
@@ -188,7 +195,7 @@ public sealed class TcpTransport : ITransport
             : null;
 
     /// <summary>Starts to connect, the cheapest way there is.</summary>
-    internal IByteStream Dial(NodeAddress address, IPEndPoint endPoint, IStreamHandler handler, out bool isWithinNode)
+    internal IByteStream Dial(NodeAddress address, IPEndPoint endPoint, TcpConnection handler, out bool isWithinNode)
     {
         isWithinNode = false;
         if (Guard.Own is null)
@@ -196,11 +203,12 @@ public sealed class TcpTransport : ITransport
             return Options.Layer?.Connect(Nearest, handler) ?? Nearest(handler);
         }
 
-        StreamSocket? local = DialLocally(endPoint, handler);
+        StreamSocket? local = DialLocally(endPoint, handler, handler.MayShareMemory);
         isWithinNode = local is not null;
         return local ?? Guard.LayerTo(address)?.Connect(OverTcp, handler) ?? OverTcp(handler);
 
-        StreamSocket Nearest(IStreamHandler owner) => DialLocally(endPoint, owner) ?? OverTcp(owner);
+        StreamSocket Nearest(IStreamHandler owner) =>
+            DialLocally(endPoint, owner, handler.MayShareMemory) ?? OverTcp(owner);
 
         StreamSocket OverTcp(IStreamHandler owner) => StreamSocket.Connect(Loop, endPoint, owner, Options.Socket);
     }
@@ -208,9 +216,9 @@ public sealed class TcpTransport : ITransport
     // Who uses another identity on this machine does not find the name, and is taken for what its certificate says.
     private string NodePart => Guard.Own is { } own ? (Options.Neighbours?.SocketPart ?? own.Key[..16]) + "/" : "";
 
-    private StreamSocket? DialLocally(IPEndPoint endPoint, IStreamHandler handler) =>
+    private StreamSocket? DialLocally(IPEndPoint endPoint, IStreamHandler handler, bool mayShareMemory) =>
         (
-            SharedName(endPoint) is { } shared
+            mayShareMemory && SharedName(endPoint) is { } shared
                 ? StreamSocket.TryConnectShared(Loop, shared, handler, Options.Socket)
                 : null
         ) ?? (LocalName(endPoint) is { } local ? StreamSocket.TryConnect(Loop, local, handler, Options.Socket) : null);

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
+using Storage.Messaging.Links;
 
 namespace Storage.Monitor.Quorum;
 
@@ -11,7 +12,8 @@ internal sealed class MonitorFitness(
     RaftDriver driver,
     BulletinExchange bulletins,
     Membership membership,
-    MonitorRoster roster
+    MonitorRoster roster,
+    LinkWatch links
 )
 {
     // A disk is slow if it is so many times slower than another monitor's, and slow enough to matter. On an overloaded
@@ -48,7 +50,8 @@ internal sealed class MonitorFitness(
         MonitorAilments ailments =
             Hold(MonitorAilments.HungDisk, disk.BusyFor >= s_hung)
             | Hold(MonitorAilments.SlowDisk, now - _slowSince >= s_slowFor)
-            | Hold(MonitorAilments.FullDisk, disk.IsFull);
+            | Hold(MonitorAilments.FullDisk, disk.IsFull)
+            | Hold(MonitorAilments.BadLinks, links.AreMostBad);
         if (ailments != bulletins.Ailments)
         {
             bulletins.Ailments = ailments;

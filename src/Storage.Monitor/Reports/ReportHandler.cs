@@ -1,8 +1,10 @@
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Messaging.Links;
 using Storage.Monitor.Quorum;
 using Storage.Monitor.Sessions;
+using Storage.Monitor.Sickness;
 using Storage.Monitor.Status;
 using Storage.Wire;
 
@@ -10,7 +12,13 @@ namespace Storage.Monitor.Reports;
 
 /// <summary>On the leader, checks who has sent a report of an OSD or a gateway, and hands it to the map's
 /// leader.</summary>
-internal sealed class ReportHandler(MonitorContext context, ExposedDaemons exposed, HistoryGuard history)
+internal sealed class ReportHandler(
+    MonitorContext context,
+    ExposedDaemons exposed,
+    HistoryGuard history,
+    BadLinks links,
+    MonitorRoster roster
+)
 {
     private TimeSpan _nextGatewayWarning;
 
@@ -41,6 +49,22 @@ internal sealed class ReportHandler(MonitorContext context, ExposedDaemons expos
             return;
         }
 
+        if (message is { Type: MessageType.LinkReport, Origin.Kind: EntityKind.Client })
+        {
+            // The network of a tenant is no matter for the health of the cluster.
+            LinkReport report = LinkReport.Decode(message.Body.Span);
+            if (
+                context.Map is { } known
+                && message.Principal.RightsIn(known) is { IsOperator: true }
+                && GatewayRecord.Find(known, report.Gateway) is not null
+            )
+            {
+                links.Note($"gateway {report.Gateway}", OsdId.None, report, context.Loop.Now);
+            }
+
+            return;
+        }
+
         if (
             context.Map is { } map
             && (
@@ -63,6 +87,17 @@ internal sealed class ReportHandler(MonitorContext context, ExposedDaemons expos
         ReadOnlySpan<byte> body = message.Body.Span;
         switch (message.Type)
         {
+            case MessageType.LinkReport when message.Origin.Kind == EntityKind.Monitor:
+                links.Note(
+                    $"mon.{roster.NameOf(message.Origin.Id)}",
+                    OsdId.None,
+                    LinkReport.Decode(body),
+                    context.Loop.Now
+                );
+                break;
+            case MessageType.LinkReport:
+                links.Note(sender.ToString(), sender, LinkReport.Decode(body), context.Loop.Now);
+                break;
             case MessageType.MapClaim:
                 history.OnUnknownMap(sender, MapClaim.Decode(body).Stamp);
                 break;

@@ -111,7 +111,14 @@ internal sealed class ReportRouter(MonitorContext context, PeerTable peers, Raft
 
     private void Hold(MonitorForward message)
     {
-        if (message.Type is MessageType.OsdStatistics or MessageType.GatewayReport or MessageType.OlderGateway)
+        if (
+            message.Type
+            is MessageType.OsdStatistics
+                or MessageType.GatewayReport
+                or MessageType.OlderGateway
+                or MessageType.LinkReport
+                or MessageType.MapClaim
+        )
         {
             return; // its sender repeats it
         }

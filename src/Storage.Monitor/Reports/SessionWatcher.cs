@@ -2,6 +2,7 @@ using System.Text;
 using Microsoft.Extensions.Logging;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Messaging.Links;
 using Storage.Monitor.Sessions;
 using Storage.Wire;
 
@@ -9,7 +10,12 @@ namespace Storage.Monitor.Reports;
 
 /// <summary>Reports to the leader what this monitor sees on its own sessions: daemons that listen unprotected,
 /// gateways of releases that send no reports, and OSDs that have an unknown map or whose process has died.</summary>
-internal sealed class SessionWatcher(MonitorContext context, SessionTable sessions, ReportRouter router)
+internal sealed class SessionWatcher(
+    MonitorContext context,
+    SessionTable sessions,
+    ReportRouter router,
+    LinkWatch links
+)
 {
     private TimeSpan _nextForkWarning;
 
@@ -17,6 +23,7 @@ internal sealed class SessionWatcher(MonitorContext context, SessionTable sessio
     public void Tick()
     {
         ReportExposed();
+        ReportLinks();
         foreach (NodeSession session in sessions.All)
         {
             ReportOlderGateway(session, hasLeft: false);
@@ -67,6 +74,16 @@ internal sealed class SessionWatcher(MonitorContext context, SessionTable sessio
         if (context.Map?.FindOsd(osd) is { IsUp: true } info)
         {
             context.Transport.Connect(info.Address, new OsdProbe(this, info));
+        }
+    }
+
+    private void ReportLinks()
+    {
+        if (links.Tick(context.Map, EntityKind.Monitor, context.Id))
+        {
+            var self = new PeerIdentity(EntityKind.Monitor, context.Id, 0);
+            byte[] report = new LinkReport("", links.Bad).Encode();
+            router.Submit(new MonitorForward(self, context.Itself, MessageType.LinkReport, report), mayForward: true);
         }
     }
 

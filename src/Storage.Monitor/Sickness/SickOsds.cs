@@ -145,6 +145,8 @@ internal sealed class SickOsds(MapLeader leader, string name)
         string? obstacle =
             !osd.IsUp ? null
             : (map.Flags & ClusterFlags.NoDown) != 0 ? "the flag nodown is set"
+            : suspicion.Cause == SickCause.BlockedLink && now >= suspicion.StaysUntil
+                ? SpareRedundancy.FindShortage(map, views, osd.Id)
             : SpareRedundancy.FindObstacle(map, views, osd.Id) is { } lack ? lack
             : suspicion.Watch.IsTroubled ? "a pg of its pools does not serve all objects"
             : now < suspicion.StaysUntil ? "a pg has needed it a short while ago"
@@ -280,7 +282,9 @@ internal sealed class SickOsds(MapLeader leader, string name)
                 map,
                 views,
                 osd,
-                Cause == SickCause.HungDisk ? pool => pool.MinSize : SpareRedundancy.LeastMembers,
+                Cause is SickCause.HungDisk or SickCause.BlockedLink
+                    ? pool => pool.MinSize
+                    : SpareRedundancy.LeastMembers,
                 now
             );
             SoundSince = isReporting ? SoundSince : now;

@@ -11,6 +11,17 @@ internal static class SpareRedundancy
     public static int LeastMembers(PoolInfo pool) =>
         Math.Min(pool.Size, Math.Max(pool.MinSize, (pool.Layout?.DataShards ?? 1) + 1));
 
+    /// <summary>Like <see cref="FindObstacle"/>, for an OSD that stops its PGs as long as it is up. They may not even
+    /// finish peering, so only the number of their members counts.</summary>
+    public static string? FindShortage(ClusterMap map, PgView[] views, OsdId osd) =>
+        views
+            .Where(view =>
+                view.Mapping.Acting.Contains(osd)
+                && view.Mapping.Acting.Length <= map.FindPool(view.Group.Pool)!.MinSize
+            )
+            .Select(view => $"pg {view.Group} would have too few members to serve")
+            .FirstOrDefault();
+
     /// <summary>Why an OSD has to stay up; null if it may be set aside.</summary>
     public static string? FindObstacle(ClusterMap map, PgView[] views, OsdId osd)
     {

@@ -36,6 +36,7 @@ public static class HealthReport
         "MON_STATE_OLD",
         "MON_TOO_FEW",
         "NETWORK_INSECURE",
+        "NETWORK_LINK_BAD",
         "OBJECT_UNFOUND",
         "OSDMAP_FLAGS",
         "OSD_BACKFILLFULL",

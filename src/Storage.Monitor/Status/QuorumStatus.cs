@@ -14,7 +14,8 @@ internal sealed class QuorumStatus(
     ClockSkew clocks,
     ExposedDaemons exposed,
     BulletinExchange bulletins,
-    HistoryGuard history
+    HistoryGuard history,
+    Sickness.BadLinks links
 )
 {
     /// <summary>See <see cref="MonitorDaemon.Mirrors"/>.</summary>
@@ -34,6 +35,7 @@ internal sealed class QuorumStatus(
         var findings = new List<HealthFinding>();
         MonitorHealth.Judge(findings, roster, bulletins);
         history.AddFindings(findings);
+        links.AddFindings(findings);
         return new QuorumView(
             [.. roster.Monitors.Select(monitor => monitor.Name)],
             [

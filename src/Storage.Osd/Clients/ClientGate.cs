@@ -20,6 +20,7 @@ internal sealed partial class ClientGate(
     TierPolicy tiers
 ) : IClientAnswers
 {
+    private readonly HashSet<IConnection> _forProbes = [];
     private List<ClientOperation> _held = [];
     private LargeWriteQueue? _largeWrites;
     private int _clients;
@@ -29,7 +30,7 @@ internal sealed partial class ClientGate(
     public int Held => _held.Count;
 
     /// <summary>Bytes of operations that each client may have under way.</summary>
-    public long ShareOfBytes => state.Options.ClientBytes / Math.Max(1, _clients);
+    public long ShareOfBytes => state.Options.ClientBytes / Math.Max(1, _clients - _forProbes.Count);
 
     private LargeWriteQueue LargeWrites => _largeWrites ??= new LargeWriteQueue(state, Route);
 
@@ -40,11 +41,15 @@ internal sealed partial class ClientGate(
         return new ClientSession(state, this, maps, connection);
     }
 
+    /// <summary>A connection carries only probes of the link, and so needs no share of the memory.</summary>
+    public void NoteProbes(IConnection connection) => _forProbes.Add(connection);
+
     /// <summary>A client has gone.</summary>
     public void OnClosed(IConnection connection)
     {
         accepted.Remove(connection);
         _clients--;
+        _forProbes.Remove(connection);
         if (state.IsRunning)
         {
             foreach (PlacementGroup group in groups.All)

@@ -20,6 +20,7 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
     private bool _isPaused;
     private bool _isCongested;
     private bool _wasRefused;
+    private bool _isForProbes;
     private MapStamp _clientMap;
 
     /// <summary>The oldest map that is sure to know the client's identity.</summary>
@@ -114,8 +115,13 @@ internal sealed class ClientSession(OsdState state, ClientGate gate, MapFollower
 
         switch (message.Type)
         {
-            case MessageType.Operation:
+            case MessageType.Operation when !_isForProbes:
                 gate.Take(this, connection, in message);
+                break;
+            case MessageType.LinkProbe:
+                _isForProbes = true;
+                gate.NoteProbes(connection);
+                connection.Send(MessageType.LinkProbe, message.Body);
                 break;
             case MessageType.MapClaim:
                 (_clientMap, _judgedBy) = (MapClaim.Decode(message.Body).Stamp, null);

@@ -37,6 +37,9 @@ internal sealed partial class Peer(
 
     public bool IsOpen { get; private set; }
 
+    /// <summary>Whether pings on the connection for data have gone unanswered.</summary>
+    public bool IsDataLate => IsOpen && state.Now - _dataHeardAt > state.Options.HeartbeatInterval * 2.5;
+
     /// <summary>Whether the last attempt to connect found no process.</summary>
     public bool IsRefused { get; private set; }
 

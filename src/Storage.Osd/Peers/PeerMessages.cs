@@ -48,6 +48,9 @@ internal sealed class PeerMessages(
             case MessageType.MapUpdate:
                 maps.Take(MapUpdate.Decode(message.Body), connection.Peer.Kind == EntityKind.Monitor);
                 return;
+            case MessageType.LinkProbe:
+                connection.Send(MessageType.LinkProbe, message.Body);
+                return;
             case MessageType.MapSubscribe:
                 maps.Send(connection, MapSubscribe.Decode(message.Body).Have);
                 return;

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Messaging.Links;
 using Storage.Reactor;
 
 namespace Storage.Osd;
@@ -20,6 +21,7 @@ internal sealed class PeerTable(
     private const int NextInRing = 2;
 
     private readonly OsdTable<Peer> _peers = new();
+    private readonly LinkWatch _links = new(state.Loop, transport);
     private TimeSpan _heartbeatAt;
 
     /// <summary>Sends a request to an OSD that is up; it is lost if no connection is open.</summary>
@@ -80,6 +82,11 @@ internal sealed class PeerTable(
     /// <param name="isProving">See <see cref="FollowMap"/>.</param>
     public void Tick(bool isProving)
     {
+        if (_links.Tick(state.Map, EntityKind.Osd, (ulong)state.Id.Value))
+        {
+            monitor.Send(MessageType.LinkReport, new LinkReport("", _links.Bad).Encode());
+        }
+
         TimeSpan now = state.Now,
             since = now - _heartbeatAt;
         if (since < state.Options.HeartbeatInterval || !(state.IsUp || isProving))
@@ -119,6 +126,7 @@ internal sealed class PeerTable(
         }
 
         _peers.Clear();
+        _links.Close();
     }
 
     private Peer? Find(OsdId osd)
@@ -145,6 +153,10 @@ internal sealed class PeerTable(
         foreach (Peer peer in _peers.Values.ToArray())
         {
             peer.Heartbeat(now, pause);
+            if (peer.IsDataLate)
+            {
+                _links.Doubt(peer.Osd);
+            }
         }
     }
 

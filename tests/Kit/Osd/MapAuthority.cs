@@ -139,6 +139,8 @@ public sealed class MapAuthority : IConnectionHandler
                 OsdStatistics statistics = OsdStatistics.Decode(message.Body);
                 Statistics[statistics.Osd] = statistics;
                 break;
+            case MessageType.LinkReport:
+                break; // only the real monitors judge links
             case MessageType.OsdStopping:
                 var reader = new WireReader(message.Body);
                 MarkDown(new OsdId(reader.ReadInt32()));

@@ -3,7 +3,9 @@ using Google.Protobuf.Reflection;
 using Storage.Cluster;
 using Storage.Consensus;
 using Storage.Messaging;
+using Storage.Messaging.Links;
 using Storage.Monitor.Core;
+using Storage.Monitor.Quorum;
 using Storage.Monitor.Sessions;
 using Storage.Wire;
 
@@ -30,6 +32,9 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
                 }.Encode
             ),
             3 => new PeerMessage((MessageType)random.Next(0x100, 0x400), []),
+            5 => random.OneIn(2)
+                ? BadLinks()
+                : Spoil(PeerMessage.Of(MessageType.MapSubscribe, new MapClaim(SomeStamp()).Encode)),
             _ => Spoil(PeerMessage.Of(MessageType.MapSubscribe, new MapSubscribe(SomeEpoch()).Encode)),
         };
 
@@ -69,6 +74,7 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
                     AnswerTo(body, (ulong)random.Next(5))
                 )
             ),
+            7 => BadLinks(),
             _ => Spoil(PeerMessage.Of(MessageType.OsdStatistics, Statistics(self).Encode)),
         };
     }
@@ -123,6 +129,19 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
                     body.WriteInt32((int)random.Mostly(0));
                     body.WriteRaw(random.Bytes(random.Length(1000)));
                 });
+            case 4:
+                // Like a leader, a monitor is believed when it says what is committed. So this one has applied nothing.
+                var bulletin = new MonitorBulletin(
+                    (ulong)random.Number(),
+                    default,
+                    SomeStamp(),
+                    random.OneIn(4),
+                    (MonitorAilments)random.Next(256),
+                    (int)random.Number(),
+                    random.Text()
+                );
+                PeerMessage whole = PeerMessage.Of(MessageType.MonitorBulletin, bulletin.Encode);
+                return random.OneIn(4) ? whole with { Body = whole.Body[..random.Next(whole.Body.Length)] } : whole;
             default:
                 RaftMessage raft = Raft(self, to, term);
                 return PeerMessage.Of(MessageType.Raft, body => RaftMessageCodec.Write(body, raft)) with
@@ -169,6 +188,19 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
         random.OneIn(10) ? message with { Body = random.Damage(message.Body) } : message;
 
     private Epoch SomeEpoch() => new((uint)random.Mostly(map.Epoch.Value, 3));
+
+    private MapStamp SomeStamp() => new(SomeEpoch(), random.Number(), (ulong)random.Number());
+
+    private PeerMessage BadLinks() =>
+        Spoil(
+            new PeerMessage(
+                MessageType.LinkReport,
+                new LinkReport(
+                    random.Mostly(""),
+                    [.. SomeOsds().Select(osd => (osd, (LinkCondition)random.Mostly(random.Next(1, 3))))]
+                ).Encode()
+            )
+        );
 
     private OsdId SomeOsd() => new((int)random.Mostly(random.Next(4)));
 

@@ -1,0 +1,133 @@
+using Storage.Cluster;
+using Storage.Reactor;
+
+namespace Storage.Messaging.Links;
+
+/// <summary>Probes a daemon's links to a few OSDs of other hosts, however large the cluster is. OSDs that are down are
+/// probed too, so that one that was set aside returns only when its link is mended.</summary>
+/// <param name="loop">The daemon's loop.</param>
+/// <param name="transport">Its transport.</param>
+public sealed class LinkWatch(IEventLoop loop, ITransport transport)
+{
+    private const int Neighbours = 4;
+    private const int MostDoubted = 8;
+
+    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan s_doubtLasts = TimeSpan.FromSeconds(60);
+
+    private readonly SortedDictionary<OsdId, LinkProbe> _probes = [];
+    private readonly Dictionary<OsdId, TimeSpan> _doubtedUntil = [];
+    private OsdId[] _neighbours = [];
+    private Epoch _chosenIn;
+    private TimeSpan _nextAt;
+
+    /// <summary>The links that were bad at the last tick.</summary>
+    public IReadOnlyList<(OsdId Osd, LinkCondition Condition)> Bad { get; private set; } = [];
+
+    /// <summary>Whether most links are bad, which points to this daemon's own host.</summary>
+    public bool AreMostBad => Bad.Count > 1 && 2 * Bad.Count > _probes.Count;
+
+    /// <summary>Probes a further OSD for a while, because data to it does not get through.</summary>
+    public void Doubt(OsdId osd)
+    {
+        if (_doubtedUntil.Count < MostDoubted || _doubtedUntil.ContainsKey(osd))
+        {
+            _doubtedUntil[osd] = loop.Now + s_doubtLasts;
+        }
+    }
+
+    /// <summary>Lets time pass; to be called at least once a second.</summary>
+    /// <param name="map">The daemon's newest map.</param>
+    /// <param name="kind">The kind of the daemon.</param>
+    /// <param name="id">Its id.</param>
+    /// <returns>Whether <see cref="Bad"/> is to be reported now.</returns>
+    public bool Tick(ClusterMap? map, EntityKind kind, ulong id)
+    {
+        if (map is not { Level: >= FormatLevel.SickDisks } || loop.Now < _nextAt)
+        {
+            return false;
+        }
+
+        _nextAt = loop.Now + (s_interval * 0.9); // so that a caller's tick of one second is never too early
+        if (_chosenIn != map.Epoch)
+        {
+            (_neighbours, _chosenIn) = (ChooseNeighbours(map, kind, id), map.Epoch);
+        }
+
+        FollowTargets(map);
+        List<(OsdId, LinkCondition)>? bad = null;
+        foreach ((OsdId osd, LinkProbe probe) in _probes)
+        {
+            probe.Tick();
+            if (probe.Condition != LinkCondition.Sound)
+            {
+                (bad ??= []).Add((osd, probe.Condition));
+                Doubt(osd);
+            }
+        }
+
+        Bad = bad ?? [];
+        return bad is not null;
+    }
+
+    /// <summary>Ends all probes for good.</summary>
+    public void Close()
+    {
+        _nextAt = TimeSpan.MaxValue;
+        foreach (LinkProbe probe in _probes.Values)
+        {
+            probe.Close();
+        }
+
+        _probes.Clear();
+    }
+
+    // The OSDs form a ring in which the hosts take turns, and each daemon probes those after its own place. So every
+    // OSD probes several hosts, and is probed from several.
+    private static OsdId[] ChooseNeighbours(ClusterMap map, EntityKind kind, ulong id)
+    {
+        OsdInfo[] ring =
+        [
+            .. map
+                .Osds.Where(osd => !osd.Address.IsNone && (osd.IsUp || osd.IsIn || map.IsSick(osd.Id)))
+                .GroupBy(osd => osd.Address.Host)
+                .SelectMany(host => host.Index())
+                .OrderBy(one => one.Index)
+                .Select(one => one.Item),
+        ];
+        int own = kind == EntityKind.Osd ? Array.FindIndex(ring, osd => (ulong)osd.Id.Value == id) : -1;
+        int start = own >= 0 ? own : (int)(id % (ulong)Math.Max(1, ring.Length));
+        OsdInfo[] after = [.. ring[start..], .. ring[..start]];
+        OsdInfo[] hosts = [.. after.DistinctBy(osd => osd.Address.Host)];
+        return [.. (hosts.Length > 1 ? hosts : after).Skip(own >= 0 ? 1 : 0).Take(Neighbours).Select(osd => osd.Id)];
+    }
+
+    private void FollowTargets(ClusterMap map)
+    {
+        foreach ((OsdId osd, TimeSpan until) in _doubtedUntil)
+        {
+            if (until < loop.Now)
+            {
+                _doubtedUntil.Remove(osd);
+            }
+        }
+
+        OsdId[] wanted = [.. _neighbours, .. _doubtedUntil.Keys];
+        foreach ((OsdId osd, LinkProbe probe) in _probes.ToArray())
+        {
+            if (!wanted.Contains(osd) || map.FindOsd(osd)?.Address != probe.Address)
+            {
+                probe.Close();
+                _probes.Remove(osd);
+            }
+        }
+
+        foreach (OsdId osd in wanted)
+        {
+            if (!_probes.ContainsKey(osd) && map.FindOsd(osd) is { Address.IsNone: false } info)
+            {
+                _probes.Add(osd, new LinkProbe(loop, transport, osd, info.Address));
+            }
+        }
+    }
+}

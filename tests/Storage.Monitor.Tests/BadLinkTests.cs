@@ -1,0 +1,56 @@
+using Storage.Cluster;
+using Storage.Messaging.Links;
+using Storage.Monitor.Sickness;
+using Storage.Monitor.Status;
+using Storage.Wire;
+using Xunit;
+
+namespace Storage.Monitor.Tests;
+
+public sealed class BadLinkTests
+{
+    // Each pair of digits is an OSD that reports, and the OSD at the other end. A "g" is a gateway.
+    [Theory]
+    [InlineData("01 21 31 10", LinkCondition.Lossy, "1")]
+    [InlineData("10 12 13", LinkCondition.Blocked, "1")]
+    [InlineData("01 21 31 41 03 23 43", LinkCondition.Lossy, "13")]
+    [InlineData("01 10", LinkCondition.Lossy, "")]
+    [InlineData("01 02 03 04 12 13 14 23 24 34", LinkCondition.Lossy, "")]
+    [InlineData("g0 g1 g2", LinkCondition.Blocked, "")]
+    public void OnlyTheCommonEndOfBadLinksIsBlamed(string reports, LinkCondition condition, string blamed) =>
+        Assert.Equal(blamed, Judge(reports, condition));
+
+    [Fact]
+    public void OneEndOfASingleBlockedLinkIsBlamed() => Assert.Matches("^[02]$", Judge("02 20", LinkCondition.Blocked));
+
+    [Fact]
+    public void AReportThatIsCutOffIsMalformed()
+    {
+        byte[] body = new LinkReport("", [(new OsdId(3), LinkCondition.Lossy)]).Encode();
+        Assert.All(Enumerable.Range(0, body.Length), length =>
+            Assert.Throws<MalformedDataException>(() => LinkReport.Decode(body.AsSpan(0, length)))
+        );
+    }
+
+    private static string Judge(string reports, LinkCondition condition)
+    {
+        var core = new CoreHarness(osds: 5);
+        var links = new BadLinks(core.Leader);
+        for (int second = 0; second < 15; second++)
+        {
+            foreach (string pair in reports.Split(' '))
+            {
+                OsdId from = pair[0] == 'g' ? OsdId.None : new OsdId(pair[0] - '0');
+                links.Note(pair[..1], from, new LinkReport("", [(new OsdId(pair[1] - '0'), condition)]), core.Now);
+            }
+
+            links.Tick(core.Now);
+            core.Pass(1);
+        }
+
+        var findings = new List<HealthFinding>();
+        links.AddFindings(findings);
+        Assert.Equal("NETWORK_LINK_BAD", Assert.Single(findings).Code);
+        return string.Concat(core.Map.Osds.Where(osd => core.Map.IsSick(osd.Id)).Select(osd => osd.Id.Value));
+    }
+}
