@@ -91,6 +91,16 @@ public sealed class OsdProcess(
         {
             context.Warn($"{context.Name} stops without a checkpoint, because a device does not answer");
             _isStuck = true;
+
+            // The process may outlive its end, and the next OSD needs its partitions on a sound fast device.
+            if (
+                store.HasSeparateJournal
+                && store.Devices.All(one => one.Role == DeviceRole.Data || one.Stall < DeviceFigures.LongStall)
+            )
+            {
+                store.Abandon();
+            }
+
             return;
         }
 

@@ -30,6 +30,26 @@ public static class SystemTool
     /// <exception cref="OperatorException">It is missing.</exception>
     public static ToolResult TryRun(string program, params string[] arguments) => Execute(program, arguments, null);
 
+    /// <summary>Runs one that may wait for a device without end, and leaves it behind after a time.</summary>
+    /// <returns>Whether it has succeeded in that time.</returns>
+    /// <exception cref="OperatorException">It is missing.</exception>
+    internal static bool SucceedsWithin(TimeSpan patience, string program, params string[] arguments)
+    {
+        Require(program);
+
+        // It must hold none of our pipes, or whoever reads our output would wait for it.
+        using Process process = Process.Start(
+            new ProcessStartInfo(Locate(program), arguments)
+            {
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+                WorkingDirectory = "/",
+            }
+        )!;
+        return process.WaitForExit(patience) && process.ExitCode == 0;
+    }
+
     /// <summary>Refuses work that would stop halfway for lack of a program.</summary>
     /// <exception cref="OperatorException">One is missing.</exception>
     public static void Require(params string[] programs)

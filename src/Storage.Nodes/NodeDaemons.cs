@@ -72,6 +72,13 @@ public sealed class NodeDaemons(string folder, Action<string> report)
         {
             await process.StopAsync(cancellation);
             process.Unit?.Disable();
+            if (!OsdDisk.GiveUp(process.Folder))
+            {
+                report(
+                    $"the old disk of {name} hangs or is in use; the kernel frees it when that ends, or it is pulled"
+                );
+            }
+
             OsdDisk.Detach(process.Folder);
             Cluster.Change(file => file with { Daemons = [.. file.Daemons.Where(daemon => daemon.Name != name)] });
         }

@@ -77,6 +77,31 @@ public static class DatabaseVolume
         }
     }
 
+    /// <summary>Unmounts one whose disk may hang. The kernel then keeps the file system until the disk answers or is
+    /// removed, and so does a thread of the stopped OSD that waits for that disk.</summary>
+    /// <returns>False if the mount has only been taken out of sight.</returns>
+    internal static bool UnmountWithoutWaiting(string folder)
+    {
+        var patience = TimeSpan.FromSeconds(10);
+        if (FindMount(folder) is null)
+        {
+            return true;
+        }
+
+        bool isFree = SystemTool.SucceedsWithin(patience, "umount", "--no-canonicalize", folder);
+        if (FindMount(folder) is not null)
+        {
+            SystemTool.SucceedsWithin(patience, "umount", "--no-canonicalize", "--lazy", folder);
+        }
+
+        if (FindMount(folder) is null)
+        {
+            Directory.Delete(folder);
+        }
+
+        return isFree;
+    }
+
     private static (string Number, string[] Options)? FindMount(string folder) =>
         File.ReadLines("/proc/self/mountinfo").Select(line => line.Split(' ')).LastOrDefault(line => line[4] == folder)
             is { } fields

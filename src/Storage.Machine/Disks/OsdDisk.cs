@@ -213,6 +213,28 @@ public static class OsdDisk
         }
     }
 
+    /// <summary>Prepares <see cref="Detach"/> for a stopped OSD that leaves this node, so that it does not
+    /// wait for a disk that hangs.</summary>
+    /// <returns>False if the disk stays in use until it answers or is removed.</returns>
+    public static bool GiveUp(string folder)
+    {
+        if (
+            !Environment.IsPrivilegedProcess
+            || IdOf(folder) is not { } store
+            || DatabaseVolume.UnmountWithoutWaiting(DatabaseVolume.FolderOf(store))
+        )
+        {
+            return true;
+        }
+
+        if (Directory.Exists($"{Granted}/{store}"))
+        {
+            Directory.Delete($"{Granted}/{store}", recursive: true);
+        }
+
+        return false;
+    }
+
     /// <inheritdoc cref="Detach"/>
     public static void Release(Guid store)
     {

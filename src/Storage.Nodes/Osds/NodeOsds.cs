@@ -264,7 +264,8 @@ public sealed class NodeOsds(
         }
     }
 
-    private NodeAddress FreeAddress()
+    /// <summary>An address for an OSD that no daemon of this node has, and on which nothing listens.</summary>
+    internal NodeAddress FreeAddress()
     {
         HashSet<string> taken = [.. Daemons.All.Select(process => process.Daemon.Address)];
         NodeAddress free = Enumerable

@@ -85,10 +85,24 @@ internal sealed class OsdStaging(NodeOsds node)
             }
         }
 
-        DaemonProcess process = node.Daemons.Enter(name, AddressRules.Parse(DaemonFile.Read(Folder, "osd").Listen));
+        DaemonProcess process = node.Daemons.Enter(name, ChooseAddress());
         Directory.Move(Folder, process.Folder);
         WholeFile.SyncFolder(node.Cluster.Folder);
         await process.StartAsync(default);
+    }
+
+    // A killed process keeps its sockets for as long as one of its threads waits for a disk that hangs.
+    private NodeAddress ChooseAddress()
+    {
+        DaemonFile file = DaemonFile.Read(Folder, "osd");
+        NodeAddress address = AddressRules.Parse(file.Listen);
+        if (!NodeNetwork.IsFree(address with { Host = node.Node.Bind }))
+        {
+            address = node.FreeAddress();
+            (file with { Listen = address.ToString() }).Write(Folder);
+        }
+
+        return address;
     }
 
     private string FormatWholeDisk(OsdPlan plan, Guid store)
