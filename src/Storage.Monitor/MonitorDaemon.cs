@@ -184,6 +184,16 @@ public sealed class MonitorDaemon : IDisposable
     /// <summary>Stops, if that was not done. The transport and the storage belong to the caller.</summary>
     public void Dispose() => Stop();
 
+    /// <summary>What is wrong with the cluster, for the simulator's checks. This monitor must lead.</summary>
+    public IReadOnlyList<HealthFinding> Health() =>
+        HealthReport.Make(
+            State,
+            _context.Leader.Statistics,
+            _parts.Status.View(),
+            _context.Leader.Policy,
+            _context.Loop.Now
+        );
+
     /// <summary>Queues a change for which the admin API has no method; the simulator places PGs with it. This monitor
     /// must lead.</summary>
     public void Request(MapChange change) =>

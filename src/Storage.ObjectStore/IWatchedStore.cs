@@ -10,7 +10,6 @@ public interface IWatchedStore
 
     /// <summary>Gives each idle device a small request, so that a sick one is found before a client meets it. To be
     /// called every few seconds.</summary>
-    /// <param name="thorough">Also read where no cache helps, and write: the disk is to prove that it is sound
-    /// again.</param>
+    /// <param name="thorough">Also read where no cache helps: the disk is to prove that it is sound again.</param>
     void Probe(bool thorough);
 }

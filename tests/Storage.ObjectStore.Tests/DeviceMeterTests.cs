@@ -51,7 +51,7 @@ public sealed class DeviceMeterTests
     }
 
     [Fact]
-    public void AThoroughProbeReadsAndWritesAndLeavesASoundStore()
+    public void ProbesAndEmptyTransactionsReachTheDeviceAndLeaveASoundStore()
     {
         using var kit = new StoreKit();
         DiskObjectStore store = kit.Open();
@@ -64,6 +64,7 @@ public sealed class DeviceMeterTests
         for (int probe = 0; probe < Probes; probe++)
         {
             store.Probe(thorough: true);
+            store.Submit(new Transaction(), null, 0);
             kit.Loop.RunFor(s_second / 10);
         }
 

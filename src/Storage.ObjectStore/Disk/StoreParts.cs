@@ -360,10 +360,6 @@ internal sealed class StoreParts : IDisposable
         bool holdsUp = Checkpointer.WaitsForDatabase && (Journal.LacksRoom || _pressure.IsExceeded);
         Devices.NoteDatabaseWork(Fetcher.Threads.Progress, holdsUp ? Checkpointer.Count : null);
         Devices.Probe(thorough);
-        if (thorough && Journal.IsEmpty)
-        {
-            Committer.Submit(new Transaction(), null, 0);
-        }
     }
 
     /// <inheritdoc cref="DiskObjectStore.CloseAsync"/>
@@ -416,10 +412,10 @@ internal sealed class StoreParts : IDisposable
         CollectionLogs.Abandon(Objects.Collections.Values);
         _snapshot.Dispose();
         Database.Dispose();
-        Device.Dispose();
         _journalDevice?.Dispose();
         ReadCache?.Dispose();
         Devices.Dispose();
+        Device.Dispose(); // after the others, because it waits for a discard that may hang
         Cache.Dispose();
         Records.Dispose();
         _packer.Dispose();

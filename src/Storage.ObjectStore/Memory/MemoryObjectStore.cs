@@ -124,7 +124,7 @@ public sealed partial class MemoryObjectStore : IObjectStore, IWatchedStore, ISt
             _device.Run(DeviceRequestKind.Probe, Slowed(_options.ReadLatencyMax));
             if (thorough)
             {
-                _device.Run(DeviceRequestKind.Sync, Slowed(_options.CommitLatencyMin));
+                _device.Run(DeviceRequestKind.Read, Slowed(_options.ReadLatencyMax));
             }
         }
     }

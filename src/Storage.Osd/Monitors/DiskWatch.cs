@@ -10,7 +10,7 @@ namespace Storage.Osd;
 /// Collects how this OSD's devices answer, for the monitors, who compare the OSDs and judge. The devices are timed on
 /// the loop, so a loop that is stopped or starved makes them look slow. This class takes that error out.
 /// </summary>
-internal sealed partial class DiskWatch
+internal sealed partial class DiskWatch : IStoreCompletion
 {
     private static readonly TimeSpan s_probeInterval = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_longestGap = TimeSpan.FromSeconds(1);
@@ -23,6 +23,7 @@ internal sealed partial class DiskWatch
     private TimeSpan _tickedAt;
     private TimeSpan _probedAt;
     private bool _wasPunctual;
+    private bool _isWriting;
     private RequestTimes _lateness; // of the ticks since the last report
 
     /// <param name="state">The OSD's.</param>
@@ -70,7 +71,7 @@ internal sealed partial class DiskWatch
         if (now - _probedAt >= s_probeInterval && !_state.IsStopping)
         {
             _probedAt = now;
-            _store?.Probe(thorough: IsSick);
+            Probe();
         }
     }
 
@@ -94,7 +95,20 @@ internal sealed partial class DiskWatch
         });
     }
 
+    void IStoreCompletion.OnCommitted(ulong token) => _isWriting = false;
+
     private static TimeSpan Shorter(TimeSpan one, TimeSpan other) => one < other ? one : other;
+
+    // An OSD that is set aside gets no writes, and would seem sound if only those are slow.
+    private void Probe()
+    {
+        _store?.Probe(thorough: IsSick);
+        if (IsSick && !_isWriting)
+        {
+            _isWriting = true;
+            _state.Store.Submit(new Transaction(), this, 0);
+        }
+    }
 
     private string NameOf(DeviceRecord device) =>
         device.Meter.Role == DeviceRole.Data ? _state.Options.Device : _state.Options.MetadataDevice;

@@ -11,7 +11,7 @@ namespace Storage.Simulation.Checking;
 /// <summary>
 /// Follows what monitors are told of OSDs. Whose process lives is marked down only for a reason that is about this life
 /// of it: it was reported, by two others where two could, it said goodbye, it is silent, its database is
-/// exhausted, or an operator wants it.
+/// exhausted, its disk is sick, or an operator wants it.
 /// </summary>
 internal sealed class DownWatch(SimulatedCluster cluster)
 {
@@ -170,6 +170,14 @@ internal sealed class DownWatch(SimulatedCluster cluster)
 
             ulong id = (ulong)osd.Id.Value;
             TimeSpan now = cluster.Loop.Now;
+            if (
+                after.IsSick(osd.Id) // HealthWatch checks the reason for the mark
+                || (after.Level < FormatLevel.SickDisks && cluster.Tolerance.HasHadSickDisk(osd.Id))
+            )
+            {
+                continue;
+            }
+
             if (_exhausted.TryGetValue(id, out TimeSpan exhausted) && now - exhausted < s_silence)
             {
                 continue;

@@ -139,6 +139,9 @@ internal sealed class MonitorNode : SimulatedNode
             Policy = new MonitorPolicy
             {
                 DownOutInterval = TimeSpan.FromSeconds(7),
+                // The seed makes some disks of the one class more than four times as slow as others.
+                SlowDiskLatency =
+                    TimeSpan.FromMilliseconds(15) + (3 * Cluster.Scenario.CommitLatency) + Cluster.Scenario.ReadLatency,
                 BarrierVolumes = 1 << (Cluster.Fsid.ToByteArray()[0] % 4),
             },
         };

@@ -497,7 +497,20 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         void CompleteOnDevice(Action end)
         {
             TimeSpan latency = _commitLatency.Min + ((_commitLatency.Max - _commitLatency.Min) * random.NextDouble());
-            loop.Schedule(latency * Disk.Slowness, _ => end(), null);
+            loop.Schedule((latency * Disk.Slowness) + Disk.Delay, _ => EndUnlessHung(end), null);
+        }
+
+        // Such a device hangs as a whole, whichever kind of request the fault names.
+        void EndUnlessHung(Action end)
+        {
+            if (Disk.Hanging == ObjectStore.Device.BlockOperations.None)
+            {
+                end();
+            }
+            else
+            {
+                loop.Schedule(TimeSpan.FromMilliseconds(200), _ => EndUnlessHung(end), null);
+            }
         }
     }
 

@@ -62,6 +62,7 @@ internal sealed class SimulatedCluster
         Groups = new PoolGroups(this);
         Past = new PastWatch(this);
         Downs = new DownWatch(this);
+        Tolerance = new FaultTolerance(this);
         Receipts = new ReceiptWatch(this);
         _workWatch = new WorkWatch(this);
         _tierWatch = scenario.Tiers.Count > 0 ? new TierWatch(this) : null;
@@ -165,6 +166,9 @@ internal sealed class SimulatedCluster
 
     /// <summary>Why OSDs are marked down.</summary>
     public DownWatch Downs { get; }
+
+    /// <summary>Whether the cluster has to cope with the present faults.</summary>
+    public FaultTolerance Tolerance { get; }
 
     public ReceiptWatch Receipts { get; }
 
@@ -316,7 +320,12 @@ internal sealed class SimulatedCluster
     /// <summary>A fault of OSDs, their disks or their network begins.</summary>
     /// <param name="length">How long it lasts at most.</param>
     /// <param name="breaksOnly">Nothing but connections break.</param>
-    public void Disturb(TimeSpan length, bool breaksOnly = false) => _workWatch.Disturb(length, breaksOnly);
+    /// <param name="only">The one OSD that it harms, if it destroys nothing; else null.</param>
+    public void Disturb(TimeSpan length, bool breaksOnly = false, OsdNode? only = null)
+    {
+        _workWatch.Disturb(length, breaksOnly);
+        Tolerance.OnFault(length, only);
+    }
 
     /// <summary>Nothing has disturbed OSDs, disks and network for long, and the disks are not slow.</summary>
     public bool IsQuiet => _workWatch.IsQuiet;
@@ -397,6 +406,11 @@ internal sealed class SimulatedCluster
             )
             {
                 return $"{osd.Name} is not up and in";
+            }
+
+            if (map.IsSick(osd.Id) || Tolerance.AwaitsVerdict(osd.Id))
+            {
+                return $"{osd.Name} is held to be sick, or may be soon";
             }
         }
 

@@ -4,6 +4,7 @@ using Storage.ObjectStore;
 using Storage.ObjectStore.Memory;
 using Storage.Osd;
 using Storage.Rpc.Admin;
+using Storage.Simulation.Checking;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
 using Storage.Simulation.Tracing;
@@ -93,6 +94,7 @@ internal sealed partial class FaultDriver
                 osd.SlowDown(1);
             }
 
+            SickDiskFaults.Heal(osd);
             osd.LimitSpace(null);
             osd.LimitDatabase(null);
             osd.DirectWrites();
@@ -158,6 +160,9 @@ internal sealed partial class FaultDriver
                     or FaultKind.PoolSize
                     or FaultKind.PoolMinSize
                     or FaultKind.SlowDisk
+                    or FaultKind.HungDisk
+                    or FaultKind.CrawlingDisk
+                    or FaultKind.OverloadedDisks
                     or FaultKind.ReadError
                     or FaultKind.WriteError
                     or FaultKind.MisdirectedWrite
@@ -174,6 +179,7 @@ internal sealed partial class FaultDriver
             return;
         }
 
+        OsdNode? osd = _cluster.Osds.Length > 0 ? _cluster.Osds[fault.Targets[0] % _cluster.Osds.Length] : null;
         _injected++;
         bool wasWell = fault.Kind == FaultKind.LoseSite && (_injected == 1 || _cluster.IsQuiet) && _cluster.IsClean();
         if (
@@ -193,10 +199,17 @@ internal sealed partial class FaultDriver
         )
         {
             bool breaksOnly = fault.Kind == FaultKind.BreakConnections;
-            _cluster.Disturb(fault.Duration * (breaksOnly ? 1 : 2), breaksOnly);
+            _cluster.Disturb(
+                fault.Duration * (breaksOnly ? 1 : 2),
+                breaksOnly,
+                FaultTolerance.IsOfOneOsd(fault.Kind) ? osd : null
+            );
+        }
+        else if (fault.Kind != FaultKind.Ambush)
+        {
+            _cluster.Tolerance.OnFault(fault.Duration, only: null); // a PG whose data moves may have no member to spare
         }
 
-        OsdNode? osd = _cluster.Osds.Length > 0 ? _cluster.Osds[fault.Targets[0] % _cluster.Osds.Length] : null;
         MonitorNode monitor = _cluster.Monitors[fault.Targets[0] % _cluster.Monitors.Count];
         SimulatedNode[] daemons = [.. _cluster.Daemons];
         SimulatedNode any = daemons[fault.Targets[1] % daemons.Length];
@@ -334,6 +347,9 @@ internal sealed partial class FaultDriver
             case FaultKind.SlowDisk:
                 osd!.SlowDown(3 * Math.Pow(40, fault.Targets[1] % 1000 / 1000.0));
                 After(fault.Duration, () => osd.SlowDown(1));
+                break;
+            case FaultKind.HungDisk or FaultKind.CrawlingDisk or FaultKind.OverloadedDisks:
+                done = SickDiskFaults.Inject(fault, osd!, After);
                 break;
             case FaultKind.ClockDrift:
                 SimulatedNode drifting = Any(fault.Targets[1]);

@@ -151,6 +151,15 @@ public enum FaultKind
 
     /// <summary>OSDs lose power, and one comes back from an older copy of its disk.</summary>
     OlderDisk,
+
+    /// <summary>A disk answers no reads, no writes, or nothing at all, and reports no error.</summary>
+    HungDisk,
+
+    /// <summary>A disk answers each request 0.1 to 3 s late, for long enough to be set aside.</summary>
+    CrawlingDisk,
+
+    /// <summary>All disks crawl alike, which must set none of them aside.</summary>
+    OverloadedDisks,
 }
 
 /// <summary>One fault of a plan. All that it leaves open is in its numbers, so that a plan with another fault taken out
@@ -223,6 +232,8 @@ public sealed record FaultPlan(IReadOnlyList<Fault> Faults)
             {
                 FaultKind.LongCrash => 8 + Exponential.Draw(random, 10),
                 FaultKind.FullDatabase => 2 + Exponential.Draw(random, 12),
+                FaultKind.HungDisk => 5 + Exponential.Draw(random, 40),
+                FaultKind.CrawlingDisk or FaultKind.OverloadedDisks => 30 + Exponential.Draw(random, 40),
                 FaultKind.LoseSite => 3 + Exponential.Draw(random, 10),
                 FaultKind.OsdOut => 1 + Exponential.Draw(random, 8),
                 FaultKind.Partition or FaultKind.OneWayPartition or FaultKind.SlowLink => Exponential.Draw(random, 4),
@@ -236,6 +247,11 @@ public sealed record FaultPlan(IReadOnlyList<Fault> Faults)
             };
             length *= scenario.FaultLength * (random.Next(6) == 0 ? 3 : 1); // a few outlast every timeout
             faults.Add(new Fault(TimeSpan.FromSeconds(at), kind, targets, TimeSpan.FromSeconds(Math.Min(length, 60))));
+        }
+
+        if (faults.Count > 0 && scenario.LoneFaultShare > 0 && random.NextDouble() < scenario.LoneFaultShare)
+        {
+            return new FaultPlan([faults[0] with { At = scenario.Duration / 30, Duration = scenario.Duration }]);
         }
 
         if (random.NextDouble() < scenario.MonitorChangeShare)

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.ObjectStore;
+using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Memory;
 using Storage.Osd;
 using Storage.Reactor;
@@ -10,7 +11,7 @@ namespace Storage.Simulation.Processes;
 
 /// <summary>A process's disk: traced, and closed to a process that is dead. Where the process has a real
 /// store, the memory store follows it as a model that checkers can look into, also after the process's end.</summary>
-internal sealed class NodeStore : IObjectStore, IStoreCompletion
+internal sealed class NodeStore : IObjectStore, IWatchedStore, IStoreCompletion
 {
     private readonly NodeLoop _loop;
     private readonly MemoryObjectStore _inner;
@@ -81,6 +82,10 @@ internal sealed class NodeStore : IObjectStore, IStoreCompletion
     }
 
     public bool HasUnsharedClones(CollectionId collection) => _front.HasUnsharedClones(collection);
+
+    public IReadOnlyList<DeviceMeter> Devices => ((IWatchedStore)_front).Devices;
+
+    public void Probe(bool thorough) => ((IWatchedStore)_front).Probe(thorough);
 
     public SpaceUse GetUse(CollectionId collection) => _front.GetUse(collection);
 

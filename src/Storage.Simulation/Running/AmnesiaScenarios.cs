@@ -47,6 +47,8 @@ internal static class AmnesiaScenarios
                 (FaultKind.LostWrites, 4),
                 (FaultKind.MisdirectedWrite, 3),
                 (FaultKind.OlderDisk, 2),
+                (FaultKind.HungDisk, 1),
+                (FaultKind.CrawlingDisk, 0.5),
                 (FaultKind.SlowDisk, 1),
                 (FaultKind.PowerLoss, 1),
                 (FaultKind.CrashAtEffect, 1),

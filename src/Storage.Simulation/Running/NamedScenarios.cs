@@ -542,6 +542,32 @@ internal static class NamedScenarios
         },
         new Scenario
         {
+            Name = "sick",
+            Duration = TimeSpan.FromSeconds(62),
+            FaultInterval = TimeSpan.FromSeconds(12),
+            LoneFaultShare = 0.5,
+            MaxOsds = 5,
+            ThinkTime = TimeSpan.FromSeconds(1),
+            DisksVary = false,
+            Operators = 0,
+            MonitorChangeShare = 0.1,
+            UpgradeShare = 0.1,
+            Faults = Mix(
+                (FaultKind.HungDisk, 8),
+                (FaultKind.CrawlingDisk, 8),
+                (FaultKind.OverloadedDisks, 1),
+                (FaultKind.LongCrash, 2),
+                (FaultKind.CrashOsd, 1),
+                (FaultKind.CrashLeader, 1),
+                (FaultKind.Pause, 1),
+                (FaultKind.OsdOut, 1),
+                (FaultKind.PoolSplit, 0.5),
+                (FaultKind.Flag, 0.5),
+                (FaultKind.ReplaceDisk, 0.5)
+            ),
+        },
+        new Scenario
+        {
             Name = "databases",
             FaultInterval = TimeSpan.FromSeconds(4),
             Faults = Mix(

@@ -13,6 +13,9 @@ namespace Storage.Simulation.Running;
 internal sealed class RunClock(SimulatedCluster cluster, History history, GroupFollower? follower)
 {
     private readonly QuietWatch? _quietWatch = cluster.Osds.Length > 0 ? new QuietWatch(cluster, history) : null;
+    private readonly ProgressWatch _progressWatch = new(cluster, history);
+    private readonly HealthWatch _healthWatch = new(cluster);
+    private TimeSpan _watchesDue;
     private Exception? _broken;
 
     /// <summary>Lets so much time pass.</summary>
@@ -70,6 +73,14 @@ internal sealed class RunClock(SimulatedCluster cluster, History history, GroupF
         follower?.Look();
         cluster.CheckInvariants();
         _quietWatch?.Check();
+        if (cluster.Loop.Now >= _watchesDue)
+        {
+            _watchesDue = cluster.Loop.Now + FaultTolerance.Interval;
+            cluster.Tolerance.Update();
+            _progressWatch.Check();
+            _healthWatch.Check();
+        }
+
         if (_broken is not null)
         {
             throw new SimulationFailedException($"a client or the operator failed: {_broken}", _broken);

@@ -120,6 +120,10 @@ public sealed record Scenario
     /// <summary>Share of runs that have one of the other mixes, 0 to 1 (<see cref="MixDraw"/>).</summary>
     public double OtherMixShare { get; init; }
 
+    /// <summary>Share of runs that have only their first fault, which lasts to their end, 0 to 1. The checks of
+    /// progress and health ask most of such runs.</summary>
+    public double LoneFaultShare { get; init; }
+
     /// <summary>Share of runs in which monitors are added and removed, 0 to 1.</summary>
     public double MonitorChangeShare { get; init; } = 0.25;
 
@@ -406,6 +410,7 @@ public sealed record Scenario
             ("other_mix_share", OtherMixShare),
             ("monitor_change_share", MonitorChangeShare),
             ("monitor_change_interval_s", MonitorChangeInterval.TotalSeconds),
+            ("lone_fault_share", LoneFaultShare),
             ("upgrade_share", UpgradeShare),
             ("snapshot_interval_s", SnapshotInterval.TotalSeconds),
             ("snapshot_share", SnapshotShare),
@@ -469,6 +474,7 @@ public sealed record Scenario
             "think_ms" => this with { ThinkTime = TimeSpan.FromMilliseconds(number) },
             "other_mix_share" => this with { OtherMixShare = number },
             "monitor_change_share" => this with { MonitorChangeShare = number },
+            "lone_fault_share" => this with { LoneFaultShare = number },
             "upgrade_share" => this with { UpgradeShare = number },
             "other_bytes_share" => this, // older files have it; erasure codes have taken the place of what it chose
             "monitor_change_interval_s" => this with { MonitorChangeInterval = TimeSpan.FromSeconds(number) },

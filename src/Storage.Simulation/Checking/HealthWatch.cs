@@ -1,0 +1,136 @@
+using Storage.Cluster;
+using Storage.Monitor;
+using Storage.Monitor.Status;
+using Storage.ObjectStore.Device;
+using Storage.Simulation.Clusters;
+using Storage.Simulation.Running;
+
+namespace Storage.Simulation.Checking;
+
+/// <summary>Health is not OK while something is wrong, once the leading monitor has had the time to learn of it. It
+/// names sick disks, which lead no PG, and it calls no sound disk sick.</summary>
+internal sealed class HealthWatch(SimulatedCluster cluster)
+{
+    /// <summary>The time in which a disk that crawls is named and relieved.</summary>
+    public static readonly TimeSpan SlowDiskVerdict = TimeSpan.FromSeconds(55);
+
+    private static readonly TimeSpan s_hungDiskVerdict = TimeSpan.FromSeconds(25);
+
+    // Each is the leader's time limit for silence, with some seconds for messages and for clocks that drift.
+    private static readonly TimeSpan s_monitorVerdict = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan s_groupVerdict = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan s_osdVerdict = TimeSpan.FromSeconds(40);
+
+    private readonly HashSet<(OsdId Osd, int Strikes)> _setAside = [];
+    private Dictionary<string, TimeSpan> _wrongSince = [];
+    private MonitorDaemon? _leader;
+
+    /// <summary>Compares the leader's health with the truth.</summary>
+    /// <exception cref="SimulationFailedException">It hides something, or blames a sound disk.</exception>
+    public void Check()
+    {
+        Dictionary<string, TimeSpan> before = cluster.Leader?.Daemon == _leader ? _wrongSince : [];
+        (_leader, _wrongSince) = (cluster.Leader?.Daemon, []);
+        if (_leader?.Map is not { } map)
+        {
+            return;
+        }
+
+        TimeSpan now = cluster.Loop.Now;
+        foreach ((string wrong, TimeSpan verdict) in FindWrongs(map))
+        {
+            _wrongSince[wrong] = before.GetValueOrDefault(wrong, now);
+            if (now - _wrongSince[wrong] > verdict)
+            {
+                cluster.Coverage.Count("check.health");
+
+                // The simulated wall clocks always differ, and that warning must not stand in for others.
+                Require(
+                    _leader.Health().Any(finding => finding.Code != "MON_CLOCK_SKEW"),
+                    $"health is OK, although for {verdict.TotalSeconds} s {wrong}"
+                );
+            }
+        }
+
+        foreach ((OsdId osd, SickMark mark) in map.SickMarks)
+        {
+            Require(
+                mark.Cause is not (SickCause.HungDisk or SickCause.SlowDisk) || cluster.Tolerance.HasHadSickDisk(osd),
+                $"{osd} is held to be sick, and its disk was never worse than the others: {mark.Evidence}"
+            );
+            if (map.IsSick(osd) && !map.IsUp(osd) && _setAside.Add((osd, mark.Strikes)))
+            {
+                cluster.Coverage.Count("mon.set_aside");
+            }
+        }
+
+        if (cluster.Tolerance is { Since: { } since, Victim: { IsRunning: true } victim })
+        {
+            CheckSickDisk(map, victim, now - since);
+        }
+    }
+
+    private static void Require(bool condition, string otherwise)
+    {
+        if (!condition)
+        {
+            throw new SimulationFailedException(otherwise);
+        }
+    }
+
+    private IEnumerable<(string What, TimeSpan Verdict)> FindWrongs(ClusterMap map)
+    {
+        foreach (MonitorNode monitor in cluster.Monitors)
+        {
+            if (!monitor.IsRunning && map.Monitors.Any(member => member.Id == monitor.Info.Id))
+            {
+                yield return ($"{monitor.Name} has not run", s_monitorVerdict);
+            }
+        }
+
+        foreach (OsdNode osd in cluster.Osds)
+        {
+            if ((!osd.IsRunning || osd.IsPaused) && map.FindOsd(osd.Id) is { IsIn: true } or { AutoOut: true })
+            {
+                yield return ($"{osd.Name} has not run", map.IsUp(osd.Id) ? s_osdVerdict : TimeSpan.Zero);
+            }
+        }
+
+        foreach (PgId group in cluster.Groups.In(map))
+        {
+            OsdId primary = map.Locate(group).Primary;
+            string[] words = (primary.IsSome ? cluster.Osds[primary.Value].StateOf(group)?.Text.Split('+') : null)
+                ?? [];
+            if (!words.Contains("active") || words.Any(word => word is "degraded" or "undersized" or "inconsistent"))
+            {
+                yield return ($"pg {group} has not served with all its copies", s_groupVerdict);
+            }
+        }
+    }
+
+    private void CheckSickDisk(ClusterMap map, OsdNode osd, TimeSpan lasted)
+    {
+        // A disk whose writes alone hang is found only by a write. The check of progress covers that.
+        bool hangs = (osd.Disk.Hanging & BlockOperations.Reads) != 0 && lasted > s_hungDiskVerdict,
+            crawls =
+                osd.Disk.Delay > 20 * (cluster.Scenario.CommitLatency + cluster.Scenario.ReadLatency)
+                && lasted > SlowDiskVerdict;
+        if (!hangs && !crawls)
+        {
+            return;
+        }
+
+        cluster.Coverage.Count(hangs ? "check.hung_disk_named" : "check.slow_disk_named");
+        string what = $"the disk of {osd.Name} has {(hangs ? "hung" : "crawled")} for {(int)lasted.TotalSeconds} s";
+        Require(_leader!.Health().Any(Names), $"{what}, and health does not name it");
+        Require(
+            (crawls && map.Level < FormatLevel.SickDisks)
+                || cluster.Groups.In(map).All(group => map.Locate(group).Primary != osd.Id),
+            $"no progress: {what}, and it still leads a PG"
+        );
+
+        bool Names(HealthFinding finding) =>
+            finding.Code is "OSD_DISK_HUNG" or "OSD_DISK_SLOW"
+            && finding.Detail.Any(line => line.StartsWith(osd.Name + " ", StringComparison.Ordinal));
+    }
+}

@@ -1,0 +1,41 @@
+using Storage.Simulation.Faults;
+using Storage.Simulation.Running;
+using Xunit;
+
+namespace Storage.Simulation.Tests;
+
+/// <summary>Whole clusters whose disks hang or crawl for a minute.</summary>
+public sealed class SickDiskSimulationTests
+{
+    [Theory]
+    [InlineData(FaultKind.HungDisk, 0, "check.hung_disk_named")] // everything hangs
+    [InlineData(FaultKind.HungDisk, 1, "check.hung_disk_named")] // reads
+    [InlineData(FaultKind.HungDisk, 2, "check.progress_under_fault")] // writes
+    [InlineData(FaultKind.CrawlingDisk, 200, "check.slow_disk_named")] // by 200 ms
+    public void TheOsdIsSetAsideOnceAndClientsGoOn(FaultKind kind, int variant, string check)
+    {
+        SimulationResult result = Run(kind, variant);
+        Assert.Contains(check, result.Coverage.Keys);
+        Assert.Equal(1, result.Coverage["mon.set_aside"]);
+    }
+
+    [Fact]
+    public void AnOverloadedClusterSetsNobodyAside() =>
+        Assert.DoesNotContain("mon.set_aside", Run(FaultKind.OverloadedDisks, 500).Coverage.Keys);
+
+    private static SimulationResult Run(FaultKind kind, int variant)
+    {
+        Scenario scenario = Scenario.Load("sick") with
+        {
+            Plan = new FaultPlan([
+                new Fault(TimeSpan.FromSeconds(3), kind, [1, variant, 0, 0], TimeSpan.FromSeconds(60)),
+            ]),
+            Duration = TimeSpan.FromSeconds(65),
+            MaxOsds = 3,
+            UpgradeShare = 0,
+        };
+        SimulationResult result = new SimulationRun(1, scenario).Execute();
+        Assert.Null(result.Failure);
+        return result;
+    }
+}
