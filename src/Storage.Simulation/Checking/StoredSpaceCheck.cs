@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.ObjectStore;
+using Storage.ObjectStore.Memory;
 using Storage.Osd;
 using Storage.Simulation.Clusters;
 using Storage.Simulation.Running;
@@ -85,7 +86,7 @@ internal sealed class StoredSpaceCheck(SimulatedCluster cluster)
 
     private string? FindWaste(OsdNode osd, CollectionId collection)
     {
-        ObjectStore.Memory.MemoryObjectStore store = osd.Store!.Inner;
+        MemoryObjectStore store = osd.Store!.Inner;
         var ids = new List<ObjectId>();
         store.ListObjects(collection, null, int.MaxValue, ids);
         (long need, string example) = (0, "");
@@ -114,7 +115,7 @@ internal sealed class StoredSpaceCheck(SimulatedCluster cluster)
 
     // The most writes that can have given some versions the same bytes in a block.
     private int CountWrites(
-        IObjectStore store,
+        MemoryObjectStore store,
         CollectionId collection,
         (Position Position, uint Checksum) content,
         ObjectId[] versions
