@@ -37,8 +37,13 @@ internal sealed class OpenedVolumes(VolumeStore store, long pool, string gateway
                 key: Encoding.UTF8.GetBytes(KeyOf(instance, session, volume.Id)),
                 value: Encoding.UTF8.GetBytes(volume.Name.Name)
             );
-        ResultCode result = await store.TryRunAsync(pool, ObjectName, operation, default, evenIfFull: true);
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"note that gateway {gateway} opens {volume.Name}");
+        using OperationResult result = await store.Client.ExecuteAsync(
+            pool,
+            ObjectName,
+            operation,
+            new OperationContext(EvenIfFull: true) { IsRepeatable = true }
+        );
+        VolumeStore.ThrowUnless(result.IsOk, result.Result, $"note that gateway {gateway} opens {volume.Name}");
     }
 
     /// <summary>Notes that a volume's header no longer has this entry of the gateway.</summary>
