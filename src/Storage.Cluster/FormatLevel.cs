@@ -98,6 +98,10 @@ public static class FormatLevel
     /// <summary>Objects may have ranges that are lost; older OSDs would serve those as zeroes.</summary>
     public const byte LostRanges = SickDisks;
 
+    /// <summary>An OSD without room need not recover an object before that is removed, and need not lead meanwhile.
+    /// Older ones would go on missing the object.</summary>
+    public const byte MissedRemovals = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = SickDisks;
 }

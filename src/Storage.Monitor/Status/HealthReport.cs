@@ -493,16 +493,16 @@ public static class HealthReport
             HealthLevel.Warn,
             $"{Plural(tooFull.Length, "pg")} cannot be filled: an osd is too full",
             [.. tooFull.Select(Describe)],
-            "see OSD_BACKFILLFULL: add OSDs, or move data by reweight"
+            "delete data, add OSDs, or move data by reweight; osd df shows which osd is at the limit"
         );
         PgView[] recoveryFull = [.. views.Where(view => view.Is("recovery_toofull"))];
         Add(
             findings,
             "PG_RECOVERY_FULL",
             HealthLevel.Error,
-            $"{Plural(recoveryFull.Length, "pg")} cannot recover: an osd is full",
+            $"{Plural(recoveryFull.Length, "pg")} cannot recover: an osd is too full",
             [.. recoveryFull.Select(Describe)],
-            "see OSD_FULL: delete data or add OSDs"
+            "delete data, add OSDs, or raise mon_osd_backfillfull_ratio; osd df shows which osd is at the limit"
         );
         PgView[] unfound = [.. views.Where(view => view.Report is { UnfoundObjects: > 0 })];
         Add(
@@ -559,7 +559,8 @@ public static class HealthReport
             atQuota + (atQuota.Length > 0 && onFull.Length > 0 ? "; " : "") + onFull,
             [.. full.Select(Describe), .. stopped],
             stopped.Length == 0
-                ? "raise the quota (pool set) or delete data"
+                ? "raise the quota (pool set) or delete data, such as snapshots; then mount again any guest's file "
+                    + "system that has shut down"
                 : (areOnlyDatabasesFull ? "see OSD_DATABASE_FULL" : "delete data or add OSDs, see OSD_FULL")
                     + (full.Length > 0 ? "; raise the quota (pool set)" : "")
         );

@@ -133,7 +133,11 @@ internal sealed class GroupState
     /// since.</summary>
     public bool IsClean { get; set; }
 
-    /// <summary>Writes in flight that give objects up: members still miss those.</summary>
+    /// <summary>As the primary: some member has no room for an object that it misses.</summary>
+    public bool RecoveryLacksRoom { get; set; }
+
+    /// <summary>Writes in flight that give objects up, or remove objects that members miss: those members still miss
+    /// them.</summary>
     public int LostInFlight { get; set; }
 
     /// <summary>As the primary: takes operations of clients.</summary>

@@ -85,7 +85,11 @@ internal sealed partial class PlacementGroup
 
     void IRecoveryEvents.OnWanted(ObjectId id) => _recovery.CopyFirst(id);
 
-    void IRecoveryEvents.OnReady(ObjectId id) => _operations.RetryObject(id);
+    void IRecoveryEvents.OnReady(ObjectId id)
+    {
+        _operations.RetryObject(id);
+        _trimming.OnRecovered(id);
+    }
 
     // All copies there are cannot be read. While another one may come back, operations wait for it.
     void IRecoveryEvents.OnUnfound(ObjectId id)

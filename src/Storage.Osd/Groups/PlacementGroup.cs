@@ -101,7 +101,12 @@ internal sealed partial class PlacementGroup
         _snapshots = new SnapshotClones(host, _state, _store);
         _counts = new ObjectCounts(host, _state, _store, _faults, _snapshots, () => _recoveries!.Operations.Count > 0);
         _recount = new UsageRecount(host, _state, _store.Usage);
-        _replication = new Replication(host, _state, _store, _log, _counts, this);
+        var removals = new MissedRemovals(_state, _store, id =>
+        {
+            _merger!.StopRecovering(id);
+            _findings!.Resolve(id);
+        });
+        _replication = new Replication(host, _state, _store, _log, _counts, removals, this);
         _receipts = _store.Receipts;
         _findings = new ScrubFindings(host, _state, _store, _faults, _receipts);
         var diskReads = new StoreReads(host, _state) { WantsDisk = true };
@@ -129,7 +134,7 @@ internal sealed partial class PlacementGroup
         _targetSlots = new TargetSlots(host, host, host, _state);
         _shardRepairs = new ShardRepairs(_state, _store, _faults, _recoveries, _scrubber, this);
         var gate = new WriteGate(_state, _scrubber, _recoveries, _store.Erasure?.Reader);
-        _trimming = new SnapshotTrimming(host, _state, _store, _snapshots, gate, _replication);
+        _trimming = new SnapshotTrimming(host, _state, _store, _snapshots, gate, _recovery, _replication);
         _salvage = new SalvageParts(
             host,
             _state,
@@ -160,7 +165,17 @@ internal sealed partial class PlacementGroup
         _lease = new ReadLease(host, host, _state, () => _operations!.RetryLease(), () => _replication.CommittedTo);
         _directReads = new DirectReads(host, _state);
         _merger = new LogMerger(host, _state, _store, _log, _faults, _snapshots, _receiver);
-        _replicaWrites = new ReplicaWrites(host, _state, _store, _faults, _log, _counts, _merger, _directReads);
+        _replicaWrites = new ReplicaWrites(
+            host,
+            _state,
+            _store,
+            _faults,
+            _log,
+            _counts,
+            _merger,
+            removals,
+            _directReads
+        );
         _survivors = new Survivors(host, _state);
         _peeringMember = new PeeringMember(host, _state, _store, _faults, _merger, _lease, _receipts);
         _peering = new Peering(

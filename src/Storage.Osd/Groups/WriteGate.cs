@@ -14,6 +14,14 @@ internal sealed class WriteGate(GroupState state, Scrubber scrubber, RecoveryOpe
     /// <summary>Whether rows of an object are being gathered. It may be cloned meanwhile, but not changed.</summary>
     public bool IsGathered(ObjectId id) => shards is not null && shards.IsHeld(id);
 
+    /// <summary>Whether the clone of a removed snapshot may go. Nobody has to recover it for that.</summary>
+    public bool MayDropClone(ObjectId clone) => !IsGathered(clone) && (IsOpen(clone) || MayPassMissing(clone));
+
+    /// <summary>Whether a client may remove an object that other members miss. That is only done while they have no
+    /// room for it: if peering undoes the removal, the members that had the object may all have lost it.</summary>
+    public bool MayRemoveMissed(ObjectId id) =>
+        state.RecoveryLacksRoom && !state.Missing.ContainsKey(id) && MayPassMissing(id);
+
     public bool IsOpen(ObjectId id)
     {
         if (state.Missing.ContainsKey(id) || scrubber.IsClosed(id) || recoveries.IsBeingCopied(id))
@@ -31,4 +39,9 @@ internal sealed class WriteGate(GroupState state, Scrubber scrubber, RecoveryOpe
 
         return true;
     }
+
+    private bool MayPassMissing(ObjectId id) =>
+        state.Map.Level >= FormatLevel.MissedRemovals
+        && !scrubber.IsClosed(id)
+        && !recoveries.Operations.ContainsKey(id);
 }

@@ -8,6 +8,17 @@ namespace Storage.Osd.Protocol;
 /// takes the whole body, and throws <see cref="MalformedDataException"/> if it is not of the named type.</summary>
 public static class PeerClaims
 {
+    /// <summary>The object that a piece of a copy, or the answer to one, is about; and whether a piece says that
+    /// somebody waits for it.</summary>
+    public static (PgId Group, ObjectId Id, bool IsUrgent) PieceOf(MessageType type, ReadOnlySpan<byte> body)
+    {
+        var reader = new WireReader(body);
+        PgId group = GroupHeader.Decode(ref reader).Group;
+        ObjectId id = ObjectId.Decode(ref reader);
+        reader.ReadPgVersion();
+        return (group, id, type == OsdMessageType.Push && (reader.ReadByte() & PushFlags.Urgent) != 0);
+    }
+
     /// <summary>The sender's copy, by an <see cref="OsdMessageType.InfoReply"/> or a
     /// <see cref="OsdMessageType.Notify"/>.</summary>
     /// <returns>Null if the sender has no copy.</returns>

@@ -87,7 +87,7 @@ internal sealed class Settlement(long directory, SortedDictionary<long, TierReco
         long holder = FindHolder();
         records[tier] = swap.Next;
         Invariant.Holds(
-            swap.OnlyIfEmpty || FindHolder() == holder,
+            swap.OnlyIfEmpty || swap.Expected.Generation == TierRecord.Placeholder.Generation || FindHolder() == holder,
             "settling has changed which copy of an object counts"
         );
     }

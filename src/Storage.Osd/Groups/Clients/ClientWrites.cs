@@ -72,6 +72,12 @@ internal sealed class ClientWrites
             return;
         }
 
+        if (newest > head.Sequence && operation.IsRemoval && !_gate.IsOpen(operation.Object))
+        {
+            _waits.WaitFor(operation, operation.Object); // every member has to keep it as a clone
+            return;
+        }
+
         InFlightWrite write = _replication.Rent();
         if (!TryCarryOut(operation, write, in head, newest))
         {

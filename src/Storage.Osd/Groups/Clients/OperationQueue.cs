@@ -170,7 +170,7 @@ internal sealed class OperationQueue : IOperationWaits
             _scrubber.Preempt(operation.Object);
         }
 
-        bool ready = operation.IsWrite ? _gate.IsOpen(operation.Object) : !_state.Missing.ContainsKey(operation.Object);
+        bool ready = operation.IsWrite ? IsWritable(operation) : !_state.Missing.ContainsKey(operation.Object);
 
         // Without a lease, earlier operations on the object may wait for that, and this one must get behind them.
         if (ready && _lease.IsHeld && _fetches.TryBegin(operation, _fetched))
@@ -210,6 +210,16 @@ internal sealed class OperationQueue : IOperationWaits
         _carryOut(operation);
     }
 
+    private bool IsWritable(ClientOperation write) =>
+        _gate.IsOpen(write.Object) || (write.IsRemoval && _gate.MayRemoveMissed(write.Object));
+
+    // Such a write would wait until somebody deletes data, and would keep its own object from being deleted.
+    private bool CannotFit(ClientOperation operation) =>
+        operation is { IsWrite: true, Data.Length: > 0 }
+        && _recovery.ExceedsReserve(operation.Object)
+        && _lease.IsHeld
+        && !_state.Log.TryFindOperation(operation.Id, out _);
+
     // A PG with k shards reads. Only the reads that a client has sent behind its own write wait with that write.
     // Volumes never rely on that order, and one client serves all guests of a gateway: the renewal of a lock would keep
     // them all from the header, and one guest's write would keep them from its snapshots.
@@ -236,6 +246,12 @@ internal sealed class OperationQueue : IOperationWaits
 
     public void WaitFor(ClientOperation operation, ObjectId wanted)
     {
+        if (CannotFit(operation))
+        {
+            Refuse(operation, ResultCode.NoSpace);
+            return;
+        }
+
         if (wanted != operation.Object)
         {
             // It comes back from a clone's queue. If it then waited for a fetch in its own object's queue, the next

@@ -143,7 +143,7 @@ internal sealed class Peering
 
         Authority = authority;
         OsdId[] wanted = _shards?.ChooseActing(authority) ?? _choice.ChooseActing(authority);
-        Wanted = wanted;
+        Wanted = wanted = LeadWithoutRoom.Keep(_state, _choice, authority, wanted);
         if (wanted.Length == 0)
         {
             _state.Phase = GroupPhase.Incomplete;
@@ -415,11 +415,11 @@ internal sealed class Peering
             AskForActing();
         }
 
-        // Neither does a member that becomes sick, or sound again.
+        // Neither does a member that becomes sick or sound again, or a primary that runs out of room.
         if (
             _state.Phase == GroupPhase.Active
             && _host.Now - _peeringSentAt >= s_retry
-            && LeaderChoice.OrderOf(_state) is var order
+            && (LeadWithoutRoom.HandOver(_state) ?? LeaderChoice.OrderOf(_state)) is var order
             && !GroupState.Same(order, _state.Acting)
         )
         {

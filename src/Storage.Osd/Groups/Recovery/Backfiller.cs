@@ -18,6 +18,7 @@ internal sealed class Backfiller
     private readonly RecoveryOperations _operations;
     private readonly IRecoveryEvents _events;
     private readonly Lanes _lanes;
+    private readonly StaleObjectSweep _sweep;
 
     // On a target: how far the primary has said that it is filled, until that is written down.
     private (bool IsComplete, ObjectId? Cursor)? _progress;
@@ -35,6 +36,7 @@ internal sealed class Backfiller
         _store = store;
         _operations = operations;
         _events = events;
+        _sweep = new StaleObjectSweep(host, state, store, operations, SendScan);
         Action<Lane> choose = Choose;
         _lanes = new Lanes(host, state, WorkClass.Backfill, lane => operations.Run(lane, choose));
         Reservation = new Reservation(host, host, state, SlotKind.Backfill, Continue);
@@ -83,7 +85,12 @@ internal sealed class Backfiller
             return;
         }
 
-        if (!Reservation.TryReserve())
+        if (Reservation.Stage == ReservationStage.TooFull)
+        {
+            _sweep.StartIfDue();
+        }
+
+        if (_sweep.IsRunning || !Reservation.TryReserve())
         {
             _host.Reached(RarePath.BackfillWaited);
             return;
@@ -159,11 +166,13 @@ internal sealed class Backfiller
         }
     }
 
-    private void SendScan(PeerState peer)
+    private void SendScan(PeerState peer) => SendScan(peer.Osd, peer.Info.BackfillCursor);
+
+    private void SendScan(OsdId target, ObjectId? cursor)
     {
         WireWriter body = _state.Begin();
-        body.WriteCursor(peer.Info.BackfillCursor);
-        _host.Send(peer.Osd, OsdMessageType.Scan, body);
+        body.WriteCursor(cursor);
+        _host.Send(target, OsdMessageType.Scan, body);
     }
 
     public void HandleScan(OsdId from, ref WireReader reader)
@@ -216,23 +225,30 @@ internal sealed class Backfiller
         if (
             _state.Phase != GroupPhase.Active
             || !_state.Peers.TryGetValue(from, out PeerState? peer)
-            || peer.Backfill is not { Scanning: true } backfill
+            || peer.Backfill is not { } backfill
         )
         {
             return;
         }
 
-        if (reader.ReadCursor() != peer.Info.BackfillCursor)
-        {
-            return; // the second answer to a question that was asked again on another connection
-        }
-
+        ObjectId? cursor = reader.ReadCursor();
         bool theirMore = reader.ReadBoolean();
         var theirs = new SortedDictionary<ObjectId, PgVersion>();
         for (int i = reader.ReadCount(28); i > 0; i--)
         {
             ObjectId id = ObjectId.Decode(ref reader);
             theirs[id] = reader.ReadPgVersion();
+        }
+
+        if (!backfill.Scanning)
+        {
+            _sweep.OnListed(peer, cursor, theirs, theirMore);
+            return;
+        }
+
+        if (cursor != peer.Info.BackfillCursor)
+        {
+            return; // the second answer to a question that was asked again on another connection
         }
 
         var ours = new List<(ObjectId Id, PgVersion Version)>();
@@ -395,6 +411,7 @@ internal sealed class Backfiller
             && peer.Backfill is { } backfill
         )
         {
+            _sweep.Resend(osd);
             if (backfill.Scanning)
             {
                 SendScan(peer);
@@ -419,6 +436,7 @@ internal sealed class Backfiller
     public void Abandon()
     {
         _lanes.Abandon();
+        _sweep.Abandon();
         _progress = null;
     }
 }

@@ -60,13 +60,29 @@ internal sealed class Recovery
         }
     }
 
+    /// <inheritdoc cref="RefusedCopies.ExceedsReserve"/>
+    public bool ExceedsReserve(ObjectId id) => _operations.Refused.ExceedsReserve(id);
+
+    /// <summary>Whether an object is being fetched, sent or mended.</summary>
+    public bool IsCopying(ObjectId id) => _operations.Operations.ContainsKey(id);
+
     /// <summary>An object is to be copied in its turn.</summary>
     public void Add(ObjectId id) => _queue.Add(id);
 
     /// <summary>Tries what was refused before again.</summary>
     public void Tick()
     {
-        if (_queue.Count == 0 && _operations.Operations.Count == 0 && _state.MissingCopies > 0)
+        foreach (ObjectId id in _operations.Refused.TakeUrgent())
+        {
+            _events.OnReady(id);
+        }
+
+        if (
+            _queue.Count == 0
+            && _operations.Operations.Count == 0
+            && _operations.Refused.TryRelease()
+            && _state.MissingCopies > 0
+        )
         {
             Fill();
         }
@@ -129,7 +145,8 @@ internal sealed class Recovery
     }
 
     // What nobody lacks any more, or cannot be had now, need not wait for a turn.
-    private bool IsObsolete(ObjectId id) => _state.Unfound.Contains(id) || !_state.IsMissedByAnyone(id);
+    private bool IsObsolete(ObjectId id) =>
+        _state.Unfound.Contains(id) || !_state.IsMissedByAnyone(id) || _operations.Refused.Contains(id);
 
     private void Choose(Lane lane)
     {

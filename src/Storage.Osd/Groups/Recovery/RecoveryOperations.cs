@@ -39,6 +39,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         _events = events;
         var changes = new ObjectChanges(state);
         _versions = new StoredVersions(host, state, faults);
+        Refused = new RefusedCopies(host, state);
         Sender = new ObjectSender(host, state, store, faults, changes, reads, this);
         Receiver = new ObjectReceiver(host, state, store, faults, this);
         Mender = new Mender(host, state, store, faults, changes, reads, Receiver, this);
@@ -49,6 +50,9 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
 
     /// <summary>Takes objects; on members too, where the primary sends them.</summary>
     public ObjectReceiver Receiver { get; }
+
+    /// <summary>What members have had no room for.</summary>
+    public RefusedCopies Refused { get; }
 
     /// <summary>Puts damaged copies together.</summary>
     public Mender Mender { get; }
@@ -100,6 +104,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         if (_state.Layout is not null && _state.Unfound.Contains(id))
         {
             return; // this OSD's own shard may be at hand, which does not help
+        }
+
+        if (Refused.ExceedsReserve(id))
+        {
+            return; // whoever waits for it asks again after a pause
         }
 
         if (_state.Missing.TryGetValue(id, out PgVersion need))
@@ -364,6 +373,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         if (_operations.TryGetValue(id, out RecoveryOperation? recovery))
         {
             End(recovery); // the next tick begins anew
+            _events.OnReady(id);
         }
     }
 
@@ -422,7 +432,17 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
 
     public void OnNoRoom(ObjectId id)
     {
-        if (_operations.GetValueOrDefault(id)?.Backfilling is not null)
+        if (!_operations.TryGetValue(id, out RecoveryOperation? recovery))
+        {
+            return;
+        }
+
+        if (recovery.Backfilling is null)
+        {
+            // Only a copy without a lane was urgent from its first piece on.
+            Refused.Add(id, isUrgent: recovery.Lane is null);
+        }
+        else
         {
             _events.OnTargetFull();
         }
@@ -579,6 +599,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
     public void Abandon()
     {
         _operations.Clear();
+        Refused.Abandon();
         Sender.Cancel();
     }
 }

@@ -24,6 +24,9 @@ internal sealed class InFlightWrite
     /// <summary>For a salvage: all that each member does, which depends on what it has left of the object.</summary>
     public Dictionary<Storage.Cluster.OsdId, Transaction>? StepsByMember;
 
+    /// <summary>It counts in <see cref="GroupState.LostInFlight"/>. Set when it is committed.</summary>
+    public bool EndsMissing;
+
     /// <summary>Retries of the operation that arrived meanwhile.</summary>
     public readonly List<ClientOperation> Retries = [];
 

@@ -15,6 +15,7 @@ namespace Storage.Osd;
 /// <param name="log">The log on disk.</param>
 /// <param name="counts">How many objects there are.</param>
 /// <param name="merger">Makes objects what the log says.</param>
+/// <param name="removals">Lets a write remove what is missing here.</param>
 /// <param name="directReads">Hears of each write.</param>
 internal sealed class ReplicaWrites(
     IPlacementGroupHost host,
@@ -24,6 +25,7 @@ internal sealed class ReplicaWrites(
     LogRecords log,
     ObjectCounts counts,
     LogMerger merger,
+    MissedRemovals removals,
     DirectReads directReads
 )
 {
@@ -185,10 +187,18 @@ internal sealed class ReplicaWrites(
     private bool TryApply(in StalledWrite write)
     {
         store.Receipts.BeforeWrite(write.Entry, write.Transaction);
-        store.Erasure?.Undo.Save(write.Entry, write.Transaction);
+
+        // Undoing a removal must not bring back an outdated shard as if it were the prior version.
+        bool isMissed = !write.Entry.IsLost && state.Missing.ContainsKey(write.Entry.Object);
+        store.Erasure?.Undo.Save(write.Entry, isMissed ? new Transaction() : write.Transaction);
+        ObjectId[] missed = removals.Prepare(write.Entry);
         (ObjectId Id, PgVersion Need, bool IsDamaged)[] wereMissing = write.Entry.IsLost ? TakeLoss(write) : [];
         Invariant.Holds(
-            write.Entry.IsLost || !state.Missing.ContainsKey(write.Entry.Object),
+            !isMissed
+                || (
+                    write.Transaction.Steps is [{ Code: TransactionCode.Remove } first, ..]
+                    && first.Object == write.Entry.Object
+                ),
             "a write reaches a copy that misses the object"
         );
         Invariant.Holds(
@@ -235,6 +245,7 @@ internal sealed class ReplicaWrites(
 
         directReads.OnWrite(write.Entry.Object, write.Entry.Version);
         log.Trim(trim);
+        removals.Complete(missed);
         _pools.Return(write.Transaction);
         return true;
     }

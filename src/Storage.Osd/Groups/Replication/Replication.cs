@@ -14,11 +14,14 @@ namespace Storage.Osd;
 /// </summary>
 internal sealed class Replication : IEntryWriter
 {
+    private const int LogFactorWithoutRoom = 8;
+
     private readonly IPlacementGroupHost _host;
     private readonly GroupState _state;
     private readonly GroupStore _store;
     private readonly LogRecords _log;
     private readonly ObjectCounts _counts;
+    private readonly MissedRemovals _removals;
     private readonly IReplicationEvents _events;
     private readonly Queue<InFlightWrite> _inFlight = new();
     private readonly Dictionary<ObjectId, ObjectWrites> _writing = [];
@@ -43,6 +46,7 @@ internal sealed class Replication : IEntryWriter
         GroupStore store,
         LogRecords log,
         ObjectCounts counts,
+        MissedRemovals removals,
         IReplicationEvents events
     )
     {
@@ -51,6 +55,7 @@ internal sealed class Replication : IEntryWriter
         _store = store;
         _log = log;
         _counts = counts;
+        _removals = removals;
         _events = events;
         (_spares, _pieces, _steps) = (host.Pools.Writes, host.Pools.Pieces, host.Pools.Acknowledgement);
         _memberSteps = store.Erasure is null ? null : new Transaction();
@@ -149,6 +154,7 @@ internal sealed class Replication : IEntryWriter
 
         _store.Receipts.BeforeWrite(in write.Entry, write.Transaction);
         AppendOwn(write);
+        ObjectId[] missed = _removals.Prepare(in write.Entry);
         SnapshotIndex.Follow(_host.Store, _store.Transaction, _state.Collection, id, write.Transaction);
         _log.AppendWrite(
             in write.Entry,
@@ -172,7 +178,8 @@ internal sealed class Replication : IEntryWriter
         _log.Trim(write.Counts.TrimTo);
         _inFlight.Enqueue(write);
         _lastTraced = write.Operation?.Durable is null ? _lastTraced : version;
-        _state.LostInFlight += write.Entry.IsLost ? 1 : 0;
+        write.EndsMissing = write.Entry.IsLost || missed.Length > 0;
+        _state.LostInFlight += write.EndsMissing ? 1 : 0;
         ref ObjectWrites writes = ref System.Runtime.InteropServices.CollectionsMarshal.GetValueRefOrAddDefault(
             _writing,
             id,
@@ -194,6 +201,7 @@ internal sealed class Replication : IEntryWriter
             }
         }
 
+        _removals.Complete(missed);
         return true;
     }
 
@@ -236,20 +244,15 @@ internal sealed class Replication : IEntryWriter
 
     private PgVersion ChooseTrim()
     {
-        if (_state.Log.Count < _host.LogEntries * 5 / 4 || _state.Missing.Count > 0)
+        // What is missing stays in the log, so that only its changes are copied. But a recovery that waits for room may
+        // wait for weeks.
+        int kept = _host.LogEntries * (_state.RecoveryLacksRoom ? LogFactorWithoutRoom : 1);
+        if (_state.Log.Count < kept * 5 / 4 || (_state.MissingCopies > 0 && !_state.RecoveryLacksRoom))
         {
             return PgVersion.Zero;
         }
 
-        foreach (PeerState peer in _state.Peers.Values)
-        {
-            if (peer.IsActivated && peer.Missing.Count > 0)
-            {
-                return PgVersion.Zero; // what is missing must stay in the log
-            }
-        }
-
-        PgVersion to = _state.Log.Entries.VersionAt(_state.Log.Count - _host.LogEntries);
+        PgVersion to = _state.Log.Entries.VersionAt(_state.Log.Count - kept);
         return to <= CommittedTo ? to : PgVersion.Zero;
     }
 
@@ -456,7 +459,7 @@ internal sealed class Replication : IEntryWriter
         while (_inFlight.TryPeek(out InFlightWrite? write) && write.Entry.Version <= all)
         {
             _inFlight.Dequeue();
-            _state.LostInFlight -= write.Entry.IsLost ? 1 : 0;
+            _state.LostInFlight -= write.EndsMissing ? 1 : 0;
             CommittedTo = write.Entry.Version;
             any = true;
             Acknowledge(write);

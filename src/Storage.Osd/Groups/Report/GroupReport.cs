@@ -126,20 +126,14 @@ internal sealed class GroupReport
                     Add("clean");
                 }
 
-                if (!_trimming.Left.IsEmpty && _state.IsClean)
+                if (_trimming.HasWork)
                 {
                     Add(_trimming.IsAllowed ? "snaptrim" : "snaptrim_wait");
                 }
 
                 if (_state.MissingCopies > 0)
                 {
-                    if (
-                        _host.RoomOf(_state.Self).Reserve <= 0
-                            ? _state.Missing.Count > 0
-                            : _state.Peers.Values.Any(peer =>
-                                peer.IsActivated && peer.Missing.Count > 0 && _host.RoomOf(peer.Osd).Reserve <= 0
-                            )
-                    )
+                    if (_state.RecoveryLacksRoom)
                     {
                         Add("recovery_toofull");
                     }

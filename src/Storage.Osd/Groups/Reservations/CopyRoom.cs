@@ -6,7 +6,7 @@ namespace Storage.Osd;
 /// <summary>
 /// Decides whether this disk takes a piece that recovery, backfill or a repair sends. A piece that needs new space has
 /// to fit below the limit for background work, so that healing never stops the clients. The reserve is open to a piece
-/// that only replaces what the disk holds, and to an object for which a client or a deletion waits.
+/// that only replaces what the disk holds. An object for which a client or a deletion waits may use half of it.
 /// </summary>
 internal static class CopyRoom
 {
@@ -18,9 +18,14 @@ internal static class CopyRoom
     public static bool Takes(IPlacementGroupHost host, Transaction piece, ObjectId replaced, bool isUrgent)
     {
         int bytes = piece.DataLength;
-        return bytes == 0
-            || bytes <= host.BackgroundRoomOf(host.Self)
-            || (bytes <= host.RoomOf(host.Self).Reserve && (isUrgent || !Grows(host.Store, piece, replaced)));
+        if (bytes == 0 || bytes <= host.BackgroundRoomOf(host.Self))
+        {
+            return true;
+        }
+
+        DiskRoom room = host.RoomOf(host.Self);
+        return (isUrgent && bytes <= (room.Growth + room.Reserve) / 2)
+            || (bytes <= room.Reserve && !Grows(host.Store, piece, replaced));
     }
 
     private static bool Grows(IObjectStore store, Transaction piece, ObjectId replaced)

@@ -1,19 +1,20 @@
 using Storage.Cluster;
-using Storage.Invariants;
 using Storage.ObjectStore;
 using Storage.Reactor;
 
 namespace Storage.Osd;
 
 /// <summary>
-/// Clones of removed snapshots go in the background, an object at a time, while the group is clean. The snapshot index
-/// is the list of what is left, so a new primary goes on where the old one was.
+/// Clones of removed snapshots go in the background, an object at a time, whenever the group takes writes. A group that
+/// is not clean may be waiting for just this space. The snapshot index is the list of what is left, so a new primary
+/// goes on where the old one was.
 /// </summary>
 /// <param name="host">Gives turns.</param>
 /// <param name="state">The group's.</param>
 /// <param name="store">For objects' versions.</param>
 /// <param name="snapshots">Tells which clones an object has.</param>
 /// <param name="gate">Tells which objects may change.</param>
+/// <param name="recovery">Brings a live object to the members that miss it.</param>
 /// <param name="writer">Carries the removals out on all members.</param>
 internal sealed class SnapshotTrimming(
     IPlacementGroupHost host,
@@ -21,6 +22,7 @@ internal sealed class SnapshotTrimming(
     GroupStore store,
     SnapshotClones snapshots,
     WriteGate gate,
+    Recovery recovery,
     IEntryWriter writer
 )
 {
@@ -28,11 +30,8 @@ internal sealed class SnapshotTrimming(
     private readonly List<ObjectId> _trimmable = [];
     private readonly List<ulong> _dropped = [];
     private FetchRounds? _indexFetches;
-
-    // The first entry that was left of a snapshot when it was last listed. A listing from the snapshot's start would
-    // have to pass the database's tombstones of all entries that are gone. No write adds an entry for a removed
-    // snapshot.
-    private readonly Dictionary<ulong, ObjectId> _cursors = [];
+    private readonly Dictionary<ulong, TrimPass> _passes = [];
+    private bool _wasWhole;
 
     /// <summary>Removed snapshots of which no member holds a clone, found in this interval while the group was
     /// clean.</summary>
@@ -42,9 +41,13 @@ internal sealed class SnapshotTrimming(
     private bool _trimInherited;
 
     // An object that waits for its turn, or whose trim is not durable everywhere yet.
-    private sealed class TrimStep(SnapshotTrimming trimming, ObjectId id) : WorkItem
+    private sealed class TrimStep(SnapshotTrimming trimming, ObjectId id, TrimPass pass) : WorkItem
     {
         private FetchRounds? _fetches;
+        private bool _hasAsked;
+
+        /// <summary>It has no turn until the recovery of its object has ended.</summary>
+        public bool AwaitsRecovery { get; set; }
 
         protected internal override bool Run()
         {
@@ -59,7 +62,15 @@ internal sealed class SnapshotTrimming(
                 return false;
             }
 
-            trimming._steps.Remove(id); // the next tick tries again
+            AwaitsRecovery = !_hasAsked && trimming.IsAllowed && trimming.TryRecover(id);
+            _hasAsked = true;
+            if (!AwaitsRecovery)
+            {
+                pass.Skip();
+                trimming._steps.Remove(id);
+                trimming.Continue();
+            }
+
             return true;
         }
     }
@@ -71,14 +82,35 @@ internal sealed class SnapshotTrimming(
     /// <summary>Objects that are being trimmed.</summary>
     public int Trimming => _steps.Count;
 
-    public bool IsAllowed =>
-        state.IsClean && state.CanServe && !state.HasMissing && host.Splits.IsIndexExact(state.Collection);
+    /// <summary>Whether this OSD may still hold clones of removed snapshots.</summary>
+    public bool HasWork =>
+        !Left.IsEmpty && (IsWhole || Left.Ids().Any(id => _passes.GetValueOrDefault(id)?.IsDone != true));
+
+    public bool IsAllowed => state.CanWrite && host.Splits.IsIndexExact(state.Collection);
+
+    // No other OSD can have a clone that this one does not know of.
+    private bool IsWhole => state.IsClean && !state.HasMissing;
 
     public void Tick()
     {
+        foreach (ObjectId id in _steps.Count == 0 ? [] : _steps.Keys.ToArray())
+        {
+            OnRecovered(id);
+        }
+
         if (!state.Pool.RemovedSnapshots.IsEmpty)
         {
             Continue();
+        }
+    }
+
+    /// <summary>The recovery of an object may have ended, in whatever way.</summary>
+    public void OnRecovered(ObjectId id)
+    {
+        if (_steps.GetValueOrDefault(id) is { AwaitsRecovery: true } step && !recovery.IsCopying(id))
+        {
+            step.AwaitsRecovery = false;
+            host.Schedule(state.Work, step, WorkClass.Trim, 0);
         }
     }
 
@@ -93,7 +125,7 @@ internal sealed class SnapshotTrimming(
     public void Abandon()
     {
         _steps.Clear();
-        _cursors.Clear();
+        _passes.Clear();
         Purged = SnapshotIntervals.Empty;
         _trimInherited = !state.Pool.RemovedSnapshots.IsEmpty;
     }
@@ -105,59 +137,105 @@ internal sealed class SnapshotTrimming(
             return;
         }
 
+        if (_wasWhole != IsWhole)
+        {
+            // Only a pass that finds nothing in a whole group proves that a snapshot is purged.
+            _wasWhole = IsWhole;
+            _passes.Clear();
+        }
+
         foreach (ulong snapshot in Left.Ids())
         {
-            _indexFetches ??= new FetchRounds(Continue);
-            if (!_indexFetches.TryPass(snapshot, FetchIndex))
+            TrimPass pass = _passes.GetValueOrDefault(snapshot) ?? (_passes[snapshot] = new TrimPass());
+            if (!pass.IsDone && pass.PausedUntil <= host.Now && !TryFinish(snapshot, pass))
             {
                 return;
-            }
-
-            _trimmable.Clear();
-            SnapshotIndex.List(
-                host.Store,
-                state.Collection,
-                snapshot,
-                _cursors.GetValueOrDefault(snapshot),
-                host.Options.TrimObjectsPerGroup + _steps.Count,
-                _trimmable
-            );
-            if (_trimmable.Count > 0)
-            {
-                _cursors[snapshot] = _trimmable[0];
-            }
-            else if (_steps.Count == 0)
-            {
-                // Entries leave the index when a trim is submitted; none is under way, so all that left it is gone from
-                // every member.
-                Purged = Purged.Add(snapshot);
-                _cursors.Remove(snapshot);
-                host.StateChanged();
-                continue;
-            }
-
-            foreach (ObjectId id in _trimmable)
-            {
-                if (_steps.Count >= host.Options.TrimObjectsPerGroup)
-                {
-                    return;
-                }
-
-                if (!_steps.ContainsKey(id))
-                {
-                    var step = new TrimStep(this, id);
-                    _steps.Add(id, step);
-                    host.Schedule(state.Work, step, WorkClass.Trim, 0);
-                }
             }
         }
     }
 
+    // False while the pass has to wait for the index or for its objects.
+    private bool TryFinish(ulong snapshot, TrimPass pass)
+    {
+        _indexFetches ??= new FetchRounds(Continue);
+        if (!_indexFetches.TryPass(snapshot, FetchIndex))
+        {
+            return false;
+        }
+
+        if (pass.Cursor is null && state.Missing.Count > 0)
+        {
+            pass.Skip();
+        }
+
+        _trimmable.Clear();
+        SnapshotIndex.List(
+            host.Store,
+            state.Collection,
+            snapshot,
+            pass.Cursor,
+            host.Options.TrimObjectsPerGroup + 1,
+            _trimmable
+        );
+        foreach (ObjectId id in _trimmable)
+        {
+            if (id == pass.Cursor)
+            {
+                continue;
+            }
+
+            if (_steps.Count >= host.Options.TrimObjectsPerGroup || _steps.ContainsKey(id))
+            {
+                return false;
+            }
+
+            pass.Cursor = id;
+            host.Schedule(state.Work, _steps[id] = new TrimStep(this, id, pass), WorkClass.Trim, 0);
+        }
+
+        if (_steps.Count > 0)
+        {
+            return false;
+        }
+
+        pass.End(host.Now);
+        if (pass.IsDone && IsWhole)
+        {
+            // Entries leave the index when a trim is submitted; none is under way, so all that left it is gone from
+            // every member.
+            Purged = Purged.Add(snapshot);
+            _passes.Remove(snapshot);
+        }
+
+        if (pass.IsDone)
+        {
+            host.StateChanged();
+        }
+
+        return true;
+    }
+
     private void FetchIndex(ulong snapshot, FetchWait wait)
     {
-        byte[] from = SnapshotIndex.Key(snapshot, _cursors.GetValueOrDefault(snapshot));
-        int entries = host.Options.TrimObjectsPerGroup + _steps.Count;
-        host.Store.Fetcher.FetchOmap(state.Collection, SnapshotIndex.Object, from, entries, wait);
+        byte[] from = SnapshotIndex.Key(snapshot, _passes.GetValueOrDefault(snapshot)?.Cursor);
+        host.Store.Fetcher.FetchOmap(
+            state.Collection,
+            SnapshotIndex.Object,
+            from,
+            host.Options.TrimObjectsPerGroup + 1,
+            wait
+        );
+    }
+
+    // A trim changes the live object, so every member needs that first. Says whether it is being copied now.
+    private bool TryRecover(ObjectId id)
+    {
+        if (state.IsMissedByAnyone(id) && !state.Unfound.Contains(id) && TrimRoom.Justifies(host, state, id, _dropped))
+        {
+            recovery.CopyFirst(id);
+        }
+
+        return recovery.IsCopying(id);
     }
 
     private void FetchClones(ObjectId id, FetchWait wait)
@@ -189,22 +267,15 @@ internal sealed class SnapshotTrimming(
 
     private bool TryTrim(ObjectId id)
     {
-        SnapHead head = snapshots.Peek(id);
-        if (head.Packed.IsEmpty)
-        {
-            Invariant.Holds(state.Pool.Tiering is not null);
-            return false; // it has moved to another tier while it waited for its turn
-        }
-
+        // The object may have moved to another tier while it waited for its turn. Then nothing is left to drop.
         _dropped.Clear();
-        SnapSet before = head.ToSet();
+        SnapSet before = snapshots.Peek(id).ToSet();
         SnapSet set = before.Trim(state.Pool.RemovedSnapshots, _dropped);
         if (
             ReferenceEquals(set, before)
             || !gate.IsOpen(id)
             || gate.IsGathered(id)
-            || _dropped.Exists(clone => gate.IsGathered(id.WithSnapshot(clone)))
-            || !_dropped.TrueForAll(clone => gate.IsOpen(id.WithSnapshot(clone)))
+            || !_dropped.TrueForAll(clone => gate.MayDropClone(id.WithSnapshot(clone)))
         )
         {
             return false;
@@ -225,7 +296,11 @@ internal sealed class SnapshotTrimming(
         {
             ulong dropped = _dropped[i];
             ObjectId clone = id.WithSnapshot(dropped);
-            effects[i] = new CloneEffect(dropped, LogEntryKind.Delete, store.VersionOf(clone));
+            effects[i] = new CloneEffect(
+                dropped,
+                LogEntryKind.Delete,
+                state.Missing.GetValueOrDefault(clone, store.VersionOf(clone))
+            );
             write.Transaction.Remove(state.Collection, clone);
             bytes += Array.Find(before.Clones, known => known.Id == dropped)!.Size;
         }

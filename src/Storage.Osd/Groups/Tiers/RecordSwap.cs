@@ -46,9 +46,10 @@ internal readonly record struct RecordSwap(TierRecord Expected, TierRecord Next)
     private bool BeginsStay => Expected.Generation == 0 && Next is { IsArriving: true, Leaving: 0 };
 
     // A copy that counts goes only under a guard against a client's write. It is handed over only to the copy that its
-    // record has announced.
+    // record has announced. A placeholder's record is its own guard, because a write replaces that.
     private bool EndsStay =>
         Expected.IsArriving
+        || Expected == TierRecord.Placeholder
         || (
             (IfVersion != 0 || OnlyIfEmpty) && (Next.Forward == default || Next.Forward.Generation == Expected.Leaving)
         );
