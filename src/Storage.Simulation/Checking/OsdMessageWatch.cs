@@ -18,6 +18,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
     private readonly Dictionary<(ulong Client, ulong Sequence, ushort Attempt), Arrival> _arrivals = [];
 
     private readonly PeerPromiseWatch _promises = new(cluster, node);
+    private readonly CopyLimitWatch _copies = new(node);
 
     // A message under way in the process, and what the copy was before it.
     private (PgId Group, Epoch Sent, CopyState Was)? _outdated;
@@ -49,6 +50,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
 
     public void OnReceiving(PeerIdentity peer, in Message message)
     {
+        _copies.OnReceiving(in message);
         _outdated = null;
         if (message.Type > OsdMessageType.InfoRequest && message.Type < OsdMessageType.Remove)
         {
@@ -141,6 +143,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
 
     public void OnSending(PeerIdentity peer, MessageType type, ReadOnlySpan<byte> body)
     {
+        _copies.OnSending(type, body);
         if (type == OsdMessageType.Remove)
         {
             PgId removed = GroupHeader.Of(body).Group;

@@ -27,6 +27,7 @@ internal sealed class SimulatedCluster
     private readonly MonitorWatch _monitorWatch;
     private readonly Dictionary<long, GroupWatch> _groupWatches = [];
     private readonly WorkWatch _workWatch;
+    private readonly TrimWatch _trimWatch;
     private readonly FlagWatch _flagWatch;
     private readonly TierWatch? _tierWatch;
     private ClusterMap? _newestSeen;
@@ -65,6 +66,7 @@ internal sealed class SimulatedCluster
         Tolerance = new FaultTolerance(this);
         Receipts = new ReceiptWatch(this);
         _workWatch = new WorkWatch(this);
+        _trimWatch = new TrimWatch(this);
         _tierWatch = scenario.Tiers.Count > 0 ? new TierWatch(this) : null;
         Tiers = scenario.Tiers.Count > 0 ? new TierOperator(this) : null;
         _flagWatch = new FlagWatch(this);
@@ -358,6 +360,7 @@ internal sealed class SimulatedCluster
 
         Past.Check();
         _workWatch.Check();
+        _trimWatch.Check();
         _flagWatch.Check();
         Receipts.Check();
         _tierWatch?.Check();

@@ -51,6 +51,9 @@ internal sealed class NodeStore : IObjectStore, IWatchedStore, IStoreCompletion
     public Action<Transaction>? Submitted { get; set; }
 
     // The room of a real database depends on the machine that runs the simulation.
+    /// <summary>Sees each transaction before the store does; may be null.</summary>
+    public Action<Transaction>? Submitting { get; set; }
+
     public StoreUsage Usage =>
         _front.Usage with
         {
@@ -98,6 +101,7 @@ internal sealed class NodeStore : IObjectStore, IWatchedStore, IStoreCompletion
     {
         if (_loop.TryAct())
         {
+            Submitting?.Invoke(transaction);
             List<(CollectionId, DurableGroup)>? groups = DurableGroups.Find(transaction);
             _front.Submit(transaction, this, ++_submitted);
             if (IsReal)

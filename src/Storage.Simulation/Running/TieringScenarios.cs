@@ -126,6 +126,7 @@ internal static class TieringScenarios
         }
 
         mix = mix with { Tiers = shapes[1..], TiersAtStart = draws.GetItems<int>([0, 1, 1, 1, 1, 2], 1)[0] };
+        int stretch = mix.Name == scenario.Name && draws.Next(12) == 0 ? 4 : 1;
         int classes = mix.WidestTier <= 3 && draws.Next(3) == 0 ? 2 : 1;
         return mix with
         {
@@ -137,6 +138,10 @@ internal static class TieringScenarios
             MoveInterval = scenario.MoveInterval * draws.GetItems([0, 0.25, 0.5, 0.5, 1, 1, 1, 3], 1)[0],
             RivalMovers = draws.GetItems([0, 0, 1, 2], 1)[0],
             DeviceClasses = classes,
+
+            // Some runs are long and calm enough for a drain to end while a client is cut off.
+            Duration = mix.Duration * stretch,
+            FaultInterval = mix.FaultInterval * stretch,
             MinOsds = classes * mix.WidestTier,
             MaxOsds = (classes * mix.WidestTier) + Math.Min(2, mix.MaxOsds - mix.Size),
         };

@@ -23,6 +23,8 @@ internal sealed class TierOperator(SimulatedCluster cluster)
 
     private static readonly string[] s_classes = ["ssd", "hdd"];
 
+    private static readonly TimeSpan s_deafness = TimeSpan.FromSeconds(7);
+
     private int _added;
 
     private PoolTiering? Tiering => cluster.NewestMap?.FindPool(cluster.Pool)?.Tiering;
@@ -62,6 +64,11 @@ internal sealed class TierOperator(SimulatedCluster cluster)
 
         int index = fault.Targets[0] % tiers.Length;
         string? name = Tiering?.Tiers[index].Name;
+        if (fault.Kind == FaultKind.PoolConvert && cluster.Scenario.Duration > s_deafness)
+        {
+            DeafenClient(fault.Targets[2], after);
+        }
+
         switch (fault.Kind)
         {
             case FaultKind.TierAdd when tiers.Length < 3:
@@ -150,6 +157,25 @@ internal sealed class TierOperator(SimulatedCluster cluster)
         if (Tiering is { } tiering && tiering.Directory != cluster.Pool)
         {
             cluster.Coverage.Count("tier.directory_handed_over");
+        }
+    }
+
+    // Its writes arrive, and their answers are lost until the drained tier has gone.
+    private void DeafenClient(int pick, Action<TimeSpan, Action> after)
+    {
+        string[] clients =
+        [
+            .. cluster.ObjectClients.Keys.OfType<ClientNode>().Select(node => node.Host).Order(StringComparer.Ordinal),
+        ];
+        if (clients.Length > 1)
+        {
+            string client = clients[pick % (clients.Length - 1)]; // the last one goes on writing
+            cluster.Disturb(s_deafness);
+            foreach (OsdNode osd in cluster.Osds)
+            {
+                cluster.Network.Block(osd.Host, client);
+                after(s_deafness, () => cluster.Network.Unblock(osd.Host, client));
+            }
         }
     }
 
