@@ -65,7 +65,9 @@ public sealed class WayOutTests
         Return(capacity: (long)(once / 0.951));
         AwaitState("toofull");
         _snapshots.Remove(snapshot);
-        _cluster.RunUntil(() => _cluster.Disk(_other).UsedBytes == once, "the clones are gone");
+
+        // This small reserve holds one shard, whose room comes back only after the commit. So a try trims one object.
+        _cluster.RunUntil(() => _cluster.Disk(_other).UsedBytes == once, "the clones are gone", seconds: 4 * Objects);
         Assert.InRange(_cluster.Disk(_away).UsedBytes, 0, once + ObjectBytes);
     }
 
