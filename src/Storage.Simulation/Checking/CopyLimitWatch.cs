@@ -48,8 +48,8 @@ internal sealed class CopyLimitWatch(OsdNode node)
         if (usage.UsedBytes + transaction.DataLength > usage.TotalBytes * Limit && FindNewCopy(transaction) is { } id)
         {
             throw new SimulationFailedException(
-                $"background work takes {node.Name} past its limit: {transaction.DataLength} bytes of {id.Name} come to "
-                    + $"{usage.UsedBytes} of {usage.TotalBytes}"
+                $"background work takes {node.Name} past its limit: {transaction.DataLength} bytes of {id.Name} "
+                    + $"come to {usage.UsedBytes} of {usage.TotalBytes}"
             );
         }
     }
