@@ -27,7 +27,7 @@ public sealed class FaultRun(
     private static readonly TimeSpan s_warmUp = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_afterHealing = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan s_statistics = TimeSpan.FromSeconds(3); // OSDs report every 2 s
-    private static readonly TimeSpan s_healthPatience = TimeSpan.FromSeconds(90);
+    private static readonly TimeSpan s_healthPatience = TimeSpan.FromSeconds(180);
     private static readonly TimeSpan s_answerPatience = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan s_healerGrace = TimeSpan.FromSeconds(10);
     private readonly FaultInjector _injector = new(cluster);
