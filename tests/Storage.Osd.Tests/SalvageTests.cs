@@ -280,6 +280,24 @@ public sealed class SalvageTests
     }
 
     [Fact]
+    public void AMoverThatFindsASnapshotsBlockDestroyedCopiesNoZeroes()
+    {
+        Begin("3");
+        long tier = _cluster.AddTier();
+        _cluster.WaitClean();
+        ulong snapshot = _snapshots.Take();
+        byte[] then = [.. _content];
+        ObjectMover mover = _cluster.NewMover(50);
+        Destroy(3);
+        Write(3 * Block, Block);
+
+        _cluster.Loop.Run(() => mover.MoveAsync(OsdCluster.Pool, Name, OsdCluster.Pool, tier), TimeSpan.FromMinutes(1));
+
+        Assert.Empty(Unreadable());
+        Assert.Equal([3], Unreadable(then, snapshot));
+    }
+
+    [Fact]
     public void NothingIsSalvagedBeforeTheUpgradeIsFinished()
     {
         Begin("2+1", FormatLevel.LostRanges - 1);

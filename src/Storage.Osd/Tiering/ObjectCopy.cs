@@ -144,6 +144,14 @@ internal sealed class ObjectCopy(TierObject at, ObjectPlace source, ObjectPlace 
         (ObjectOperation read, ObjectOperation write) = (new(), new());
         piece.ForEach(range => read.Add(OperationCode.Read, range.Offset, range.Length));
 
+        if (clone is not null)
+        {
+            // This very read may find a block destroyed, and wait until it is given up. It would then bring zeroes,
+            // which the attributes that were copied before do not call lost. No later round looks at clones.
+            string lost = LostRanges.Attribute[MetadataReads.UserPrefix.Length..];
+            read.AddAttribute(OperationCode.CompareAttribute, lost, _attributes.GetValueOrDefault(lost));
+        }
+
         // A read comes back short if the object has been cut since; the next round learns of that.
         using (OperationResult result = await ReadAsync(read, clone))
         {

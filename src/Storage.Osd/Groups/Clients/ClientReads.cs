@@ -80,6 +80,11 @@ internal sealed class ClientReads
         }
 
         read.After = _replication.LastWriteTo(operation.Object);
+        if (_state.LostInFlight > 0 && _replication.LastWriteTo(operation.Target) > read.After)
+        {
+            read.After = _replication.LastWriteTo(operation.Target); // a salvaged clone has an entry of its own
+        }
+
         read.Pending = 1;
         read.Status = ReadStatus.Ok;
         read.Result = ResultCode.Ok;

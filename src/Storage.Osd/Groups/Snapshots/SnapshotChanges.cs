@@ -66,12 +66,11 @@ internal sealed class SnapshotChanges(IGroupEnvironment host, GroupState state, 
                 AddOwners(target, older, end);
             }
 
-            if (!namesClone)
-            {
-                // Lost bytes are holes in the store, which may seem not to have changed.
-                LostRanges.Of(host.Store, state.Collection, target).AddTo(_changes, 0, end);
-                LostRanges.Of(host.Store, state.Collection, older).AddTo(_changes, 0, end);
-            }
+            // Lost bytes are holes in the store, which may seem not to have changed. A mover copies which bytes are
+            // lost, but may have copied the older version before it lost them.
+            LostRanges lost = LostRanges.Of(host.Store, state.Collection, target);
+            LostRanges before = LostRanges.Of(host.Store, state.Collection, older);
+            (namesClone ? before.Without(lost) : before.With(lost.Ranges)).AddTo(_changes, 0, end);
         }
 
         int start = MetadataReads.BeginInline(reply);
