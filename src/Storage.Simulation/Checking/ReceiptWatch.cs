@@ -46,7 +46,13 @@ internal sealed class ReceiptWatch(SimulatedCluster cluster)
                         is { Record.IsArriving: true },
                 _ => false,
             };
-            if (moves && osd.FindGroup(step.Collection.Group) is { } group)
+
+            // After a split, an object may still lie in the collection of its PG's parent.
+            if (
+                moves
+                && osd.Map?.FindPool(step.Collection.Group.Pool) is { PgCount: > 0 } pool
+                && osd.FindGroup(ClusterMap.GroupOf(pool, (step.Destination ?? step.Object)!.Hash)) is { } group
+            )
             {
                 _moved[(osd.Id, group.Id, group.Interval)] = (
                     cluster.Loop.Now,
