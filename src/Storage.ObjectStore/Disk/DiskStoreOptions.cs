@@ -109,8 +109,8 @@ public sealed record DiskStoreOptions
     /// tests.</summary>
     public bool InlineCompression { get; init; }
 
-    /// <summary>Let the database compact by itself; off where a test copies its files while it is open.</summary>
-    internal bool DatabaseCompaction { get; init; } = true;
+    /// <summary>Let the database compact by itself; off where a test needs its files to stay as they are.</summary>
+    public bool DatabaseCompaction { get; init; } = true;
 
     /// <summary>The unit from which space is given out; for tests of large disks.</summary>
     internal long FirstUnit { get; init; } = 1;

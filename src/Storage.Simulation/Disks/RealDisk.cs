@@ -25,7 +25,11 @@ internal sealed class RealDisk : IDisposable
             CheckpointBytes = 128 << 10 << random.Next(3),
             CheckpointInterval = TimeSpan.FromSeconds(2),
             DirectWriteBytes = 8 << 10 << random.Next(3),
-            DatabaseCacheBytes = 1 << 20,
+
+            // An operation waits if the database's cache lacks a block. That must depend neither on a compaction's
+            // thread nor on evictions, which follow random keys.
+            DatabaseCompaction = false,
+            DatabaseCacheBytes = 256 << 20,
             InlineCheckpoints = true,
             InlineCompression = true,
             Pool = new BufferPool(idleBudget: 0),
