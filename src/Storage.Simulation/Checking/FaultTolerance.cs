@@ -28,6 +28,9 @@ internal sealed class FaultTolerance(SimulatedCluster cluster)
     /// <summary>The one OSD that has had faults since the cluster was clean; null if none has.</summary>
     public OsdNode? Victim { get; private set; }
 
+    /// <summary>Whether a link has ever lost packets or frames, or has delayed messages as a loss does.</summary>
+    public bool HasHadBadLinks { get; set; }
+
     /// <summary>Whether a kind of fault harms only the OSD that it has drawn, and destroys nothing.</summary>
     public static bool IsOfOneOsd(FaultKind kind) =>
         kind
@@ -65,6 +68,7 @@ internal sealed class FaultTolerance(SimulatedCluster cluster)
 
     public void Update()
     {
+        HasHadBadLinks |= cluster.Network.Options.DelayProbability > 0;
         TimeSpan now = cluster.Loop.Now,
             common = cluster.Osds.Select(osd => osd.Disk.Delay).DefaultIfEmpty().Min();
         foreach (OsdNode osd in cluster.Osds)

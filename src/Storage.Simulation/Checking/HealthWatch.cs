@@ -55,6 +55,10 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
         foreach ((OsdId osd, SickMark mark) in map.SickMarks)
         {
             Require(
+                mark.Cause is not (SickCause.BadLink or SickCause.BlockedLink) || cluster.Tolerance.HasHadBadLinks,
+                $"{osd} is held to be sick, and no link was ever bad: {mark.Evidence}"
+            );
+            Require(
                 mark.Cause is not (SickCause.HungDisk or SickCause.SlowDisk) || cluster.Tolerance.HasHadSickDisk(osd),
                 $"{osd} is held to be sick, and its disk was never worse than the others: {mark.Evidence}"
             );

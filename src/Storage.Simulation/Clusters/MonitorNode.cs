@@ -16,8 +16,8 @@ namespace Storage.Simulation.Clusters;
 internal sealed class MonitorNode : SimulatedNode
 #pragma warning restore CA1001
 {
-    private readonly MemoryRaftStorage _disk = new();
     private readonly IReadOnlyList<MonitorInfo> _first;
+    private MemoryRaftStorage _disk = new();
     private NodeLoop? _loop;
     private bool _isRetired;
 
@@ -45,6 +45,13 @@ internal sealed class MonitorNode : SimulatedNode
 
     /// <summary>Raft messages that reached it, in all its lives.</summary>
     public long Heard { get; private set; }
+
+    /// <summary>Puts an older copy in the place of its log, while it does not run.</summary>
+    public void Restore(MemoryRaftStorage copy)
+    {
+        Note($"goes back to a log that ends at {copy.DurableIndex}");
+        _disk = copy;
+    }
 
     /// <summary>Asks the daemon as the command line does.</summary>
     /// <param name="request">The request.</param>

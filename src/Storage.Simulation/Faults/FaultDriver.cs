@@ -23,6 +23,7 @@ internal sealed partial class FaultDriver
     private readonly IReadOnlyList<SimulatedNode> _clients;
     private readonly Action<Exception> _failed;
     private readonly LossBudget _budget;
+    private readonly LinkAndMonitorFaults _links;
     private readonly ForgetfulDisks _forgetful;
     private readonly HashSet<OsdNode> _out = [];
     private readonly HashSet<OsdNode> _light = [];
@@ -40,6 +41,7 @@ internal sealed partial class FaultDriver
         _cluster = cluster;
         _clients = clients;
         _failed = failed;
+        _links = new LinkAndMonitorFaults(cluster, clients, failed);
         _budget = new LossBudget(cluster);
         _forgetful = new ForgetfulDisks(cluster, _budget, After, CountAsDestroyed);
     }
@@ -61,6 +63,7 @@ internal sealed partial class FaultDriver
         Note("all faults end");
         _cluster.Network.HealAll();
         _cluster.Network.EndSlowness();
+        _links.HealAll();
         _cluster.Network.Options.BreakProbability = 0;
         _cluster.Network.Options.DelayProbability = 0;
         foreach (SimulatedNode node in _cluster.Daemons.Concat(_clients))
@@ -202,7 +205,7 @@ internal sealed partial class FaultDriver
             _cluster.Disturb(
                 fault.Duration * (breaksOnly ? 1 : 2),
                 breaksOnly,
-                FaultTolerance.IsOfOneOsd(fault.Kind) ? osd : null
+                FaultTolerance.IsOfOneOsd(fault.Kind) || LinkAndMonitorFaults.IsTolerable(fault) ? osd : null
             );
         }
         else if (fault.Kind != FaultKind.Ambush)
@@ -292,6 +295,9 @@ internal sealed partial class FaultDriver
                     After(fault.Duration, () => _cluster.Network.SlowDown(sender, receiver, TimeSpan.Zero));
                 }
 
+                break;
+            case FaultKind.BadLink or FaultKind.SickMonitorDisk or FaultKind.OldMonitors:
+                _links.Inject(fault);
                 break;
             case FaultKind.BreakConnections:
                 Note("connections break");

@@ -160,6 +160,16 @@ public enum FaultKind
 
     /// <summary>All disks crawl alike, which must set none of them aside.</summary>
     OverloadedDisks,
+
+    /// <summary>The links of an OSD's or a monitor's machine lose packets or drop large frames, or the link between two
+    /// OSDs drops large frames.</summary>
+    BadLink,
+
+    /// <summary>A monitor's disk hangs, crawls or is full.</summary>
+    SickMonitorDisk,
+
+    /// <summary>One monitor, all but the leader, or all of them start from copies that were taken earlier.</summary>
+    OldMonitors,
 }
 
 /// <summary>One fault of a plan. All that it leaves open is in its numbers, so that a plan with another fault taken out

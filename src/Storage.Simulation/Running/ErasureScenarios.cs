@@ -69,7 +69,8 @@ public static class ErasureScenarios
         Scenario[] others =
         [
             .. Scenario.Named.Where(mix =>
-                MayHaveCode(mix)
+                mix.Name != LinkScenario.Mix.Name
+                && MayHaveCode(mix)
                 && mix is { DrawsCode: false, DrawsTiers: false, TargetHosts: 0, RealStores: false, Layout: null }
             ),
         ];

@@ -329,6 +329,7 @@ internal static class NamedScenarios
             ),
         },
         TargetScenario.Mix,
+        LinkScenario.Mix,
         new Scenario
         {
             Name = "beacons",

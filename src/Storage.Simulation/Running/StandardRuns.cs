@@ -65,6 +65,7 @@ public static class StandardRuns
         ("gateways", 1, 100),
         ("targets", 1, 100),
         ("beacons", 1, 40),
+        ("links", 1, 60),
         ("monitors", 1, 60),
         ("raft", 1, 100),
         ("elections", 1, 100),

@@ -102,7 +102,8 @@ internal static class TieringScenarios
         Scenario[] others =
         [
             .. Scenario.Named.Where(mix =>
-                ErasureScenarios.MayHaveCode(mix)
+                mix.Name != LinkScenario.Mix.Name
+                && ErasureScenarios.MayHaveCode(mix)
                 && mix
                     is {
                         DrawsCode: false,
