@@ -20,6 +20,7 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
     [TheoryWith("aws", "nbdcopy", "python:boto3")]
     [InlineData(1)]
     [InlineData(4)]
+    [InlineData(5)]
     public async Task OpensWholeAndTakesWrites(int level)
     {
         string release = $"v{level}";
@@ -57,17 +58,23 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
         }
         else
         {
-            await FeaturesAsync("check", own);
-            await FeaturesAsync("go-on", own);
+            await FeaturesAsync("check", own, level);
+            await FeaturesAsync("go-on", own, level);
         }
 
         await FinishesTheUpgradeAsync(own, level);
     }
 
-    // Clones, groups, trash, encryption, backups, streams of changes; versions, locks, replication, IAM.
-    private async Task FeaturesAsync(string mode, OwnCluster own) =>
+    // Clones, groups, trash, encryption, backups, streams of changes; versions, locks, replication, IAM; codes, tiers.
+    private async Task FeaturesAsync(string mode, OwnCluster own, int level) =>
         (
-            await Tool.RunAsync(Path.Combine(cluster.Root, "tests/released/features"), mode, cluster.Root, own.Data)
+            await Tool.RunAsync(
+                Path.Combine(cluster.Root, "tests/released/features"),
+                mode,
+                cluster.Root,
+                own.Data,
+                $"{level}"
+            )
         ).Expect();
 
     // Twice the same text, in a volume and in an object: whole blocks, and compressed on the disks.
