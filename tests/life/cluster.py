@@ -1,0 +1,90 @@
+"""A cluster of cluster/up, and what its operator does to it."""
+import json
+import shutil
+import subprocess
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[2]
+PATIENCE = 600  # seconds
+BEGAN = time.monotonic()
+WEB = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def say(text: str) -> None:
+    print(f"{time.monotonic() - BEGAN:5.0f} s  {text}", flush=True)
+
+
+def run(*command: str | Path, check: bool = True) -> str:
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, stdin=subprocess.DEVNULL)
+    if check and done.returncode != 0:
+        raise SystemExit(f"{' '.join(map(str, command))}: {done.stderr}{done.stdout[-500:]}")
+    return done.stdout
+
+
+class Cluster:
+    """Runs the commands of the checkout `build` on the cluster in the folder `data`."""
+
+    def __init__(self, data: Path, build: Path = ROOT) -> None:
+        self.data, self.build = data, build
+        self.endpoints = self.ask("endpoints")
+
+    def storage(self, line: str, check: bool = True) -> str:
+        return run(self.build / "cluster/storage", "--data", self.data, *line.split(), check=check)
+
+    def ask(self, line: str) -> Any:
+        return json.loads(self.storage(f"{line} --json"))
+
+    def call(self, route: str, **fields: object) -> Any:
+        """Calls the gateway's API: a POST if there are fields, and otherwise a GET."""
+        body = json.dumps(fields).encode() if fields else None
+        try:
+            with WEB.open(f"{self.endpoints['api']}/v1/{route}", body, PATIENCE) as answer:
+                return json.load(answer)
+        except urllib.error.HTTPError as error:
+            raise SystemExit(f"{route} {fields}: {error.read().decode()}") from None
+
+    def run_job(self, route: str, **fields: object) -> None:
+        poll = f"jobs/get?id={self.call(route, **fields)['id']}"
+        self.wait(f"the end of {route}", lambda: self.call(poll)["done"], pause=0.1)
+        if (job := self.call(poll))["state"] != "succeeded":
+            raise SystemExit(f"{route} {fields}: {job}")
+
+    def wait(self, what: str, condition: Callable[[], bool], pause: float = 2) -> None:
+        end = time.monotonic() + PATIENCE
+        while not condition():
+            if time.monotonic() > end:
+                raise SystemExit(f"not within {PATIENCE} s: {what}\n{self.storage('health --detail', check=False)}")
+            time.sleep(pause)
+
+    def health_codes(self) -> set[str]:
+        return {check["code"] for check in self.ask("status")["checks"]}
+
+    def wait_until_clean(self, without: int | None = None) -> None:
+        def is_clean(pg: Any) -> bool:
+            return "clean" in pg["state"].split("+") and pg["up"] == pg["acting"] and without not in pg["acting"]
+
+        self.wait("clean PGs", lambda: all(map(is_clean, self.ask("pg ls")["pgs"])))
+
+    def used_bytes(self) -> dict[int, int]:
+        return {osd["id"]: osd["used_bytes"] for osd in self.ask("osd df")["osds"]}
+
+    def pull_disk(self, osd: int) -> None:
+        """Destroys an OSD with all that it holds."""
+        self.storage(f"daemon kill osd.{osd}")
+        self.storage(f"osd down {osd}")
+        self.storage(f"osd purge {osd} --yes-i-really-mean-it")
+        shutil.rmtree(self.data / f"osd.{osd}")
+
+    def add_disk(self, osd: int, device_class: str) -> None:
+        """Makes a new OSD of the others' size, under the number and the address of one that was pulled."""
+        address = next(daemon["address"] for daemon in self.ask("daemons") if daemon["name"] == f"osd.{osd}")
+        size = next(self.data.glob("osd.*/block")).stat().st_size
+        options = f"--osd-id {osd} --listen {address} --host localhost --device-class {device_class} --size {size}"
+        folders = "--data", self.data / f"osd.{osd}", "--cluster", self.data
+        run(self.build / "cluster/storage", "osd", "mkfs", *folders, *options.split())
+        self.storage(f"daemon start osd.{osd}")
