@@ -37,6 +37,7 @@ public sealed partial class UserFileTests
         "src/Storage.Faults/Running/FaultRun.cs",
         "src/Storage.Monitor/MonitorStore.cs",
         "src/Storage.Monitoring/Export/ExportFolder.cs",
+        "src/Storage.Simulation/Disks/RealDisk.cs",
     ];
 
     [Fact]

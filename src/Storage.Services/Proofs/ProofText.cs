@@ -48,7 +48,8 @@ public static class ProofText
 
         foreach (PgDamage pg in report.Damage.Where(pg => pg.UnrepairedErrors > 0).Take(MostListed))
         {
-            yield return $"  pg {pg.Pgid} has damage that is not repaired: see 'storage pg list-inconsistent {pg.Pgid}'";
+            yield return $"  pg {pg.Pgid} has damage that is not repaired: "
+                + $"see 'storage pg list-inconsistent {pg.Pgid}'";
         }
 
         yield return "  not known: what disks have done to data since then, and to what was written later";

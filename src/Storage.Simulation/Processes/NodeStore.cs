@@ -70,7 +70,8 @@ internal sealed class NodeStore : IObjectStore, IWatchedStore, IStoreCompletion
 
     private bool IsReal => _front != _inner;
 
-    /// <summary>The process is gone. The model of a real store keeps all until the next mount shows what is left.</summary>
+    /// <summary>The process is gone. The model of a real store keeps all until the next mount shows what is
+    /// left.</summary>
     public void Crash()
     {
         if (IsReal)

@@ -7,8 +7,8 @@ namespace Storage.Volumes;
 /// PG may serve reads all the same.</summary>
 public static class WriteOutage
 {
-    /// <summary>Whether writes to a record of volumes, such as a header, wait. Records lie in the fastest tier, unless a
-    /// drain is moving them.</summary>
+    /// <summary>Whether writes to a record of volumes, such as a header, wait. Records lie in the fastest tier, unless
+    /// a drain is moving them.</summary>
     public static bool Affects(IObjectClient client, long pool, string objectName) =>
         TiersWithoutWrites(client, pool, objectName)
             .Any(tier =>

@@ -90,7 +90,8 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
             Credit.Lost => witnesses.Select(witness =>
                 (
                     witness.Osd,
-                    $"waits for {witness.Osd} (up with a disk that has lost writes): no other OSD can supply the last {writes}"
+                    $"waits for {witness.Osd} (up with a disk that has lost writes): "
+                        + $"no other OSD can supply the last {writes}"
                 )
             ),
             _ => [],

@@ -73,8 +73,8 @@ internal sealed class ReceiptBook(IPlacementGroupHost host, GroupState state)
         }
     }
 
-    /// <summary>A write is about to be applied here. If it moves an object in, or gives one up, then the receipts do not
-    /// cover that object any more.</summary>
+    /// <summary>A write is about to be applied here. If it moves an object in, or gives one up, then the receipts do
+    /// not cover that object any more.</summary>
     public void BeforeWrite(in PgLogEntry entry, Transaction steps)
     {
         if (entry.IsLost)
