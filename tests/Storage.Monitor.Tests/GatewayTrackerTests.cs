@@ -150,7 +150,7 @@ public sealed class GatewayTrackerTests
         Assert.StartsWith("gateway nbd.host1:10809 has not reported yet", Finish().Message);
         Live(1);
         Assert.True(Finish().IsNone);
-        Assert.Equal(FormatLevel.Gateways, _core.Map.Level);
+        Assert.Equal(FormatLevel.Newest, _core.Map.Level);
 
         Refusal Finish() => _core.Admin("FinishUpgrade", new FinishUpgradeRequest()).Refusal;
     }
