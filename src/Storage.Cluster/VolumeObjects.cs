@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 
 namespace Storage.Cluster;
@@ -29,6 +30,10 @@ public static class VolumeObjects
 
     private const int IdLength = 16;
 
+    // ContainsAnyInRange would box its bounds for each operation, until the runtime finds the time to optimize it.
+    private static readonly SearchValues<char> s_digits = SearchValues.Create("0123456789abcdef");
+    private static readonly SearchValues<byte> s_asciiDigits = SearchValues.Create("0123456789abcdef"u8);
+
     /// <summary>Whether an object holds data or records of volumes.</summary>
     public static bool Contains(string objectName) => objectName.StartsWith("volume_", StringComparison.Ordinal);
 
@@ -37,8 +42,7 @@ public static class VolumeObjects
     {
         volume = 0;
         return id.Length == IdLength
-            && !id.ContainsAnyInRange('A', 'F')
-            && !id.Contains('\0')
+            && !id.ContainsAnyExcept(s_digits)
             && ulong.TryParse(id, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out volume);
     }
 
@@ -47,8 +51,7 @@ public static class VolumeObjects
     {
         volume = 0;
         return id.Length == IdLength
-            && !id.ContainsAnyInRange((byte)'A', (byte)'F')
-            && !id.Contains((byte)0)
+            && !id.ContainsAnyExcept(s_asciiDigits)
             && ulong.TryParse(id, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out volume);
     }
 

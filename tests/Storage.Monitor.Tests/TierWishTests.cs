@@ -62,16 +62,16 @@ public sealed class TierWishTests
         Assert.NotEqual(0UL, Wishes.StampOf(_core.Map.FindPool("photos")!));
         Assert.Equal(TierWish.Slow, Wishes.Find(2, $"data.{Id}.1f.0"));
 
-        // The runtime's generic span methods box their arguments until it has optimized them.
         TierWishes wishes = Wishes;
-        Assert.True(SpinWait.SpinUntil(AllocatesNothing, TimeSpan.FromSeconds(30)));
+        CountAllocated(); // the first call loads types
+        Assert.Equal(0, CountAllocated());
 
-        bool AllocatesNothing()
+        long CountAllocated()
         {
             long before = GC.GetAllocatedBytesForCurrentThread();
             wishes.Find(2, $"data.{Id}.1f.0");
             wishes.Find(Pool, $"{VolumeObjects.DataPrefix}{Id}.0");
-            return GC.GetAllocatedBytesForCurrentThread() == before;
+            return GC.GetAllocatedBytesForCurrentThread() - before;
         }
     }
 
