@@ -76,9 +76,11 @@ internal sealed class ApiCalls(ApiOptions options, CallRecorder recorder)
         }
         catch (Exception failure)
         {
-            ErrorCode code = call.CancellationToken.IsCancellationRequested
-                ? ErrorCode.Cancelled
-                : ServiceException.CodeOf(failure);
+            // At a deadline gRPC completes the response before it cancels the token, and a write in between fails.
+            ErrorCode code =
+                call.CancellationToken.IsCancellationRequested || call.Status.StatusCode == StatusCode.DeadlineExceeded
+                    ? ErrorCode.Cancelled
+                    : ServiceException.CodeOf(failure);
             recorder.Record(who, call.Method, request, Stopwatch.GetElapsedTime(began), code, failure);
             throw ApiErrors.ToRpc(
                 code,

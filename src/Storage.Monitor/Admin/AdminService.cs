@@ -77,6 +77,10 @@ internal static class AdminService
             {
                 throw new RpcException(ToStatus(e.Refusal));
             }
+            catch (InvalidOperationException) when (HasEnded(context))
+            {
+                // An event has met the end of the call, and nobody is left to read it.
+            }
         }
     }
 
@@ -100,6 +104,10 @@ internal static class AdminService
             },
             refusal.Message
         );
+
+    // At a deadline gRPC sets the status, then completes the response, and only then cancels the call's token.
+    private static bool HasEnded(ServerCallContext context) =>
+        context.Status.StatusCode == StatusCode.DeadlineExceeded || context.CancellationToken.IsCancellationRequested;
 
     private static Guid IdOf(ServerCallContext context)
     {
