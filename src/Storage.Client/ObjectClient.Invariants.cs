@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Invariants;
 
 namespace Storage.Client;
@@ -52,4 +53,12 @@ public sealed partial class ObjectClient
             );
         }
     }
+
+    /// <summary>Whether a write was sent to a tier and has no answer yet.</summary>
+    /// <param name="tier">The tier's pool id.</param>
+    [Experimental(NoPromise.Id)]
+    public bool HasUnansweredWrite(long tier) =>
+        _operations.Values.Any(one =>
+            one is { IsCounted: true, Operation.IsWrite: true } && one.Lane?.Group.Pool == tier
+        );
 }
