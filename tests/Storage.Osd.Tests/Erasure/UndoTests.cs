@@ -225,6 +225,9 @@ public sealed class UndoTests
         );
         _cluster.RunFor(0.3);
         Assert.DoesNotContain(writes, write => write.IsCompleted);
+
+        // Otherwise what the primary has sent may still arrive when the partition ends, even after its crash.
+        Array.ForEach(unreached, osd => _cluster.Network.BreakConnections($"host{_members[0]}", $"host{osd}"));
         _cluster.Loop.Invoke(() =>
         {
             writer.Dispose();
