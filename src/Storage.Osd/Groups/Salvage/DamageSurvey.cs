@@ -8,6 +8,7 @@ namespace Storage.Osd;
 internal sealed class DamageSurvey
 {
     private readonly Dictionary<PgVersion, List<TouchedRange>?> _writtenSince = [];
+    private readonly HashSet<PgVersion> _alike = [];
     private readonly HashSet<OsdId> _failing = [];
     private readonly HashSet<OsdId> _working = [];
 
@@ -19,17 +20,35 @@ internal sealed class DamageSurvey
     {
         (Object, Version) = (id, state.Missing[id]);
         Sources = sources.ConvertAll(held => held with { Description = null });
-        Description = sources.Find(held => held.Version == Version)?.Description;
+        Origin = SalvageOrigin.Find(state.Log, id, Version, sources);
+        List<HeldRows> holders = sources.FindAll(held =>
+            held.Description is not null && SalvageOrigin.Of(held) == Origin
+        );
+        Description = holders.MaxBy(held => (held.Version == Version, held.Version))?.Description;
         Geometry = Description is null ? null : new RowGeometry(state.Layout, Description);
         foreach (HeldRows held in sources)
         {
-            _writtenSince[held.Version] = held.Version == Version ? [] : changes.List(id, held.Version, Version);
+            List<TouchedRange>? written = _writtenSince[held.Version] = changes.List(id, held.Version, Origin);
+            written?.AddRange(Description is null || (Origin == Version && !IsCutOff) ? [] : Description.Lost.Ranges);
+        }
+
+        foreach (HeldRows held in holders)
+        {
+            (LostRanges own, LostRanges wanted) = (held.Description!.Lost, Description!.Lost);
+            _writtenSince[held.Version] = [.. own.Without(wanted).Ranges, .. wanted.Without(own).Ranges];
+            _alike.Add(held.Version);
         }
     }
 
     public ObjectId Object { get; }
 
     public PgVersion Version { get; }
+
+    /// <summary>See <see cref="SalvageOrigin"/>.</summary>
+    public PgVersion Origin { get; }
+
+    /// <summary>Whether too few OSDs have the very version, so that only another salvage can bring it back.</summary>
+    public bool IsCutOff => !AreEnough(held => held.Version == Version);
 
     /// <summary>Who has answered, with which version and shard.</summary>
     public List<HeldRows> Sources { get; }
@@ -56,15 +75,16 @@ internal sealed class DamageSurvey
 
     /// <summary>Whether the version would be readable but for damaged blocks. If not, it may never have been
     /// acknowledged, and an operator may prefer an older one.</summary>
-    public bool HasEnoughHolders =>
-        Geometry is not null
-        && Sources.Where(held => held.Version == Version).DistinctBy(held => held.Shard).Count() >= Geometry.DataShards;
+    public bool HasEnoughHolders => AreEnough(IsHolder);
 
-    /// <summary>The next rows with data, from one on; empty if there are none.</summary>
+    /// <summary>Whether an OSD has the version, or another one of the same origin.</summary>
+    public bool IsHolder(HeldRows held) => _alike.Contains(held.Version);
+
+    /// <summary>The next rows in which any holder has data, from one on; empty if there are none.</summary>
     public RowRange RowsFrom(int row)
     {
         int end = Geometry?.RowsOf(0, Geometry.Size).End ?? 0;
-        while (row < end && Geometry!.DataIn(row) == 0)
+        while (row < end && Geometry!.DataIn(row) == 0 && Sources.Where(IsHolder).All(held => IsCurrent(held, row)))
         {
             row++;
         }
@@ -104,9 +124,7 @@ internal sealed class DamageSurvey
                 lost.Add(Geometry.BytesAt(BitOperations.TrailingZeroCount(shards), row));
             }
 
-            foreach (
-                HeldRows held in answers.Where(held => held.Version == Version && Geometry.Stores(held.Shard, data))
-            )
+            foreach (HeldRows held in answers.Where(held => IsHolder(held) && Geometry.Stores(held.Shard, data)))
             {
                 (held.IsSound(row - solved.Rows.First) ? _working : _failing).Add(held.Osd);
             }
@@ -115,12 +133,15 @@ internal sealed class DamageSurvey
         Unreadable = Unreadable.With(lost);
     }
 
-    // An older version has the same block if the log names no write to it since.
-    private bool IsCurrent(HeldRows held, int row) =>
+    /// <summary>Whether an OSD's block belongs to the version, because nothing has changed it in between.</summary>
+    public bool IsCurrent(HeldRows held, int row) =>
         _writtenSince.GetValueOrDefault(held.Version) is { } writes
         && !writes.Exists(write =>
             Geometry!.InShard(write, held.Shard) is { IsEmpty: false } bytes
             && bytes.From < (row + 1L) * StripeLayout.BlockBytes
             && bytes.To > (long)row * StripeLayout.BlockBytes
         );
+
+    private bool AreEnough(Func<HeldRows, bool> counts) =>
+        Geometry is not null && Sources.Where(counts).DistinctBy(held => held.Shard).Count() >= Geometry.DataShards;
 }

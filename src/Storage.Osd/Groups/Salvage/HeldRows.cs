@@ -16,7 +16,7 @@ internal sealed record HeldRows(OsdId Osd, PgVersion Version, int Shard, ulong S
     /// <summary>The most rows of one request.</summary>
     public const int MostRows = 64;
 
-    /// <summary>The answer to a request for no rows, if the OSD has the version that is wanted.</summary>
+    /// <summary>The answer to a request for no rows, if the OSD has any version of the object.</summary>
     public ObjectDescription? Description { get; init; }
 
     /// <exception cref="MalformedDataException">It is no answer for these rows.</exception>

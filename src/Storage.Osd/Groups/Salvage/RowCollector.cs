@@ -70,7 +70,7 @@ internal sealed class RowCollector(IGroupMessages host, GroupState state, Object
         AskOthers(request);
         if (request.Awaited.Contains(state.Self))
         {
-            server.Read(id, version, rows, held => Take(request, held));
+            server.Read(id, rows, held => Take(request, held));
         }
     }
 

@@ -18,7 +18,7 @@ internal sealed class SalvageServer(IGroupMessages host, GroupState state, Group
     /// <summary>Takes a <see cref="OsdMessageType.SalvageRead"/>.</summary>
     public void HandleRead(OsdId from, ref WireReader reader)
     {
-        (ObjectId id, PgVersion version) = (ObjectId.Decode(ref reader), reader.ReadPgVersion());
+        (ObjectId id, _) = (ObjectId.Decode(ref reader), reader.ReadPgVersion()); // any version is of use
         (int request, int first, int count) = (reader.ReadInt32(), reader.ReadInt32(), reader.ReadByte());
         if (
             !StoredIds.IsContent(id)
@@ -32,16 +32,15 @@ internal sealed class SalvageServer(IGroupMessages host, GroupState state, Group
 
         if (from == state.Primary)
         {
-            Read(id, version, new RowRange(first, first + count), held => Answer(from, request, held));
+            Read(id, new RowRange(first, first + count), held => Answer(from, request, held));
         }
     }
 
     /// <summary>Reads rows, or describes the object if none are asked for.</summary>
     /// <param name="id">The object.</param>
-    /// <param name="wanted">The version that is unfound.</param>
     /// <param name="rows">At most <see cref="HeldRows.MostRows"/>.</param>
     /// <param name="done">Gets the data for the time of its call. It is not called if the interval ends first.</param>
-    public void Read(ObjectId id, PgVersion wanted, RowRange rows, Action<HeldRows> done)
+    public void Read(ObjectId id, RowRange rows, Action<HeldRows> done)
     {
         // A copy that lacks a clone may have most of its blocks in the live object.
         ObjectId stored = store.VersionOf(id) == PgVersion.Zero ? id.WithSnapshot(ObjectId.NoSnapshot) : id;
@@ -58,7 +57,7 @@ internal sealed class SalvageServer(IGroupMessages host, GroupState state, Group
         if (rows.IsEmpty)
         {
             done(
-                held.Version == wanted
+                held.Version != PgVersion.Zero
                     ? held with
                     {
                         Description = ObjectDescription.Of(state.Content, state.Collection, id),

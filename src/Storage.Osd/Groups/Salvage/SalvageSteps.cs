@@ -6,8 +6,7 @@ namespace Storage.Osd;
 /// <summary>
 /// What one member does to have the salvaged version of an object. A member that has the damaged version replaces only
 /// the blocks that it cannot read and the parity of rows that lose a block, so its snapshots go on sharing the rest.
-/// Any other member gets the whole object with the log entry. If it got the entry alone, a crash could leave the entry
-/// in the log that counts, and the object nowhere.
+/// Any other member gets the whole object with the log entry, or recovers it afterwards if it is too large for that.
 /// </summary>
 internal sealed class SalvageSteps
 {
@@ -22,9 +21,7 @@ internal sealed class SalvageSteps
     public SalvageSteps(CollectionId collection, DamageSurvey survey, OsdId member, int shard)
     {
         (_collection, _survey, _id, Member, Shard) = (collection, survey, survey.Object, member, shard);
-        _hasVersion = survey.Sources.Exists(held =>
-            (held.Osd, held.Version, held.Shard) == (member, survey.Version, shard)
-        );
+        _hasVersion = survey.Sources.Exists(held => (held.Osd, held.Shard) == (member, shard) && survey.IsHolder(held));
         Fits = _hasVersion || survey.Description!.Omap is not null;
         if (!_hasVersion)
         {
@@ -107,6 +104,10 @@ internal sealed class SalvageSteps
         {
             Steps.SetAttribute(_collection, _id, LostRanges.Attribute, lost.Encode());
         }
+        else
+        {
+            Steps.RemoveAttribute(_collection, _id, LostRanges.Attribute);
+        }
 
         long bytes = 0;
         foreach (ref readonly TransactionStep step in Steps.Steps)
@@ -121,7 +122,7 @@ internal sealed class SalvageSteps
     {
         RowGeometry geometry = _survey.Geometry!;
         bool isNewParity = Shard >= geometry.DataShards && solved.LostIn(row) != 0;
-        if (own?.IsSound(row - solved.Rows.First) == true && !isNewParity)
+        if (own?.IsSound(row - solved.Rows.First) == true && _survey.IsCurrent(own, row) && !isNewParity)
         {
             return Change.Keep;
         }

@@ -109,6 +109,7 @@ internal sealed class SalvageWriter(
         )
         {
             IsLost = true,
+            Touched = TouchedRange.Nothing, // of the bytes that can be read
         };
         write.StepsByMember = [];
         foreach (SalvageSteps member in members)
@@ -118,6 +119,12 @@ internal sealed class SalvageWriter(
             if (member.Fits && (isSelf || state.Peers[member.Member].Info.Covers(survey.Object)))
             {
                 steps.Append(member.Steps);
+                steps.SetAttribute(
+                    state.Collection,
+                    survey.Object,
+                    SalvageOrigin.Attribute,
+                    SalvageOrigin.Encode(write.Entry.Version, survey.Origin)
+                );
                 store.SetVersion(steps, survey.Object, write.Entry.Version);
             }
             else

@@ -167,7 +167,7 @@ internal sealed class Salvager(
     }
 
     private bool WillResolve(Case known) =>
-        known.Survey is { HasEnoughHolders: true, Unreadable.IsEmpty: true } || MayGiveUp(known);
+        known.Survey is { IsCutOff: false, Unreadable.IsEmpty: true } || MayGiveUp(known);
 
     private bool MayGiveUp(Case known) =>
         known.Survey is { CanBeWritten: true } survey
@@ -185,7 +185,10 @@ internal sealed class Salvager(
             .Append(state.Self)
             .All(osd => survey.Sources.Exists(held => held.Osd == osd))
         // A stray with a newer shard is about to undo its writes.
-        && (state.Layout is null || survey.Sources.TrueForAll(held => held.Version <= survey.Version))
+        && (
+            state.Layout is null
+            || survey.Sources.TrueForAll(held => held.Version <= survey.Version || survey.IsHolder(held))
+        )
         // A mover would take the copy for complete, and drop the sound original.
         && !survey.Description!.Snapshots.Record.IsArriving
         && !snapshots.Peek(survey.Object.WithSnapshot(ObjectId.NoSnapshot)).Record.IsArriving;
@@ -302,7 +305,7 @@ internal sealed class Salvager(
         bool isConfirmed = known.Survey?.Unreadable.IsSameAs(survey.Unreadable) == true;
         (known.Survey, known.SurveyedAt, known.IsWanted) = (survey, host.Now, false);
         known.Attempts = WillResolve(known) ? known.Attempts + 1 : 0;
-        if (survey is { HasEnoughHolders: true, Unreadable.IsEmpty: true } && !known.IsOrdered)
+        if (survey is { IsCutOff: false, Unreadable.IsEmpty: true } && !known.IsOrdered)
         {
             state.Unfound.Remove(id);
             events.OnWanted(id);
