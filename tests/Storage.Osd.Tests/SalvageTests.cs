@@ -73,6 +73,87 @@ public sealed class SalvageTests
     }
 
     [Theory]
+    [InlineData("2", 0, 0)]
+    [InlineData("2", 1, 0)]
+    [InlineData("2+1", 0, 1)]
+    public void ACrashDuringTheSalvageOfALargeObjectCostsNothingMore(string redundancy, int replaced, int reached)
+    {
+        Begin(redundancy);
+        byte[] piece = Bytes(9, 1 << 20);
+        int pieces = 13 * (_layout?.DataShards ?? 1);
+        for (int i = 1; i <= pieces; i += 2)
+        {
+            Assert.Equal(ResultCode.Ok, _cluster.Write(Name, [.. piece, .. piece], i << 20));
+        }
+
+        Damage(1 - replaced, 5);
+        _cluster.Crash(_holders[replaced]);
+        _cluster.ReplaceDisk(_holders[replaced]);
+        _cluster.Start(_holders[replaced]);
+        _cluster.RunUntil(
+            () => _cluster.StateOf(_cluster.Group).Contains("unfound", StringComparison.Ordinal),
+            "unfound"
+        );
+        while (_cluster.Reached(_holders[0], RarePath.ObjectSalvaged) == 0)
+        {
+            Assert.InRange(_cluster.Loop.Now.TotalSeconds, 0, 120);
+            _cluster.Loop.RunFor(TimeSpan.FromMicroseconds(20));
+        }
+
+        // One member never gets the entry. The holder of the data crashes, and the others go on without it.
+        string unreached = $"host{_holders[reached + 1]}";
+        _cluster.Network.Partition([$"host{_holders[0]}"], [unreached]);
+        _cluster.Network.BreakConnections($"host{_holders[0]}", unreached);
+        _cluster.RunFor(0.2);
+        int holder = replaced == 0 ? _holders[^1] : _holders[0];
+        _cluster.Crash(holder);
+        _cluster.Network.HealAll();
+        _cluster.RunFor(15);
+        _cluster.Start(holder);
+
+        AssertHealed();
+        Assert.Equal(_layout is null ? [5] : [10, 11], Unreadable([.. _content, .. new byte[100]]));
+        using OperationResult last = _cluster.Execute(
+            Name,
+            new ObjectOperation().Add(OperationCode.Read, pieces << 20, piece.Length)
+        );
+        Assert.True(last.DataOf(0).Span.SequenceEqual(piece));
+    }
+
+    [Theory]
+    [InlineData("returns")]
+    [InlineData("revert")]
+    [InlineData("delete")]
+    public void ABlamedCopyIsNeitherServedNorSpreadWhileTheSoundOnesAreAway(string end)
+    {
+        Begin("3", repairs: false);
+        ScrubTests.Harm(_cluster, _holders[0], Name, ScrubTests.Damage.ChangedData);
+        byte[] wrong = _cluster.Read(Name)!;
+        ScrubTests.Scrub(_cluster, deep: true);
+        Array.ForEach(_holders[1..], _cluster.Crash);
+        _cluster.ReplaceDisk(_holders[2]);
+        _cluster.Start(_holders[2]);
+        _cluster.RunFor(15);
+
+        Task<byte[]?> read = _cluster.Loop.Invoke(() => OsdCluster.ReadAsync(_cluster.Client, Name));
+        _cluster.RunFor(15);
+        Assert.False(read.IsCompleted);
+        Assert.False(_cluster.Store(_holders[2]).TryStat(Collection, s_id, out _));
+        if (end == "returns")
+        {
+            _cluster.Start(_holders[1]);
+        }
+        else
+        {
+            LoseDisks([_holders[1]], end == "revert");
+        }
+
+        AssertHealed();
+        Assert.Equal(end == "delete", read.IsFaulted);
+        Assert.Equal(end == "delete" ? Blocks : 0, Unreadable(end == "revert" ? wrong : _content).Count);
+    }
+
+    [Theory]
     [InlineData("1")]
     [InlineData("3")]
     [InlineData("4+2")]
@@ -344,7 +425,7 @@ public sealed class SalvageTests
         return bytes;
     }
 
-    private void Begin(string redundancy, byte level = FormatLevel.Newest)
+    private void Begin(string redundancy, byte level = FormatLevel.Newest, bool repairs = true)
     {
         _layout = StripeLayout.Parse(redundancy) is { } code ? code with { UnitBytes = Block } : null;
         int size = _layout?.Shards ?? (redundancy[0] - '0');
@@ -352,7 +433,7 @@ public sealed class SalvageTests
             size,
             size,
             minSize: 1,
-            configure: options => options with { LogEntries = 20 },
+            configure: options => options with { LogEntries = 20, ScrubAutoRepair = repairs },
             level: level,
             layout: _layout
         );
@@ -407,7 +488,11 @@ public sealed class SalvageTests
         _cluster.Monitor.ChangeNow(increment => increment.Flags = ClusterFlags.NoRecover);
         foreach (int osd in osds)
         {
-            _cluster.Crash(osd);
+            if (_cluster.IsAlive(osd))
+            {
+                _cluster.Crash(osd);
+            }
+
             _cluster.RunFor(10);
             _cluster.Monitor.Edit(new OsdId(osd), info => info with { LostAt = _cluster.Monitor.Map.Epoch.Next });
             _cluster.ReplaceDisk(osd);

@@ -22,9 +22,10 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
     /// <summary>Objects with differences that are not repaired (yet). Persisted, and shared with the members.</summary>
     public IReadOnlyDictionary<ObjectId, ScrubFinding> Findings => _findings;
 
-    /// <summary>The version of this OSD's copy that a newer one may be built on; Zero if there is none, or if it cannot
-    /// be read.</summary>
-    public PgVersion BaseVersionOf(ObjectId id) => state.Damaged.Contains(id) ? PgVersion.Zero : store.OwnVersionOf(id);
+    /// <summary>The version of this OSD's copy that a newer one may be built on; Zero if there is none, or if it is
+    /// wrong or cannot be read.</summary>
+    public PgVersion BaseVersionOf(ObjectId id) =>
+        state.Damaged.Contains(id) || IsBlamed(state.Self, id) ? PgVersion.Zero : store.OwnVersionOf(id);
 
     /// <summary>In an erasure-coded PG: the newest version that the log names and that this copy has never had. Zero
     /// if there is none, and for whole copies.</summary>
@@ -84,19 +85,33 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
     public bool IsSuspected(ObjectId id) => _findings.Count > 0 && _findings.ContainsKey(id);
 
     /// <summary>Makes this OSD's copy count as missing if a scrub has proven it wrong and has left its repair to the
-    /// operator. Otherwise a primary would serve it until then.</summary>
+    /// operator. Otherwise a primary would serve it until then, and send it to others.</summary>
     /// <returns>Whether it does so from now on.</returns>
     public bool MarkIfBlamed(ObjectId id) =>
-        IsBlamed(state.Self, id) && !state.IsMissedByAnyone(id) && TryMarkBlamed(id);
+        IsBlamed(state.Self, id) && !state.Missing.ContainsKey(id) && TryMarkBlamed(id);
 
-    private bool TryMarkBlamed(ObjectId id)
+    /// <summary>This OSD's copy has been replaced, so what a scrub found wrong with it holds no longer.</summary>
+    /// <returns>Whether anything has changed, which the caller submits.</returns>
+    public bool TryAcquit(ObjectId id)
     {
-        // The finding may be older than a repair, so the copy is dropped only if others can replace it.
-        if (state.Acting.Count(osd => _findings[id].Bad.All(bad => bad.Osd != osd)) < (state.Layout?.DataShards ?? 1))
+        if (!IsBlamed(state.Self, id))
         {
             return false;
         }
 
+        ScrubFinding finding = _findings[id];
+        RemoveFinding(id);
+        if (finding.Bad.Count > 1)
+        {
+            SetFinding(finding with { Bad = [.. finding.Bad.Where(bad => bad.Osd != state.Self)] });
+        }
+
+        UpdateScrubErrors();
+        return true;
+    }
+
+    private bool TryMarkBlamed(ObjectId id)
+    {
         // The object may have been written or removed since the scrub, while this OSD was not the primary.
         ScrubFinding finding = _findings[id];
         PgVersion own = store.VersionOf(id);
@@ -108,14 +123,21 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
             return false;
         }
 
-        RemoveFinding(id);
-        if (finding.Bad.Count > 1)
+        // The finding may be older than a repair, so the copy is dropped only if others can replace it. Otherwise it
+        // stays as it is, for an operator who finds no better one.
+        PgVersion need = own > finding.Version ? own : finding.Version;
+        int sound = state.Acting.Count(osd =>
+            finding.Bad.All(bad => bad.Osd != osd) && !state.Peers[osd].Missing.ContainsKey(id)
+        );
+        if (sound >= (state.Layout?.DataShards ?? 1) && TryAcquit(id))
         {
-            SetFinding(finding with { Bad = [.. finding.Bad.Where(bad => bad.Osd != state.Self)] });
+            Mark([new ScrubMark(id, need, IsDamaged: false)]);
+        }
+        else
+        {
+            SetMissing(id, need);
         }
 
-        UpdateScrubErrors();
-        Mark([new ScrubMark(id, own > finding.Version ? own : finding.Version, IsDamaged: false)]);
         store.SubmitMeta();
         host.StateChanged();
         return true;

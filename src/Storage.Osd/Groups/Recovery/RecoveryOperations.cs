@@ -185,13 +185,14 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             if (
                 recovery.Tried.Contains(peer.Osd)
                 || !_state.MayHoldObjects(peer)
+                || (_faults.IsBlamed(peer.Osd, id) && _faults.IsBlamed(_state.Self, id))
                 || (peer.Missing.ContainsKey(id) && _state.Layout is null)
             )
             {
                 continue;
             }
 
-            if (!source.IsSome || (_state.IsActing(peer.Osd) && !_state.IsActing(source)))
+            if (!source.IsSome || RankOf(peer.Osd, id) > RankOf(source, id))
             {
                 source = peer.Osd;
             }
@@ -216,6 +217,11 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         recovery.Source = source;
         SendPull(recovery);
     }
+
+    private int RankOf(OsdId source, ObjectId id) =>
+        _faults.IsBlamed(source, id) ? 0
+        : _state.IsActing(source) ? 2
+        : 1;
 
     private void SendPull(RecoveryOperation recovery)
     {
@@ -289,6 +295,13 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
 
     private void StartSending(OsdId target, RecoveryOperation recovery)
     {
+        if (_faults.MarkIfBlamed(recovery.Object))
+        {
+            _findings.ShareSoon();
+            ((ISendingOrders)this).OnSourceDamaged(recovery.Object);
+            return;
+        }
+
         if (_state.Peers.TryGetValue(target, out PeerState? peer) && peer.Damaged.Contains(recovery.Object))
         {
             WireWriter body = _state.Begin();
@@ -382,6 +395,12 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
     // Our own copy is whole again.
     private void OnReceived(ObjectId id)
     {
+        if (_faults.TryAcquit(id))
+        {
+            _findings.Persist();
+            _findings.ShareSoon();
+        }
+
         if (_operations.TryGetValue(id, out RecoveryOperation? leftOver) && leftOver.IsLeftOver)
         {
             End(leftOver);

@@ -228,6 +228,7 @@ internal sealed class UnfoundObjects
     private bool CanRevert(ObjectId id) =>
         !_state.Damaged.Contains(id)
         && !_store.HasGarbledMap(id)
+        && (_order.Reverts || !_faults.IsBlamed(_state.Self, id))
         && !_snapshots.Peek(id).Record.IsArriving
         && (_state.Layout is null || DecodableVersionOf(id) == _store.VersionOf(id));
 
