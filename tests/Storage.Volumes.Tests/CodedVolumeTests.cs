@@ -49,6 +49,7 @@ public sealed class CodedVolumeTests
 
     [Theory]
     [InlineData(1)]
+    [InlineData(3)]
     public void TheyAreSoWhileObjectsMoveBetweenCopiesAndACode(int seed)
     {
         var tiered = new VolumeWorld();
@@ -58,8 +59,11 @@ public sealed class CodedVolumeTests
             tiered.Cluster.AddTier(isFastest: true);
         }
 
+        // A seed that makes few clones has few objects to move, and needs more rounds.
         var moves = new TierShuffler(tiered.Cluster);
-        Assert.Equal(Work(new VolumeWorld(), seed, null), Work(tiered, seed, null, moves));
+        int rounds = 0;
+        List<string> moved = Work(tiered, seed, null, moves, round => (rounds = round) < 8 && moves.Count < 100);
+        Assert.Equal(Work(new VolumeWorld(), seed, null, goesOn: round => round < rounds), moved);
         Assert.InRange(moves.Count, 100, int.MaxValue);
     }
 
@@ -172,7 +176,13 @@ public sealed class CodedVolumeTests
 
     // Takes the same steps for the same seed, compares bytes and changes with a model, and returns the extents and
     // the usage. With a layout, one OSD after the other is away for some steps. With moves, no object rests.
-    private static List<string> Work(VolumeWorld world, int seed, StripeLayout? layout, TierShuffler? moves = null)
+    private static List<string> Work(
+        VolumeWorld world,
+        int seed,
+        StripeLayout? layout,
+        TierShuffler? moves = null,
+        Func<int, bool>? goesOn = null
+    )
     {
         var random = new Random(seed);
         var model = new SortedDictionary<string, Image>(StringComparer.Ordinal)
@@ -181,7 +191,7 @@ public sealed class CodedVolumeTests
         };
         var told = new List<string>();
         world.Run(async () => await world.Store.CreateAsync(Name("v"), Size, VolumeInfo.SmallestObjectOrder));
-        for (int round = 0; round < 4; round++)
+        for (int round = 0; round < 4 || goesOn?.Invoke(round) == true; round++)
         {
             int away = (seed + round) % (layout?.Shards ?? 1);
             if (layout is not null && round > 0)

@@ -155,11 +155,15 @@ public sealed class VolumeUsageTests
     {
         Run(() => ChangeAsync(80));
         _client.PageLimit = 1;
+        int pages = 0;
         _client.AfterPage = async () =>
         {
-            _client.AfterPage = null;
-            _cluster.Split(8);
-            await Task.Delay(TimeSpan.FromSeconds(10), _cluster.Loop.TimeProvider);
+            // Both PGs answer first. One that was asked just after the split would have no counters, and be listed.
+            if (++pages == 2)
+            {
+                _cluster.Split(8);
+                await Task.Delay(TimeSpan.FromSeconds(10), _cluster.Loop.TimeProvider);
+            }
         };
         Run(ExpectAsListedAsync);
         Assert.InRange(_client.Sums, 9, 30);
