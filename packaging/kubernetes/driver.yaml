@@ -151,7 +151,7 @@ spec:
         - operator: Exists
       containers:
         - name: mapper
-          image: "storage:1.4.0"
+          image: "storage:1.5.0"
           imagePullPolicy: IfNotPresent
           args: [mapper, run]
           securityContext: {privileged: true}
@@ -213,7 +213,7 @@ spec:
         - operator: Exists
       initContainers:
         - name: identity
-          image: "storage:1.4.0"
+          image: "storage:1.5.0"
           imagePullPolicy: IfNotPresent
           args: [csi, copy-identity, /secret, --data=/run/storage-csi/csi.storage.cluster]
           # SELinux lets only a privileged container write to the host's folders.
@@ -227,7 +227,7 @@ spec:
             - {name: identity, mountPath: /run/storage-csi/csi.storage.cluster}
       containers:
         - name: driver
-          image: "storage:1.4.0"
+          image: "storage:1.5.0"
           imagePullPolicy: IfNotPresent
           args:
             - csi
@@ -362,7 +362,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: identity
-          image: "storage:1.4.0"
+          image: "storage:1.5.0"
           imagePullPolicy: IfNotPresent
           args: [csi, copy-identity, /secret, --data=/var/lib/storage/identity]
           securityContext:
@@ -379,7 +379,7 @@ spec:
             - {name: tmp, mountPath: /tmp}
       containers:
         - name: driver
-          image: "storage:1.4.0"
+          image: "storage:1.5.0"
           imagePullPolicy: IfNotPresent
           args:
             - csi
