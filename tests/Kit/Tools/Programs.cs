@@ -8,13 +8,12 @@ internal static class Programs
     /// <summary>Set by <c>tests/run</c>: a missing program then fails its tests.</summary>
     private const string Required = "STORAGE_TESTS_NEED_ALL";
 
+    /// <summary>Debian's packages whose names are not those of their programs.</summary>
     private static readonly Dictionary<string, string> s_packages = new()
     {
         ["aws"] = "awscli",
-        ["cpio"] = "cpio",
         ["cryptsetup"] = "cryptsetup-bin",
-        ["fio"] = "fio",
-        ["git"] = "git",
+        ["dpkg-deb"] = "dpkg",
         ["iscsi-test-cu"] = "libiscsi-bin",
         ["libisal.so.2"] = "libisal2",
         ["mkfs.ext4"] = "e2fsprogs",
@@ -22,14 +21,12 @@ internal static class Programs
         ["nbdcopy"] = "libnbd-bin",
         ["nbdfuse"] = "libnbd-bin",
         ["nbdinfo"] = "libnbd-bin",
-        ["python3"] = "python3",
+        ["promtool"] = "prometheus",
         ["python:boto3"] = "python3-boto3",
         ["python:grpc"] = "python3-grpcio",
         ["qemu-img"] = "qemu-utils",
         ["qemu-io"] = "qemu-utils",
         ["qemu-system-x86_64"] = "qemu-system-x86",
-        ["rclone"] = "rclone",
-        ["restic"] = "restic",
         ["sfdisk"] = "fdisk",
         ["virsh"] = "libvirt-clients",
     };
@@ -44,7 +41,7 @@ internal static class Programs
                 + $"(apt install {string.Join(' ', missing.Select(Package).Distinct())})";
     }
 
-    private static string Package(string program) => s_packages[program];
+    private static string Package(string program) => s_packages.GetValueOrDefault(program, Path.GetFileName(program));
 
     private static bool IsThere(string program) =>
         program.StartsWith("python:", StringComparison.Ordinal)
