@@ -5,8 +5,13 @@ namespace Storage.EndToEnd.Tests;
 
 /// <summary>Failures on purpose: single faults heal by themselves, and a short scenario ends with a verdict.</summary>
 [Collection(ClusterCollection.Name)]
-public sealed class FaultTests(ClusterFixture cluster)
+public sealed class FaultTests(ClusterFixture cluster) : IAsyncLifetime
 {
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    /// <summary>A fault that a failed test has left would fail the tests after it, for reasons that mislead.</summary>
+    public async Task DisposeAsync() => (await cluster.StorageAsync("fault", "heal")).Expect();
+
     [Fact]
     public async Task AtLeastTwelveScenariosShipAndEachIsShort()
     {
@@ -20,8 +25,9 @@ public sealed class FaultTests(ClusterFixture cluster)
     public async Task APausedDaemonGoesOnByItself()
     {
         await cluster.WholeAsync();
-        (await cluster.StorageAsync("fault", "pause", "osd.2", "--for", "2s")).Expect();
-        Assert.Equal('T', await StateAsync("osd.2"));
+        int pid = await ProcessIdAsync("osd.2");
+        (await cluster.StorageAsync("fault", "pause", "osd.2", "--for", "5s")).Expect();
+        await cluster.WaitAsync("osd.2 pausing", async () => await StateAsync(pid) == 'T');
         using (JsonDocument status = await cluster.JsonAsync("fault", "status"))
         {
             Assert.Equal(
@@ -33,7 +39,7 @@ public sealed class FaultTests(ClusterFixture cluster)
             );
         }
 
-        await cluster.WaitAsync("osd.2 going on", async () => await StateAsync("osd.2") != 'T');
+        await cluster.WaitAsync("osd.2 going on", async () => await StateAsync(pid) != 'T');
         await cluster.WaitAsync("no fault left", NoFaultsAsync);
         await cluster.WaitHealthyAsync();
     }
@@ -81,7 +87,12 @@ public sealed class FaultTests(ClusterFixture cluster)
         );
         Assert.Contains(
             "name an OSD",
-            (await cluster.StorageAsync("fault", "slow-disk", "mon.a")).Expect(1).Error,
+            (await cluster.StorageAsync("fault", "slow-disk", "nbd")).Expect(1).Error,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "name an OSD",
+            (await cluster.StorageAsync("fault", "bit-flip", "mon.a")).Expect(1).Error,
             StringComparison.Ordinal
         );
         Assert.Contains(
@@ -167,14 +178,18 @@ public sealed class FaultTests(ClusterFixture cluster)
             && status.RootElement.GetProperty("within_daemons").GetArrayLength() == 0;
     }
 
-    private async Task<char> StateAsync(string name)
+    private async Task<int> ProcessIdAsync(string name)
     {
         using JsonDocument daemons = await cluster.JsonAsync("daemons");
-        int pid = daemons
+        return daemons
             .RootElement.EnumerateArray()
             .First(daemon => daemon.GetProperty("name").GetString() == name)
             .GetProperty("pid")
             .GetInt32();
+    }
+
+    private static async Task<char> StateAsync(int pid)
+    {
         string stat = await File.ReadAllTextAsync($"/proc/{pid}/stat");
         return stat[stat.LastIndexOf(')') + 2];
     }
