@@ -15,7 +15,14 @@ class Guest:
     """
 
     def __init__(
-        self, run: Callable[..., str], storage: Callable[[str], str], nbd: str, volume: str, work: Path, seed: int
+        self,
+        run: Callable[..., str],
+        storage: Callable[[str], str],
+        nbd: str,
+        volume: str,
+        work: Path,
+        seed: int,
+        reconnect_seconds: int = 0,
     ) -> None:
         self.run, self.storage, self.volume, self.work, self.disk = run, storage, volume, work, f"{nbd}/{volume}"
         parts = ROOT / "artifacts/guest"
@@ -27,7 +34,8 @@ class Guest:
         storage(f"volume snapshot create {volume}@first")
         machine = "qemu-system-x86_64 -M q35 -cpu max -m 256M -nographic -no-reboot -nic none".split()
         machine += ["-kernel", str(parts / "kernel"), "-initrd", str(parts / "initrd")]
-        machine += ["-append", "console=ttyS0 quiet panic=-1", "-drive", f"file={self.disk},format=raw,if=virtio"]
+        machine += ["-append", "console=ttyS0 quiet panic=-1"]
+        machine += ["-drive", f"file={self.disk},file.reconnect-delay={reconnect_seconds},format=raw,if=virtio"]
         self.qemu = subprocess.Popen(
             machine, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, errors="replace"
         )

@@ -1,11 +1,13 @@
 """A cluster of cluster/up, and what its operator does to it."""
 import json
+import os
 import shutil
 import subprocess
 import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
+from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
@@ -19,8 +21,13 @@ def say(text: str) -> None:
     print(f"{time.monotonic() - BEGAN:5.0f} s  {text}", flush=True)
 
 
-def run(*command: str | Path, check: bool = True) -> str:
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, stdin=subprocess.DEVNULL)
+def run(
+    *command: str | Path, check: bool = True, folder: Path | None = None, variables: dict[str, str] | None = None
+) -> str:
+    environment = os.environ | (variables or {})
+    done = subprocess.run(
+        command, capture_output=True, text=True, timeout=PATIENCE, stdin=subprocess.DEVNULL, cwd=folder, env=environment
+    )
     if check and done.returncode != 0:
         raise SystemExit(f"{' '.join(map(str, command))}: {done.stderr}{done.stdout[-500:]}")
     return done.stdout
@@ -32,6 +39,7 @@ class Cluster:
     def __init__(self, data: Path, build: Path = ROOT) -> None:
         self.data, self.build = data, build
         self.endpoints = self.ask("endpoints")
+        self.clients: list[Future[None]] = []  # they work beside the operator; the failure of one ends each wait
 
     def storage(self, line: str, check: bool = True) -> str:
         return run(self.build / "cluster/storage", "--data", self.data, *line.split(), check=check)
@@ -57,12 +65,22 @@ class Cluster:
     def wait(self, what: str, condition: Callable[[], bool], pause: float = 2) -> None:
         end = time.monotonic() + PATIENCE
         while not condition():
+            for client in filter(Future.done, self.clients):
+                client.result()
             if time.monotonic() > end:
                 raise SystemExit(f"not within {PATIENCE} s: {what}\n{self.storage('health --detail', check=False)}")
             time.sleep(pause)
 
     def health_codes(self) -> set[str]:
         return {check["code"] for check in self.ask("status")["checks"]}
+
+    def wait_for_clients(self) -> None:
+        for client in self.clients:
+            client.result(PATIENCE)
+
+    def wait_until_healthy(self) -> None:
+        self.wait_until_clean()
+        self.wait("a healthy cluster", lambda: not self.health_codes())
 
     def wait_until_clean(self, without: int | None = None) -> None:
         def is_clean(pg: Any) -> bool:
