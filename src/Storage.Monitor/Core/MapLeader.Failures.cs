@@ -115,8 +115,7 @@ public sealed partial class MapLeader
         EndMutes(map);
         Gateways.Tick(now, unixMilliseconds);
         _databases.Tick(map, now);
-        _slowDisks.Tick(map, now);
-        Sick.Tick(map, Hung, now);
+        Sick.Tick(map, now);
         JudgeFull(map, now);
         PurgeSnapshots(map, now);
         _drains.Tick(map, now);

@@ -117,7 +117,7 @@ public sealed partial class MapLeader
         {
             _lastSeen[statistics.Osd.Value] = now;
             Statistics.Record(statistics, map, now);
-            _slowDisks.Record(statistics, map);
+            Sick.Record(statistics, map);
         }
     }
 
@@ -191,8 +191,6 @@ public sealed partial class MapLeader
             return Verdict.Again;
         }
 
-        OsdStatistics? last = osd.Instance == boot.Instance ? null : Statistics.Of(boot.Osd);
-        bool isOfLastLife = last is not null && last.Epoch >= osd.UpFrom && draft.Base.Level >= FormatLevel.SickDisks;
         bool marksIn = osd.AutoOut && (draft.Flags & ClusterFlags.NoIn) == 0;
         draft.Set(
             osd with
@@ -202,7 +200,7 @@ public sealed partial class MapLeader
                 Instance = boot.Instance,
                 Address = boot.Address,
                 UpFrom = draft.Epoch,
-                ConfirmedTransactions = isOfLastLife ? last!.Durability.Transactions : 0,
+                ConfirmedTransactions = Statistics.ConfirmedBefore(boot, osd, draft.Base.Level),
                 Weight = marksIn ? OsdInfo.FullWeight : osd.Weight,
                 AutoOut = osd.AutoOut && !marksIn,
             }

@@ -21,7 +21,6 @@ public sealed partial class MapLeader
     private readonly List<(EventLevel Level, string Source, string Text)> _events = [];
     private readonly DatabaseGuard _databases;
     private readonly Tiers.DrainFinisher _drains;
-    private readonly Sickness.SlowDisks _slowDisks;
     private MonitorPolicy _policy;
     private ClusterMap? _policyOf;
     private bool _isInFlight;
@@ -43,15 +42,10 @@ public sealed partial class MapLeader
         _drains = new Tiers.DrainFinisher(this, name);
         Gateways = new Gateways.GatewayTracker(this);
         Sick = new Sickness.SickOsds(this, name);
-        Hung = new Sickness.HungDisks(this);
-        _slowDisks = new Sickness.SlowDisks(this);
     }
 
     /// <summary>Sets OSDs aside that run but harm their PGs.</summary>
     internal Sickness.SickOsds Sick { get; }
-
-    /// <summary>Whose disks do not answer at present.</summary>
-    internal Sickness.HungDisks Hung { get; }
 
     /// <summary>Which NBD and S3 gateways live.</summary>
     internal Gateways.GatewayTracker Gateways { get; }
@@ -110,7 +104,6 @@ public sealed partial class MapLeader
         Progress.Clear();
         _drains.Clear();
         Sick.Clear();
-        _slowDisks.Clear();
         Gateways.Start(now);
         _events.Add((EventLevel.Info, _name, text));
     }

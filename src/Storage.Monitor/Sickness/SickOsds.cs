@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Messaging;
 using Storage.Monitor.Core;
 using Storage.Monitor.Status;
 
@@ -22,7 +23,15 @@ internal sealed class SickOsds(MapLeader leader, string name)
     private static readonly TimeSpan s_longestHold = TimeSpan.FromHours(6);
 
     private readonly SortedDictionary<OsdId, Suspicion> _suspicions = [];
+    private readonly HungDisks _hung = new(leader);
+    private readonly SlowDisks _slow = new(leader);
     private TimeSpan _nextAt;
+
+    /// <summary>Takes the report of an OSD that is in the map.</summary>
+    public void Record(OsdStatistics statistics, ClusterMap map) => _slow.Record(statistics, map);
+
+    /// <summary>Whether a device of an OSD does not answer at present.</summary>
+    public bool IsHanging(OsdId osd) => _hung.Contains(osd);
 
     /// <summary>A detector has evidence against an OSD. It calls again every few seconds while that holds.</summary>
     public void Suspect(OsdId osd, SickCause cause, string evidence, TimeSpan now)
@@ -52,19 +61,21 @@ internal sealed class SickOsds(MapLeader leader, string name)
     public void Clear()
     {
         _suspicions.Clear();
+        _slow.Clear();
         _nextAt = TimeSpan.Zero;
     }
 
     /// <summary>Time passed; called while this monitor leads.</summary>
-    public void Tick(ClusterMap map, HungDisks hung, TimeSpan now)
+    public void Tick(ClusterMap map, TimeSpan now)
     {
+        _slow.Tick(map, now);
         if (now < _nextAt)
         {
             return;
         }
 
         _nextAt = now + s_interval;
-        hung.Judge(map, now);
+        _hung.Judge(map, now);
         FollowMarks(map, now);
         PgView[] views = _suspicions.Count == 0 ? [] : [.. leader.Statistics.Views(map, now, leader.Policy.StaleAfter)];
         var list = new List<SickOsd>();
@@ -73,7 +84,7 @@ internal sealed class SickOsds(MapLeader leader, string name)
             OsdInfo osd = map.FindOsd(id)!;
             suspicion.Follow(map, views, osd, leader.Statistics.IsReporting(id, now), now);
             string consequence =
-                hung.Contains(id) ? JudgeHanging(map, osd, suspicion, hung.IsCommon)
+                _hung.Contains(id) ? JudgeHanging(map, osd, suspicion, _hung.IsCommon)
                 : suspicion.Cause != SickCause.HungDisk && suspicion.IsFresh(now)
                     ? JudgeSuspected(map, views, osd, suspicion, now)
                 : JudgeRecovering(map, osd, suspicion, now);

@@ -40,7 +40,7 @@ internal sealed class TrustVerb(MapLeader leader)
                 return change.Refuse(RefusalReason.NotFound, $"osd.{osd.Value} does not exist");
             }
 
-            if (leader.Hung.Contains(osd))
+            if (leader.Sick.IsHanging(osd))
             {
                 return change.Refuse(
                     RefusalReason.NotAllowedNow,

@@ -184,6 +184,16 @@ public sealed class ClusterStatistics
     /// <returns>The report, or null.</returns>
     public OsdStatistics? Of(OsdId osd) => _osds.GetValueOrDefault(osd.Value)?.Statistics;
 
+    /// <summary>The <see cref="OsdInfo.ConfirmedTransactions"/> of an OSD that boots; 0 unless its newest report is
+    /// of the process before.</summary>
+    internal ulong ConfirmedBefore(OsdBoot boot, OsdInfo osd, byte level) =>
+        level >= FormatLevel.SickDisks
+        && osd.Instance != boot.Instance
+        && Of(osd.Id) is { } last
+        && last.Epoch >= osd.UpFrom
+            ? last.Durability.Transactions
+            : 0;
+
     /// <summary>Whether an OSD's newest report is recent enough to tell of the present.</summary>
     internal bool IsReporting(OsdId osd, TimeSpan now) =>
         now - _osds.GetValueOrDefault(osd.Value)?.At <= ReportLifetime;
