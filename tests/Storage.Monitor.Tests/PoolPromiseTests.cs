@@ -53,7 +53,17 @@ public sealed class PoolPromiseTests
             Assert.Equal("rack", PoolRules.FindDomain(_cluster.Map.Crush, store))
         );
         Assert.Null(Detail(Domain));
-        Assert.Contains("spread over racks, as its pool is", _cluster.Add("hdd:4"));
+    }
+
+    [Fact]
+    public void ATierThatDoesNotFitItsPoolsFailureDomainIsAddedWithWarnings()
+    {
+        CreateOverRacks();
+
+        Assert.Equal("", _cluster.Add("hdd:3+1"));
+
+        Assert.Contains(TierTexts.Warn(_cluster.Map, _cluster.Owner), text => text.Contains("not spread over racks"));
+        Assert.Contains("add hdd OSDs to other racks", Detail(Domain));
     }
 
     [Theory]

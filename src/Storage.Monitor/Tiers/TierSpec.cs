@@ -26,8 +26,8 @@ internal sealed record TierSpec(string DeviceClass, int Size, StripeLayout? Layo
     /// <summary>As <see cref="PoolInfo.Redundancy"/>.</summary>
     public string Redundancy => Layout?.ToString() ?? Size.ToString(CultureInfo.InvariantCulture);
 
-    // What a refusal says about a failure domain that the operator has not named.
-    private string DomainHint { get; init; } = "";
+    /// <summary>The tiers that its pool has already. It takes their failure domain if it names none and fits.</summary>
+    public IReadOnlyList<PoolInfo> Others { get; init; } = [];
 
     /// <summary>Checks a request.</summary>
     /// <exception cref="RefusedException">It is wrong.</exception>
@@ -86,22 +86,6 @@ internal sealed record TierSpec(string DeviceClass, int Size, StripeLayout? Layo
     public bool Describes(CrushMap crush, PoolInfo store) =>
         store.Redundancy == Redundancy && PoolRules.ClassOf(crush, store) == DeviceClass;
 
-    /// <summary>This tier in a pool that has others. It takes their failure domain, unless it names its own.</summary>
-    public TierSpec Beside(CrushMap crush, IEnumerable<PoolInfo> others)
-    {
-        int widest = PoolPromise.WidestDomain(crush, others);
-        string domain = PoolPromise.NameOf(crush, widest);
-        return widest == 0 || FailureDomain.Length + Rule.Length > 0
-            ? this
-            : this with
-            {
-                FailureDomain = domain,
-                DomainHint =
-                    $". The tier is spread over {domain}s, as its pool is; with a narrower --failure-domain, "
-                    + $"the pool no longer survives the loss of a {domain}",
-            };
-    }
-
     /// <summary>Makes the record of the pool that is to store the tier, and adds its rule to the draft.</summary>
     /// <param name="draft">The map; it gets no pool yet.</param>
     /// <param name="name">The pool's name.</param>
@@ -135,13 +119,27 @@ internal sealed record TierSpec(string DeviceClass, int Size, StripeLayout? Layo
             ? throw new RefusedException(
                 RefusalReason.NotAllowedNow,
                 $"as {this}, {shortage.Text}; take "
-                    + $"fewer {store.PartsName}, add OSDs or hosts, or confirm (--yes-i-really-mean-it){DomainHint}"
+                    + $"fewer {store.PartsName}, add OSDs or hosts, or confirm (--yes-i-really-mean-it)"
             )
             : store;
     }
 
     /// <summary>As operators write it, such as <c>hdd:4+2</c>.</summary>
     public override string ToString() => $"{(DeviceClass.Length > 0 ? DeviceClass : PoolRules.AnyClass)}:{Redundancy}";
+
+    // A tier that does not fit is placed as a new pool would be. The command's answer and health then warn of it.
+    private string ChooseDomain(MapDraft draft, PoolInfo store)
+    {
+        int widest = PoolPromise.WidestDomain(draft.Crush, Others);
+        if (FailureDomain.Length > 0 || widest == 0)
+        {
+            return FailureDomain;
+        }
+
+        string domain = PoolPromise.NameOf(draft.Crush, widest);
+        string? only = DeviceClass.Length > 0 ? DeviceClass : null;
+        return PoolRules.FewestPerDomain(draft.Crush, draft.Osds, store, domain, only) is null ? "" : domain;
+    }
 
     private int ChooseRule(MapDraft draft, PoolInfo store)
     {
@@ -167,7 +165,7 @@ internal sealed record TierSpec(string DeviceClass, int Size, StripeLayout? Layo
             );
         }
 
-        (CrushMap crush, string rule) = PoolRules.Choose(draft, store, FailureDomain, DeviceClass);
+        (CrushMap crush, string rule) = PoolRules.Choose(draft, store, ChooseDomain(draft, store), DeviceClass);
         if (!ReferenceEquals(crush, draft.Crush))
         {
             draft.SetCrush(crush);

@@ -66,7 +66,8 @@ internal static class TierTexts
         {
             string domain = PoolPromise.NameOf(map.Crush, widest);
             yield return $"It is not spread over {domain}s as another tier is, so the pool may not survive the loss of "
-                + $"a {domain}. Run 'storage pool set {TierNames.LabelOf(map, store)} failure_domain {domain}'.";
+                + $"a {domain}. Once enough {domain}s have its class, run "
+                + $"'storage pool set {TierNames.LabelOf(map, store)} failure_domain {domain}'.";
         }
     }
 

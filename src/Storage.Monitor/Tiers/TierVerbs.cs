@@ -171,8 +171,8 @@ internal sealed class TierVerbs(MapLeader leader)
         }
 
         RequireCopies(spec, request.Confirmed);
-        PoolInfo store = spec.Beside(draft.Crush, tiers.Select(tier => draft.FindPool(tier.Pool)!))
-            .Place(draft, owner.Name, request.Confirmed);
+        PoolInfo[] others = [.. tiers.Select(tier => draft.FindPool(tier.Pool)!)];
+        PoolInfo store = (spec with { Others = others }).Place(draft, owner.Name, request.Confirmed);
         TierEdits.RequireOwnDevices(draft, owner, spec);
         string neighbour = request.Above + request.Below;
         int place =
