@@ -104,6 +104,10 @@ internal sealed class MessageDispatcher(MonitorContext context, MonitorParts par
             case MessageType.MonitorBulletin when session.Peer.Kind == EntityKind.Monitor:
                 parts.Bulletins.OnBulletin(session.Peer, MonitorBulletin.Decode(body));
                 break;
+            case MessageType.LinkProbe when session.Peer.Kind == EntityKind.Monitor:
+                parts.Sessions.NoteProbes(session);
+                session.Connection?.Send(MessageType.LinkProbe, body);
+                break;
             case MessageType.RaftPart when session.Peer.Kind == EntityKind.Monitor:
                 if (session.Parts.TryComplete(body, out byte[]? message))
                 {

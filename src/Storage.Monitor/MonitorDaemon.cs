@@ -173,6 +173,7 @@ public sealed class MonitorDaemon : IDisposable
         _listener?.Dispose();
         _parts.Peers.Stop();
         _parts.OwnLinks.Close();
+        _parts.QuorumLinks.Close();
         _parts.Sessions.CloseAll();
 
         var failure = new Refusal(RefusalReason.Unavailable, $"mon.{Name} stops");
@@ -305,6 +306,7 @@ public sealed class MonitorDaemon : IDisposable
         _context.Leader.Tick(_context.Loop.Now, _context.UnixMilliseconds);
         _parts.Membership.Tick();
         _parts.Disk.Tick();
+        _parts.QuorumLinks.Tick();
         _parts.Fitness.Tick();
         _parts.Bulletins.Tick();
         _parts.History.Judge();

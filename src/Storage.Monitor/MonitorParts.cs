@@ -31,8 +31,9 @@ internal sealed class MonitorParts
         Membership = new Membership(context, Roster, Peers, Sessions, Messenger, Driver);
         Bulletins = new BulletinExchange(context, Roster, Peers, Driver, Disk);
         OwnLinks = new LinkWatch(context.Loop, context.Transport);
+        QuorumLinks = new QuorumLinks(context, Roster);
         BadLinks = new BadLinks(context.Leader);
-        Fitness = new MonitorFitness(context, Disk, Driver, Bulletins, Membership, Roster, OwnLinks);
+        Fitness = new MonitorFitness(context, Disk, Driver, Bulletins, Membership, Roster, OwnLinks, QuorumLinks);
         links.IsSick = () => Fitness.IsSick;
         History = new HistoryGuard(context, Driver);
         Clocks = new ClockSkew(context, Peers);
@@ -45,7 +46,18 @@ internal sealed class MonitorParts
             new ReportHandler(context, exposed, History, BadLinks, Roster)
         );
         Watcher = new SessionWatcher(context, Sessions, Reports, OwnLinks);
-        Status = new QuorumStatus(context, Roster, Peers, Messenger, Clocks, exposed, Bulletins, History, BadLinks);
+        Status = new QuorumStatus(
+            context,
+            Roster,
+            Peers,
+            Messenger,
+            Clocks,
+            exposed,
+            Bulletins,
+            History,
+            BadLinks,
+            QuorumLinks
+        );
         OsdRequests = new OsdRequests(context, Sessions);
         Executor = new AdminExecutor(context, Driver, verbs);
         AdminCalls = new AdminRouter(context, Roster, Peers, Driver, Executor, Status, random);
@@ -92,6 +104,8 @@ internal sealed class MonitorParts
     public HistoryGuard History { get; }
 
     public LinkWatch OwnLinks { get; }
+
+    public QuorumLinks QuorumLinks { get; }
 
     public BadLinks BadLinks { get; }
 

@@ -14,14 +14,23 @@ public sealed class BadLinkTests
     [InlineData("01 21 31 10", LinkCondition.Lossy, "1")]
     [InlineData("10 12 13", LinkCondition.Blocked, "1")]
     [InlineData("01 21 31 41 03 23 43", LinkCondition.Lossy, "13")]
-    [InlineData("01 10", LinkCondition.Lossy, "")]
     [InlineData("01 02 03 04 12 13 14 23 24 34", LinkCondition.Lossy, "")]
     [InlineData("g0 g1 g2", LinkCondition.Blocked, "")]
     public void OnlyTheCommonEndOfBadLinksIsBlamed(string reports, LinkCondition condition, string blamed) =>
-        Assert.Equal(blamed, Judge(reports, condition));
+        Assert.Equal(blamed, Judge(condition, (reports, 15)));
 
-    [Fact]
-    public void OneEndOfASingleBlockedLinkIsBlamed() => Assert.Matches("^[02]$", Judge("02 20", LinkCondition.Blocked));
+    [Theory]
+    [InlineData(LinkCondition.Blocked, 15, "^[02]$")]
+    [InlineData(LinkCondition.Lossy, 14, "^$")]
+    [InlineData(LinkCondition.Lossy, 20, "^[02]$")]
+    public void OneEndOfASingleLinkIsBlamedIfItStaysBad(LinkCondition condition, int seconds, string blamed) =>
+        Assert.Matches(blamed, Judge(condition, ("02 20", seconds)));
+
+    [Theory]
+    [InlineData(20, "")]
+    [InlineData(50, "1")]
+    public void TheLastLinksToRecoverFromAFaultOfAllHaveTimeForThat(int seconds, string blamed) =>
+        Assert.Equal(blamed, Judge(LinkCondition.Lossy, ("01 02 03 04 12 13 14 23 24 34", 15), ("01 12", seconds)));
 
     [Fact]
     public void AReportThatIsCutOffIsMalformed()
@@ -32,11 +41,11 @@ public sealed class BadLinkTests
         );
     }
 
-    private static string Judge(string reports, LinkCondition condition)
+    private static string Judge(LinkCondition condition, params (string Reports, int Seconds)[] phases)
     {
         var core = new CoreHarness(osds: 5);
         var links = new BadLinks(core.Leader);
-        for (int second = 0; second < 15; second++)
+        foreach (string reports in phases.SelectMany(phase => Enumerable.Repeat(phase.Reports, phase.Seconds)))
         {
             foreach (string pair in reports.Split(' '))
             {
@@ -49,7 +58,7 @@ public sealed class BadLinkTests
         }
 
         var findings = new List<HealthFinding>();
-        links.AddFindings(findings);
+        links.AddFindings(findings, []);
         Assert.Equal("NETWORK_LINK_BAD", Assert.Single(findings).Code);
         return string.Concat(core.Map.Osds.Where(osd => core.Map.IsSick(osd.Id)).Select(osd => osd.Id.Value));
     }

@@ -4,12 +4,12 @@ using Storage.Reactor;
 namespace Storage.Messaging.Links;
 
 /// <summary>
-/// Tests the link to one OSD, which echoes probes on two connections of their own. Time alone cannot tell a bad link
+/// Tests the link to one daemon, which echoes probes on two connections of their own. Time alone cannot tell a bad link
 /// from a busy machine, but order can. While a large probe is out, small ones are sent after it on the other
 /// connection. If two of them come back in turn, both processes have run and have read their sockets, and so the large
 /// probe has <em>stalled</em> in the network.
 /// </summary>
-internal sealed class LinkProbe(IEventLoop loop, ITransport transport, OsdId osd, NodeAddress address)
+internal sealed class LinkProbe(IEventLoop loop, ITransport transport, EntityKind kind, ulong id, NodeAddress address)
     : IConnectionHandler
 {
     // Seconds in which a probe has stalled. A connection may merely wait for TCP to repeat what a past fault has
@@ -93,17 +93,14 @@ internal sealed class LinkProbe(IEventLoop loop, ITransport transport, OsdId osd
 
     public void OnOpened(IConnection connection)
     {
-        if (
-            connection.Peer is not { Kind: EntityKind.Osd, Level: >= FormatLevel.SickDisks }
-            || connection.Peer.Id != (ulong)osd.Value
-        )
+        if ((connection.Peer.Kind, connection.Peer.Id) != (kind, id) || connection.Peer.Level < FormatLevel.SickDisks)
         {
             connection.Close();
         }
         else if (connection == _small)
         {
             _isSmallOpen = true;
-            SendSmall(); // tells the OSD what the connection is for
+            SendSmall(); // tells the peer what the connection is for
         }
         else if (connection == _large)
         {

@@ -12,20 +12,19 @@ public sealed class LinkWatch(IEventLoop loop, ITransport transport)
     private const int Neighbours = 4;
     private const int MostDoubted = 8;
 
-    private static readonly TimeSpan s_interval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan s_doubtLasts = TimeSpan.FromSeconds(60);
 
-    private readonly SortedDictionary<OsdId, LinkProbe> _probes = [];
+    private readonly LinkProbes _probes = new(loop, transport, EntityKind.Osd);
     private readonly Dictionary<OsdId, TimeSpan> _doubtedUntil = [];
     private OsdId[] _neighbours = [];
     private Epoch _chosenIn;
-    private TimeSpan _nextAt;
 
     /// <summary>The links that were bad at the last tick.</summary>
-    public IReadOnlyList<(OsdId Osd, LinkCondition Condition)> Bad { get; private set; } = [];
+    public IReadOnlyList<(OsdId Osd, LinkCondition Condition)> Bad =>
+        [.. _probes.Bad.Select(link => (new OsdId((int)link.Peer), link.Condition))];
 
     /// <summary>Whether most links are bad, which points to this daemon's own host.</summary>
-    public bool AreMostBad => Bad.Count > 1 && 2 * Bad.Count > _probes.Count;
+    public bool AreMostBad => _probes.AreMostBad;
 
     /// <summary>Probes a further OSD for a while, because data to it does not get through.</summary>
     public void Doubt(OsdId osd)
@@ -43,44 +42,27 @@ public sealed class LinkWatch(IEventLoop loop, ITransport transport)
     /// <returns>Whether <see cref="Bad"/> is to be reported now.</returns>
     public bool Tick(ClusterMap? map, EntityKind kind, ulong id)
     {
-        if (map is not { Level: >= FormatLevel.SickDisks } || loop.Now < _nextAt)
+        if (map is not { Level: >= FormatLevel.SickDisks } || !_probes.IsDue)
         {
             return false;
         }
 
-        _nextAt = loop.Now + (s_interval * 0.9); // so that a caller's tick of one second is never too early
         if (_chosenIn != map.Epoch)
         {
             (_neighbours, _chosenIn) = (ChooseNeighbours(map, kind, id), map.Epoch);
         }
 
-        FollowTargets(map);
-        List<(OsdId, LinkCondition)>? bad = null;
-        foreach ((OsdId osd, LinkProbe probe) in _probes)
+        _probes.Tick(ChooseTargets(map));
+        foreach ((OsdId osd, _) in Bad)
         {
-            probe.Tick();
-            if (probe.Condition != LinkCondition.Sound)
-            {
-                (bad ??= []).Add((osd, probe.Condition));
-                Doubt(osd);
-            }
+            Doubt(osd);
         }
 
-        Bad = bad ?? [];
-        return bad is not null;
+        return _probes.Bad.Count > 0;
     }
 
     /// <summary>Ends all probes for good.</summary>
-    public void Close()
-    {
-        _nextAt = TimeSpan.MaxValue;
-        foreach (LinkProbe probe in _probes.Values)
-        {
-            probe.Close();
-        }
-
-        _probes.Clear();
-    }
+    public void Close() => _probes.Close();
 
     // The OSDs form a ring in which the hosts take turns, and each daemon probes those after its own place. So every
     // OSD probes several hosts, and is probed from several.
@@ -102,7 +84,7 @@ public sealed class LinkWatch(IEventLoop loop, ITransport transport)
         return [.. (hosts.Length > 1 ? hosts : after).Skip(own >= 0 ? 1 : 0).Take(Neighbours).Select(osd => osd.Id)];
     }
 
-    private void FollowTargets(ClusterMap map)
+    private (ulong Peer, NodeAddress Address)[] ChooseTargets(ClusterMap map)
     {
         foreach ((OsdId osd, TimeSpan until) in _doubtedUntil)
         {
@@ -112,22 +94,12 @@ public sealed class LinkWatch(IEventLoop loop, ITransport transport)
             }
         }
 
-        OsdId[] wanted = [.. _neighbours, .. _doubtedUntil.Keys];
-        foreach ((OsdId osd, LinkProbe probe) in _probes.ToArray())
-        {
-            if (!wanted.Contains(osd) || map.FindOsd(osd)?.Address != probe.Address)
-            {
-                probe.Close();
-                _probes.Remove(osd);
-            }
-        }
-
-        foreach (OsdId osd in wanted)
-        {
-            if (!_probes.ContainsKey(osd) && map.FindOsd(osd) is { Address.IsNone: false } info)
-            {
-                _probes.Add(osd, new LinkProbe(loop, transport, osd, info.Address));
-            }
-        }
+        return
+        [
+            .. from osd in _neighbours.Union(_doubtedUntil.Keys)
+            let info = map.FindOsd(osd)
+            where info is { Address.IsNone: false }
+            select ((ulong)osd.Value, info.Address),
+        ];
     }
 }

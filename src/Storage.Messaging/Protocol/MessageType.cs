@@ -29,7 +29,7 @@ public enum MessageType : ushort
     /// monitor does not know: <see cref="Messaging.MapClaim"/>.</summary>
     MapClaim = 0x106,
 
-    /// <summary>Daemon → OSD, which sends the same message back. The body is only there for its length.</summary>
+    /// <summary>Daemon → OSD or monitor → monitor, which sends it back. Only the length of the body matters.</summary>
     LinkProbe = 0x107,
 
     /// <summary>Daemon → monitor: <see cref="Links.LinkReport"/>.</summary>

@@ -13,7 +13,8 @@ internal sealed class MonitorFitness(
     BulletinExchange bulletins,
     Membership membership,
     MonitorRoster roster,
-    LinkWatch links
+    LinkWatch links,
+    QuorumLinks quorumLinks
 )
 {
     // A disk is slow if it is so many times slower than another monitor's, and slow enough to matter. On an overloaded
@@ -51,7 +52,7 @@ internal sealed class MonitorFitness(
             Hold(MonitorAilments.HungDisk, disk.BusyFor >= s_hung)
             | Hold(MonitorAilments.SlowDisk, now - _slowSince >= s_slowFor)
             | Hold(MonitorAilments.FullDisk, disk.IsFull)
-            | Hold(MonitorAilments.BadLinks, links.AreMostBad);
+            | Hold(MonitorAilments.BadLinks, links.AreMostBad || quorumLinks.AreMostBad);
         if (ailments != bulletins.Ailments)
         {
             bulletins.Ailments = ailments;

@@ -7,6 +7,7 @@ namespace Storage.Monitor.Sessions;
 internal sealed class SessionTable
 {
     private readonly HashSet<NodeSession> _sessions = [];
+    private readonly HashSet<NodeSession> _forProbes = [];
     private readonly Dictionary<ulong, NodeSession> _newestOfOsd = [];
 
     public IReadOnlyCollection<NodeSession> All => _sessions;
@@ -26,10 +27,20 @@ internal sealed class SessionTable
         }
     }
 
+    /// <summary>A session carries only probes of its link, so it is left out of <see cref="All"/>.</summary>
+    public void NoteProbes(NodeSession session)
+    {
+        if (_sessions.Remove(session))
+        {
+            _forProbes.Add(session);
+        }
+    }
+
     /// <returns>Whether this was the newest session of an OSD.</returns>
     public bool Remove(NodeSession session)
     {
         _sessions.Remove(session);
+        _forProbes.Remove(session);
         return session.Peer.Kind == EntityKind.Osd
             && _newestOfOsd.GetValueOrDefault(session.Peer.Id) == session
             && _newestOfOsd.Remove(session.Peer.Id);
@@ -37,7 +48,7 @@ internal sealed class SessionTable
 
     public void CloseAll()
     {
-        foreach (NodeSession session in _sessions.ToArray())
+        foreach (NodeSession session in _sessions.Concat(_forProbes).ToArray())
         {
             session.Connection?.Close();
         }

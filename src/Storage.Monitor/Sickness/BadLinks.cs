@@ -20,9 +20,14 @@ internal sealed class BadLinks(MapLeader leader)
     // The time for the other links with the same cause to be reported too.
     private static readonly TimeSpan s_blockedSettles = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan s_lossySettles = TimeSpan.FromSeconds(6);
-    private static readonly TimeSpan s_pairSettles = TimeSpan.FromSeconds(8);
+    private static readonly TimeSpan s_blockedPairSettles = TimeSpan.FromSeconds(8);
+    private static readonly TimeSpan s_lossyPairSettles = TimeSpan.FromSeconds(15);
+
+    // After a fault of the whole network the links recover one by one, and the last ones must not be blamed for it.
+    private static readonly TimeSpan s_allRecover = TimeSpan.FromSeconds(30);
 
     private readonly Dictionary<(string Reporter, OsdId To), Link> _links = [];
+    private TimeSpan? _widespreadAt;
     private bool _isWidespread;
 
     /// <summary>Takes a report.</summary>
@@ -56,6 +61,7 @@ internal sealed class BadLinks(MapLeader leader)
 
         if (_links.Count == 0 || !leader.IsLeading || leader.Map is not { } map)
         {
+            _isWidespread = false;
             return;
         }
 
@@ -65,7 +71,8 @@ internal sealed class BadLinks(MapLeader leader)
             all.DistinctBy(leader.Domains.DomainOf).Count() > 1 ? leader.Domains.DomainOf : osd => osd.Value;
         List<Suspect> suspects = Explain(map, hostOf);
         int hosts = suspects.DistinctBy(suspect => hostOf(suspect.Osd)).Count();
-        _isWidespread = hosts > 1 && 2 * hosts >= all.DistinctBy(hostOf).Count();
+        _widespreadAt = hosts > 1 && 2 * hosts >= all.DistinctBy(hostOf).Count() ? now : _widespreadAt;
+        _isWidespread = now - _widespreadAt <= s_allRecover;
         foreach (Suspect suspect in suspects)
         {
             if (!_isWidespread && IsProven(map, suspect, now))
@@ -86,7 +93,9 @@ internal sealed class BadLinks(MapLeader leader)
     }
 
     /// <summary>Adds the health check: the OSDs that are blamed, then the links that they do not explain.</summary>
-    public void AddFindings(List<HealthFinding> findings)
+    /// <param name="findings">Where to.</param>
+    /// <param name="betweenMonitors">A line for each bad link of the leader to another monitor.</param>
+    public void AddFindings(List<HealthFinding> findings, IEnumerable<string> betweenMonitors)
     {
         SickOsd[] blamed =
         [
@@ -103,6 +112,7 @@ internal sealed class BadLinks(MapLeader leader)
                     + Describe(link.Condition)
                 )
                 .Order(StringComparer.Ordinal),
+            .. betweenMonitors,
         ];
         HealthReport.Add(
             findings,
@@ -120,11 +130,12 @@ internal sealed class BadLinks(MapLeader leader)
         );
     }
 
-    private static string Describe(LinkCondition condition) =>
+    /// <summary>What a bad link does.</summary>
+    public static string Describe(LinkCondition condition) =>
         condition == LinkCondition.Blocked ? "drops large frames" : "loses packets";
 
-    // Of a single link, either end may be at fault. One end is set aside all the same if no data passes, because their
-    // PGs would else wait without end. The link between two sites has rules of its own.
+    // Of a single link, either end may be at fault. One end is set aside all the same, because every write of
+    // their PGs would else wait for that link. The link between two sites has rules of its own.
     private static bool IsProven(ClusterMap map, Suspect suspect, TimeSpan now)
     {
         TimeSpan age = now - suspect.Links.Min(link => link.Since);
@@ -136,7 +147,7 @@ internal sealed class BadLinks(MapLeader leader)
             && (
                 suspect.Hosts > 1
                     ? age >= (isBlocked ? s_blockedSettles : s_lossySettles)
-                    : isBlocked && age >= s_pairSettles
+                    : age >= (isBlocked ? s_blockedPairSettles : s_lossyPairSettles)
             );
     }
 

@@ -15,7 +15,8 @@ internal sealed class QuorumStatus(
     ExposedDaemons exposed,
     BulletinExchange bulletins,
     HistoryGuard history,
-    Sickness.BadLinks links
+    Sickness.BadLinks links,
+    QuorumLinks quorumLinks
 )
 {
     /// <summary>See <see cref="MonitorDaemon.Mirrors"/>.</summary>
@@ -35,7 +36,7 @@ internal sealed class QuorumStatus(
         var findings = new List<HealthFinding>();
         MonitorHealth.Judge(findings, roster, bulletins);
         history.AddFindings(findings);
-        links.AddFindings(findings);
+        links.AddFindings(findings, quorumLinks.Describe());
         return new QuorumView(
             [.. roster.Monitors.Select(monitor => monitor.Name)],
             [

@@ -50,8 +50,7 @@ internal sealed class LinkAndMonitorFaults(
         SimulatedNode victim = shape == 0 ? cluster.Leader ?? cluster.Monitors[0] : OsdAt(0);
         SimulatedNode[] others = shape == 1 ? [OsdAt(1)] : [.. cluster.Daemons.Concat(clients).Except([victim])];
         SimulatedNode[] suspects = shape == 1 ? [victim, .. others] : [victim];
-        LinkDefect defect =
-            shape == 1 || fault.Targets[2] % 2 == 0 ? new(0, true) : new(10 + (fault.Targets[3] % 16), false);
+        LinkDefect defect = fault.Targets[2] % 2 == 0 ? new(0, true) : new(10 + (fault.Targets[3] % 16), false);
         Note($"the link from {victim.Name} to {(shape == 1 ? others[0].Name : "all others")} {defect}");
         cluster.Tolerance.HasHadBadLinks = true;
         Set(defect);
