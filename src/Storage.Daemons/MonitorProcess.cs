@@ -72,7 +72,9 @@ public sealed class MonitorProcess(
                     options with
                     {
                         Label = context.Label,
-                        Place = $"host {context.Label.Host}, folder {folder}",
+                        Place =
+                            $"host {context.Label.Host}, folder {folder}"
+                            + (Machine.Disks.Disk.Holding(folder) is { } disk ? $", device {disk.Description}" : ""),
                         DiskWorker = points is null ? _disk : new FaultyDiskWorker(_disk, points, _thread.Loop),
                     },
                     ClientSession.NewRandom(),

@@ -33,6 +33,19 @@ public sealed class DiskSurveyTests : IDisposable
         Assert.True(Probe(_disks.Add("sdb"), bad).IsUnread);
     }
 
+    [Fact]
+    public void ASataDiskIsNamedByTheSerialOnItsLabelAlsoBelowALogicalVolume()
+    {
+        Disk disk = _disks.Add("sda", "device/model=Exos", "device/wwid=naa.5000c500");
+        Assert.Equal("naa.5000c500", disk.Serial);
+        File.WriteAllBytes($"{disk.Sysfs}/devices/sda/device/vpd_pg80", [0, 0x80, 0, 10, .. "  ZL2ABC12"u8]);
+
+        Disk volume = _disks.Add("dm-0", "dm/name=vg-osd", $"slaves/sda/dev={disk.Number}");
+
+        Assert.Equal("/dev/sda Exos ZL2ABC12", disk.Description);
+        Assert.Equal("/dev/dm-0 vg-osd, on /dev/sda Exos ZL2ABC12", volume.Description);
+    }
+
     [FactWith("sfdisk")]
     public void ADiskWithoutAReadableTableIsUnread() =>
         Assert.True(Probe(WithOsd(_disks.Add("sda"), _store), 512, LastSector).IsUnread);

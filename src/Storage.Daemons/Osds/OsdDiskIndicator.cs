@@ -28,7 +28,7 @@ internal sealed class OsdDiskIndicator(ReactorLoop loop, IBlockDevice device) : 
     {
         string link = Path.Combine(folder, file),
             path = new FileInfo(link).LinkTarget ?? link;
-        return Disk.At(path) is { } disk ? $"/dev/{disk.KernelName} {disk.Model} {disk.Serial}".TrimEnd() : path;
+        return Disk.At(path)?.Description ?? path;
     }
 
     public static void Write(MetricPage page, DiskObjectStore store)

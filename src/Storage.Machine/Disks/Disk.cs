@@ -33,10 +33,24 @@ public sealed record Disk(string Path, string Number)
     public string Model => FactOfWhole("device/model") ?? Fact("dm/name") ?? "";
 
     /// <summary>The whole disk's serial number, or else its WWID; empty if it has neither.</summary>
-    public string Serial => FactOfWhole("device/serial") ?? FactOfWhole("serial") ?? FactOfWhole("device/wwid") ?? "";
+    public string Serial =>
+        FactOfWhole("device/serial") ?? FactOfWhole("serial") ?? ScsiSerial ?? FactOfWhole("device/wwid") ?? "";
 
     /// <summary>Model and serial number, or its path if it tells neither; at most 100 characters.</summary>
     public string Label => string.Concat(($"{Model} {Serial}".Trim() is { Length: > 0 } text ? text : Path).Take(100));
+
+    /// <summary>How an operator finds it: its device, model and serial number. For a logical volume or a RAID, those of
+    /// the first disks below it follow.</summary>
+    public string Description =>
+        string.Join(
+            ", on ",
+            Stack()
+                .Where(disk => disk.Serial.Length > 0 && disk.Serial != Serial)
+                .DistinctBy(disk => disk.Serial)
+                .Take(2)
+                .Prepend(this)
+                .Select(disk => $"/dev/{disk.KernelName} {disk.Model} {disk.Serial}".TrimEnd())
+        );
 
     /// <summary>The size of a logical sector in bytes; 512 if the kernel does not tell.</summary>
     public int SectorBytes => int.Parse(FactOfWhole("queue/logical_block_size") ?? "512", CultureInfo.InvariantCulture);
@@ -111,6 +125,14 @@ public sealed record Disk(string Path, string Number)
             ? At(file)
             : null;
 
+    // SATA and SAS disks tell the number on their label in SCSI's page 80h, after a header of four bytes.
+    private string? ScsiSerial =>
+        FactOfWhole("device/vpd_pg80") is { Length: > 4 } page
+        && page[4..].Split('\0')[0].Trim() is { Length: > 0 } serial
+        && !serial.AsSpan().ContainsAnyExceptInRange(' ', '~')
+            ? serial
+            : null;
+
     // kpartx gives its devices an id that begins with "part" and the partition's number.
     private int? MappedPartitionNumber =>
         Fact("dm/uuid")?.Split('-')[0] is ['p', 'a', 'r', 't', .. var text]
@@ -174,6 +196,15 @@ public sealed record Disk(string Path, string Number)
     /// <summary>The device that a path leads to; null if it leads to none.</summary>
     public static Disk? At(string path) =>
         FileStatus.Of(path)?.BlockDevice is { } number ? new Disk(System.IO.Path.GetFullPath(path), number) : null;
+
+    /// <summary>The device of the file system that holds a path; null if Linux names none, as for ZFS or NFS.</summary>
+    public static Disk? Holding(string path) =>
+        FileStatus.Of(path) is { } file && new Disk("", file.FileSystemDevice) is { Bytes: > 0 } disk
+            ? disk with
+            {
+                Path = "/dev/" + disk.KernelName,
+            }
+            : null;
 
     /// <summary>Why it cannot be opened exclusively; null if it can. <see cref="DeviceUsers"/> knows more.</summary>
     internal string? FindClaim()

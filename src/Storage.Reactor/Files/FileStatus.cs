@@ -8,6 +8,9 @@ namespace Storage.Reactor.Files;
 /// <param name="BlockDevice">MAJOR:MINOR of a block device; null of other files.</param>
 public sealed partial record FileStatus(uint User, uint Group, string? BlockDevice)
 {
+    /// <summary>MAJOR:MINOR of the file system that holds it.</summary>
+    public string FileSystemDevice { get; private init; } = "";
+
     /// <summary>Looks at a file.</summary>
     /// <param name="path">Links are followed.</param>
     /// <returns>Null if there is none that this user may see.</returns>
@@ -30,7 +33,10 @@ public sealed partial record FileStatus(uint User, uint Group, string? BlockDevi
                 status[5],
                 status[6],
                 (status[7] & TypeBits) == Block ? $"{status[32]}:{status[33]}" : null
-            );
+            )
+            {
+                FileSystemDevice = $"{status[34]}:{status[35]}",
+            };
     }
 
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
