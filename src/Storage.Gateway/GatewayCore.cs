@@ -115,6 +115,7 @@ public sealed class GatewayCore : IVolumeProvider
                 )
                 {
                     Warnings = _noSpace,
+                    OpenedAt = Registry.Time.GetUtcNow(),
                 };
                 open.Sessions.Add(session);
                 return session;

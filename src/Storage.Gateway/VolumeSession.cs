@@ -64,6 +64,9 @@ public sealed class VolumeSession : IDisposable
     /// <summary>Hears of requests that have found no space; may be null.</summary>
     internal NoSpaceWarnings? Warnings { get; init; }
 
+    /// <summary>When the client was let in.</summary>
+    internal DateTimeOffset OpenedAt { get; init; }
+
     /// <summary>What the volume's header said when it was last read.</summary>
     public VolumeInfo Info => Volume.Info;
 

@@ -177,14 +177,17 @@ internal sealed class OpenVolume
 
     // A gateway that was cut off does not see its connections break. A guest that is still here connects again, and
     // repeats its writes. The hosts of targets are protected by their lease.
-    private void FailIfGuestHasMoved(TimeSpan waited)
+    private void FailIfGuestHasMoved(DateTimeOffset stallBegan, DateTimeOffset stallEnded)
     {
-        long began = (_registry.Time.GetUtcNow() - waited).ToUnixTimeMilliseconds();
         VolumeOpener? successor = Volume.Info.Openers.All.FirstOrDefault(other =>
             other.Gateway != _registry.Name
             && other.Writes
-            && other.SinceUnixMilliseconds > began
-            && other.Clients.Any(client => Sessions.Exists(own => own.Client.Host == new VolumeClient(client, []).Host))
+            && other.SinceUnixMilliseconds > stallBegan.ToUnixTimeMilliseconds()
+            && other.SinceUnixMilliseconds <= stallEnded.ToUnixTimeMilliseconds()
+            && Sessions.Exists(own =>
+                own.OpenedAt.ToUnixTimeMilliseconds() <= other.SinceUnixMilliseconds
+                && other.Clients.Any(client => own.Client.Host == new VolumeClient(client, []).Host)
+            )
         );
         if (successor is not null && Export is null)
         {

@@ -204,6 +204,7 @@ public sealed class VolumeRegistration
     internal void OnBeaten()
     {
         Volume.FollowBarrier(); // also while its guest is idle
+        Volume.Lock?.Stalls.OnBeaten();
         if (!_writes && Volume.Lock is { Tenure: > 0 })
         {
             _writes = true;

@@ -19,7 +19,8 @@ public static class LockWaiters
         }
     }
 
-    /// <summary>Names what is called when the lock was taken after a wait in which the gateway was frozen or cut off
-    /// for seconds. It gets the length of the wait. The header is fresh then, and no write has begun.</summary>
-    public static void AfterStall(VolumeLock exclusive, Action<TimeSpan> check) => exclusive.TakenAfterStall = check;
+    /// <summary>Names what is called when the lock was taken after the gateway was frozen or cut off for seconds.
+    /// It gets the start and the end of that time. The header is fresh then, and no write has begun.</summary>
+    public static void AfterStall(VolumeLock exclusive, Action<DateTimeOffset, DateTimeOffset> check) =>
+        exclusive.TakenAfterStall = check;
 }

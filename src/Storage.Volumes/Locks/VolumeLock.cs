@@ -86,6 +86,7 @@ public sealed class VolumeLock
         _times = times ?? new VolumeLockTimes();
         Owner = owner;
         Pins = new LockPins(this);
+        Stalls = new StallWatch(_time, _times);
     }
 
     /// <summary>The number that writes name.</summary>
@@ -121,7 +122,10 @@ public sealed class VolumeLock
     internal Func<ValueTask>? Taken { get; set; }
 
     /// <summary>See <see cref="LockWaiters.AfterStall"/>.</summary>
-    internal Action<TimeSpan>? TakenAfterStall { get; set; }
+    internal Action<DateTimeOffset, DateTimeOffset>? TakenAfterStall { get; set; }
+
+    /// <summary>When its gateway was frozen or cut off.</summary>
+    internal StallWatch Stalls { get; }
 
     /// <summary>As <see cref="VolumeStore.CallGateway"/>.</summary>
     internal GatewayCall? CallGateway { get; init; }
@@ -230,7 +234,12 @@ public sealed class VolumeLock
                 {
                     if (hasStalled)
                     {
-                        TakenAfterStall?.Invoke(_time.GetElapsedTime(_waitingSince));
+                        Stalls.Note(_waitingSince);
+                    }
+
+                    if (Stalls.Take() is { } stall)
+                    {
+                        TakenAfterStall?.Invoke(stall.From, stall.To);
                     }
 
                     _mustYield = false;

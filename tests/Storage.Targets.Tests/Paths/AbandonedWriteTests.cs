@@ -5,9 +5,33 @@ using Xunit;
 
 namespace Storage.Targets.Tests.Paths;
 
-/// <summary>An NBD guest's first write waits for the lock at a gateway that is cut off.</summary>
+/// <summary>An NBD guest's write is held up at a gateway that is cut off or frozen.</summary>
 public sealed class AbandonedWriteTests
 {
+    [Fact]
+    public void A_late_write_is_dropped_by_a_gateway_that_came_back_in_time_to_hand_its_lock_over()
+    {
+        var world = new TargetWorld();
+        world.Run(async () =>
+        {
+            await TestDisks.CreateAsync(world, "plain");
+            VolumeSession first = await world.A.OpenPlainAsync(world.NameOf("disk"));
+            await first.FillAsync(0, 3);
+            world.CutOff(world.A);
+            await world.WaitAsync(6);
+            VolumeSession second = await world.B.OpenPlainAsync(world.NameOf("disk"));
+            Task<ResultCode> repeated = second.FillAsync(0, 2);
+            world.HealNetwork();
+            await repeated;
+            await world.WaitAsync(5);
+            Assert.False(first.HasLostLock);
+
+            await first.FillAsync(0, 1);
+
+            Assert.Equal(2, await second.ValueAtAsync(0));
+        });
+    }
+
     [Theory]
     [InlineData("hangs up", 2)]
     [InlineData("moves silently", 2)]
@@ -37,6 +61,43 @@ public sealed class AbandonedWriteTests
             await world.WaitAsync(5);
             Assert.Equal(expected, await second.ValueAtAsync(0));
             Assert.Equal(ResultCode.Ok, await second.FillAsync(0, 3));
+        });
+    }
+
+    [Theory]
+    [InlineData("old connection", 0, 2)]
+    [InlineData("old connection", 100, 2)]
+    [InlineData("new connection", 10, 1)]
+    public void A_write_that_arrives_after_its_guest_has_moved_lands_only_from_a_new_connection(
+        string via,
+        int secondsLate,
+        byte expected
+    )
+    {
+        var world = new TargetWorld();
+        world.Run(async () =>
+        {
+            VolumeName disk = world.NameOf("disk");
+            await TestDisks.CreateAsync(world, "plain");
+            VolumeSession first = await world.A.OpenPlainAsync(disk);
+            await world.WaitAsync(1);
+            world.Freeze(world.A);
+            await world.WaitAsync(5);
+            VolumeSession second = await world.B.OpenPlainAsync(disk);
+            await second.FillAsync(0, 2);
+            await world.WaitAsync(2);
+            world.Thaw(world.A);
+            await world.WaitAsync(secondsLate);
+            if (via == "new connection")
+            {
+                first.WasCutOff = true;
+                first.Dispose();
+                first = await world.A.OpenPlainAsync(disk);
+            }
+
+            await first.FillAsync(0, 1);
+
+            Assert.Equal(expected, await second.ValueAtAsync(0));
         });
     }
 }
