@@ -341,8 +341,10 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
     {
         Note(blocks is null ? "has room again" : $"has room for {blocks} blocks only");
         Cluster.WasFull |= blocks is not null;
+
+        // An empty disk keeps one block, because a size of 0 tells an OSD that its store has no limit.
         Disk.CapacityBytes = blocks is { } count
-            ? (long)((Disk.UsedBytes + (count * (long)StoreLimits.BlockSize)) / FullRatio)
+            ? Math.Max(StoreLimits.BlockSize, (long)((Disk.UsedBytes + (count * StoreLimits.BlockSize)) / FullRatio))
             : Capacity;
     }
 
