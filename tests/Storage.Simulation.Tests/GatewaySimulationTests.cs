@@ -20,6 +20,19 @@ public sealed class GatewaySimulationTests
     }
 
     [Fact]
+    public void GuestsThatConnectWhileThePoolTakesNoWritesReadWhatTheModelAllows()
+    {
+        using var output = new StringWriter();
+        var request = new SimulationRequest
+        {
+            LastSeed = 25,
+            Scenario = Scenario.Load("read-only"),
+            RequiredCoverage = ["core.opened_unlisted"],
+        };
+        Assert.True(SimulationRunner.Run(request, output) == 0, output.ToString());
+    }
+
+    [Fact]
     public void TheMapTellsWhichGatewaysLiveAfterFaultsAndUpgrades()
     {
         SimulationResult[] results =

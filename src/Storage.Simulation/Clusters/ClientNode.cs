@@ -2,6 +2,7 @@ using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Rpc.Admin;
 using Storage.Simulation.Histories;
@@ -144,6 +145,7 @@ internal sealed class ClientNode : SimulatedNode
         )
         {
             Refused = OnRefused,
+            LeftInDoubt = OnLeftInDoubt,
         };
         Volumes =
         [
@@ -199,6 +201,17 @@ internal sealed class ClientNode : SimulatedNode
                     $"{Name} was told that there is no room for {name}, and no disk was ever full"
                 )
             );
+        }
+    }
+
+    // The history accepts any fate of such a write, so only one that has outlasted a tier's grace may end in this way.
+    private void OnLeftInDoubt(HistoryEntry call)
+    {
+        const double ClockMargin = 0.8;
+        Cluster.Coverage.Count("client.in_doubt");
+        if (Cluster.Tiers is null || Cluster.Loop.Now - call.InvokedAt < TierTime.GraceIn(Client!.Map!) * ClockMargin)
+        {
+            _failed(new InvalidOperationException($"{Name} was left in doubt without need: {call.ObjectName} {call}"));
         }
     }
 

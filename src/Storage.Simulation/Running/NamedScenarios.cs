@@ -298,36 +298,8 @@ internal static class NamedScenarios
                 (FaultKind.PoolSplit, 1)
             ),
         },
-        new Scenario
-        {
-            Name = "gateways",
-            BlockGateways = 2,
-            Monitors = 1,
-            MaxOsds = 3,
-            PgCount = 2,
-            Clients = 0,
-            Operators = 0,
-            Volumes = 0,
-            Objects = 1,
-            LockShare = 0,
-            SnapshotShare = 0,
-            UpgradeShare = 0,
-            MonitorChangeShare = 0,
-            HeartbeatGrace = TimeSpan.FromSeconds(8),
-            LeaseLength = TimeSpan.FromSeconds(4),
-            Duration = TimeSpan.FromSeconds(6),
-            ThinkTime = TimeSpan.FromMilliseconds(120),
-            FaultInterval = TimeSpan.FromSeconds(1.2),
-            FaultLength = 0.3,
-            Faults = Mix(
-                (FaultKind.CrashClient, 6),
-                (FaultKind.Pause, 3),
-                (FaultKind.Partition, 3),
-                (FaultKind.BreakConnections, 1),
-                (FaultKind.SlowLink, 2),
-                (FaultKind.CrashOsd, 1)
-            ),
-        },
+        GatewayScenarios.Gateways,
+        GatewayScenarios.ReadOnly,
         TargetScenario.Mix,
         LinkScenario.Mix,
         new Scenario

@@ -60,6 +60,9 @@ internal sealed class ObjectWorkload : Workload
     /// read.</summary>
     public Action<string, ResultCode>? Refused { get; init; }
 
+    /// <summary>Told of each write that ends with <see cref="ResultCode.InDoubt"/>.</summary>
+    public Action<HistoryEntry>? LeftInDoubt { get; init; }
+
     /// <inheritdoc/>
     protected override int Lanes => _scenario.Concurrency;
 
@@ -389,6 +392,10 @@ internal sealed class ObjectWorkload : Workload
         if (outcome.Result is ResultCode.NoSpace or ResultCode.IoError)
         {
             Refused?.Invoke(name, outcome.Result);
+        }
+        else if (outcome.Result == ResultCode.InDoubt)
+        {
+            LeftInDoubt?.Invoke(entry);
         }
 
         if (outcome.Result is ResultCode.Blocklisted or ResultCode.InDoubt)
