@@ -323,11 +323,14 @@ public sealed class VolumeSession : IDisposable
         if (!IsDetached)
         {
             _byAttachments = Access.None;
-            (Volume as UnlistedVolume)?.Release();
             if (!HasEnded)
             {
                 Revoked?.Invoke(reason);
             }
+
+            // Only after the connection has ended: a client repeats the requests of a broken connection, but it would
+            // hand their refusal to its guest as an I/O error.
+            (Volume as UnlistedVolume)?.Release();
         }
     }
 

@@ -94,6 +94,8 @@ public sealed class ReadOnlyPoolTests
             TaskCompletionSource slow = HoldEntries();
             VolumeSession guest = await _world.B.OpenPlainAsync(Disk);
             Task<ResultCode> write = guest.FillAsync(0, 3);
+            bool endsBeforeAnswer = false;
+            guest.Revoked += _ => endsBeforeAnswer = !write.IsCompleted;
             StartOsds();
             await _world.Store.CreateSnapshotAsync(_world.NameOf("disk@harmless"));
             Assert.Equal(2, await guest.ValueAtAsync(0));
@@ -111,6 +113,7 @@ public sealed class ReadOnlyPoolTests
             slow.SetResult();
             Assert.Equal(ResultCode.NotPermitted, await write);
             Assert.True(guest.IsRevoked);
+            Assert.True(endsBeforeAnswer, "the guest gets an error for a write that it could have repeated");
             Assert.Equal(command == "rollback" ? 1 : 2, await (await _world.B.OpenPlainAsync(Disk)).ValueAtAsync(0));
         });
 
