@@ -38,6 +38,13 @@ public static class ErasureScenarios
     /// <summary>Whether a scenario has a pool that may be erasure-coded.</summary>
     internal static bool MayHaveCode(Scenario scenario) => scenario is { MaxOsds: > 0, Sites: 1 };
 
+    /// <summary>Whether a short form of a mix can run on whatever code or tiers a seed draws.</summary>
+    internal static bool MayBeDrawn(Scenario mix) =>
+        MayHaveCode(mix)
+        && mix.Name != LinkScenario.Mix.Name
+        && mix is { DrawsCode: false, DrawsTiers: false, Layout: null, Tiers.Count: 0 }
+        && mix is { TargetHosts: 0, RealStores: false };
+
     /// <summary>The scenario with a code, and with as many spare OSDs as it had.</summary>
     internal static Scenario WithCode(Scenario scenario, StripeLayout code)
     {
@@ -66,14 +73,7 @@ public static class ErasureScenarios
     internal static Scenario Draw(Scenario scenario, Random draws)
     {
         StripeLayout drawn = s_codes[draws.Next(s_codes.Length)];
-        Scenario[] others =
-        [
-            .. Scenario.Named.Where(mix =>
-                mix.Name != LinkScenario.Mix.Name
-                && MayHaveCode(mix)
-                && mix is { DrawsCode: false, DrawsTiers: false, TargetHosts: 0, RealStores: false, Layout: null }
-            ),
-        ];
+        Scenario[] others = [.. Scenario.Named.Where(MayBeDrawn)];
         Scenario other = others[draws.Next(others.Length)];
 
         // Two runs of three keep the scenario's own faults, which aim at shards.

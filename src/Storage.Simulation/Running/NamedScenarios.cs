@@ -666,6 +666,7 @@ internal static class NamedScenarios
             ),
         },
         TieringScenarios.Mix,
+        TieringScenarios.Conversions,
         AmnesiaScenarios.Amnesia,
         AmnesiaScenarios.ShardAmnesia,
         AmnesiaScenarios.Devices,

@@ -79,6 +79,7 @@ public static class StandardRuns
         ("refill", 1, 30),
         ("breaks", 1, 40),
         ("calm", 1, 10),
+        ("conversions", 1, 40),
         ("erasure", 1, 1000),
         ("tiering", 1, 4000),
     ];

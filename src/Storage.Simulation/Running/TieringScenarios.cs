@@ -94,27 +94,26 @@ internal static class TieringScenarios
             ),
         };
 
+    /// <summary>Runs that are calm enough for a conversion to end while a client is cut off.</summary>
+    public static Scenario Conversions =>
+        Mix with
+        {
+            Name = "conversions",
+            DrawsTiers = false,
+            Tiers = [TierShape.Parse("2+1"), TierShape.Parse("2")],
+            TiersAtStart = 1,
+            ThinkTime = TimeSpan.FromMilliseconds(300),
+            Duration = TimeSpan.FromSeconds(12),
+            FaultInterval = TimeSpan.FromSeconds(2),
+            Faults = NamedScenarios.Mix((FaultKind.PoolConvert, 12), (FaultKind.TierDrain, 2), (FaultKind.CrashOsd, 1)),
+        };
+
     /// <summary>Draws one run: the redundancy of the directory, unless the scenario has a code, that of the other
     /// tiers, and in a third of the runs a short form of another mix.</summary>
     public static Scenario Draw(Scenario scenario, Random draws)
     {
         // Mixes that lose data on purpose leave nothing to check of where objects are.
-        Scenario[] others =
-        [
-            .. Scenario.Named.Where(mix =>
-                mix.Name != LinkScenario.Mix.Name
-                && ErasureScenarios.MayHaveCode(mix)
-                && mix
-                    is {
-                        DrawsCode: false,
-                        DrawsTiers: false,
-                        BeyondRedundancy: false,
-                        TargetHosts: 0,
-                        RealStores: false,
-                        Layout: null
-                    }
-            ),
-        ];
+        Scenario[] others = [.. Scenario.Named.Where(mix => ErasureScenarios.MayBeDrawn(mix) && !mix.BeyondRedundancy)];
 
         // Mixes with a workload of their own count three times.
         others = [.. others, .. others.Where(HasOwnWorkload), .. others.Where(HasOwnWorkload)];
