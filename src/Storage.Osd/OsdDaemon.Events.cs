@@ -20,6 +20,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
         _peers.FollowMap(_boot.IsProving);
         _work.ApplySettings();
         _slots.ApplySettings();
+        _logs.ApplySettings();
         _space.ApplySettings();
         _storeSettings.Apply();
         _tiers.Policy.ApplySettings();

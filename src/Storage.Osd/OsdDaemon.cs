@@ -81,7 +81,7 @@ public sealed partial class OsdDaemon
         _removals = new CopyRemovals(_state, _splits, _work);
         _groups = new HostedGroups(_state, _maps, past, _removals);
         _lossCheck = new LossCheck(_state, _maps.Losses, _groups);
-        _logs = new LogLengths(_state, _groups);
+        _logs = new LogLengths(_state, settings, _groups);
         _slots = new RecoverySlots(_state, settings, _groups);
         _scrubs = new ScrubTurns(_state, _groups);
         _database = new DatabaseRoom(_state);

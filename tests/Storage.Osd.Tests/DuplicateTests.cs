@@ -236,6 +236,30 @@ public sealed class DuplicateTests
         return key;
     }
 
+    [Theory]
+    [InlineData("250", 1)]
+    [InlineData("500", 0)]
+    public void The_setting_bounds_the_log_and_a_retry_beyond_it_is_still_recognised(string entries, int backfills)
+    {
+        var cluster = new OsdCluster(3, configure: options => options with { LogEntries = 1000, LargestLag = 1000 });
+        cluster.Monitor.ChangeNow(increment => increment.Configuration["osd/osd_max_pg_log_entries"] = entries);
+        cluster.WaitClean();
+        var client = new RawClient(cluster);
+        PgVersion first = client.Append("log", 1, 7);
+        int replica = cluster.Monitor.Map.Locate(cluster.Group).Acting[1].Value;
+        cluster.Crash(replica);
+        for (int i = 0; i < 400; i++)
+        {
+            Assert.Equal(ResultCode.Ok, cluster.Write("object", [(byte)i]));
+        }
+
+        cluster.Start(replica);
+        cluster.WaitClean();
+
+        Assert.Equal(backfills, cluster.Reached(cluster.Primary(cluster.Group), RarePath.BackfillStarted));
+        Assert.Equal(first, client.Append("log", 1, 7));
+    }
+
     [Fact]
     public void A_copy_behind_the_logs_tail_is_filled_and_one_within_it_is_not()
     {

@@ -120,6 +120,7 @@ public static class KnownSettings
             PgAutoscaler.MostGroupsPerOsd
         ),
         Setting.Number("osd_max_backfills", "an OSD fills so many at once", 2, "PGs", 1, 1000),
+        Setting.Number("osd_max_pg_log_entries", "a PG's log keeps at most so many", 10_000, "writes", 250, 10_000),
         Setting.Choice(
             "osd_mclock_profile",
             "clients' latency beside recovery: up to 1.3, 1.6 or 4 times",

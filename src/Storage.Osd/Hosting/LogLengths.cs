@@ -3,12 +3,16 @@ namespace Storage.Osd;
 /// <summary>How long the logs of PGs may grow. An OSD that was away is brought up to date by log for as long as the log
 /// reaches back to it, and gets only what was written; so busy PGs keep more than their least, within what all logs of
 /// this OSD may take together.</summary>
-internal sealed class LogLengths(OsdState state, HostedGroups groups)
+internal sealed class LogLengths(OsdState state, OsdSettings settings, HostedGroups groups)
 {
     private const int MostTimesLeast = 10;
+    private int _mostEntries = int.MaxValue;
 
     /// <summary>Entries that a PG's log keeps, now.</summary>
     public int Entries { get; private set; } = state.Options.LogEntries;
+
+    public void ApplySettings() =>
+        _mostEntries = (int)settings.Number("osd_max_pg_log_entries", int.MaxValue, 250, 10_000);
 
     /// <summary>Finds the largest length with which all logs together stay within their bound.</summary>
     public void Tick()
@@ -27,6 +31,6 @@ internal sealed class LogLengths(OsdState state, HostedGroups groups)
             (low, high) = all <= state.Options.LogEntriesInAll ? (middle, high) : (low, middle - 1);
         }
 
-        Entries = low;
+        Entries = Math.Min(low, _mostEntries);
     }
 }

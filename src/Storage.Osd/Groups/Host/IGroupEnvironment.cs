@@ -11,7 +11,7 @@ internal interface IGroupEnvironment
 
     OsdOptions Options { get; }
 
-    /// <summary>Entries that a PG's log keeps, now: at least <see cref="OsdOptions.LogEntries"/>.</summary>
+    /// <summary>Entries that a PG's log keeps, now (<see cref="LogLengths"/>).</summary>
     int LogEntries { get; }
 
     /// <summary>Monotonic time.</summary>
