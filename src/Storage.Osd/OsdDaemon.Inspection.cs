@@ -176,6 +176,5 @@ public sealed partial class OsdDaemon
     }
 
     /// <summary>Adds what it has counted; on its loop.</summary>
-    public void WriteMetrics(MetricPage page) =>
-        OsdMetricList.Write(page, _state, _groups.Count, _splits.Count, _operations);
+    public void WriteMetrics(MetricPage page) => OsdMetricList.Write(page, _state, _groups, _splits.Count, _operations);
 }

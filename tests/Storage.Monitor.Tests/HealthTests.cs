@@ -97,6 +97,19 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void AFullOsdTellsThatItStillSearchesForBlocksToShare()
+    {
+        _core.Leader.HandleStatistics(
+            new OsdStatistics(new OsdId(1), _core.Map.Epoch, 100, 96, 0, 0, 0, 0, 0, 0, 0, []) { ResharingGroups = 3 },
+            _core.Now
+        );
+        Assert.EndsWith(
+            "it searches 3 pgs for blocks that snapshots store twice",
+            Assert.Single(Findings(), found => found.Code == "OSD_FULL").Detail[0]
+        );
+    }
+
+    [Fact]
     public void AnOsdThatIsDownIsNamedWithItsHostAndDevice()
     {
         _core.Leader.HandleStatistics(

@@ -423,6 +423,10 @@ public sealed record OsdStatistics(
     /// <summary>What its disk has confirmed and lost; sent only together with <see cref="Database"/>.</summary>
     public DiskDurability Durability { get; init; }
 
+    /// <summary>The PGs that it has yet to search for blocks that are stored twice; sent only together with
+    /// <see cref="Database"/>.</summary>
+    public long ResharingGroups { get; init; }
+
     /// <summary>How its devices have answered; sent only together with <see cref="Database"/>.</summary>
     public IReadOnlyList<DeviceReport> Devices { get; init; } = [];
 
@@ -511,6 +515,8 @@ public sealed record OsdStatistics(
             {
                 writer.WriteInt64(group.LostObjects);
             }
+
+            writer.WriteInt64(ResharingGroups);
         }
     }
 
@@ -615,6 +621,7 @@ public sealed record OsdStatistics(
             Devices = reader.Remaining > 0 ? DeviceReport.DecodeAll(ref reader) : [],
             Durability = reader.Remaining > 0 ? DiskDurability.Decode(ref reader) : default,
             Groups = reader.Remaining > 0 ? WithLosses(groups, ref reader) : groups,
+            ResharingGroups = reader.Remaining > 0 ? reader.ReadTally() : 0,
         };
     }
 

@@ -368,13 +368,19 @@ public static class HealthReport
                             : string.Create(
                                 CultureInfo.InvariantCulture,
                                 $"{entry.Osd} is {entry.Used * 100:0.0}% full, the limit is {limit * 100:0}%"
-                            )
+                            ) + DescribeResharing(statistics.Of(entry.Osd))
                     ),
                 ],
                 remedy
             );
         }
     }
+
+    private static string DescribeResharing(OsdStatistics? report) =>
+        report is { ResharingGroups: > 0 and var groups }
+            ? $"; it may free space by itself, as it searches {Plural((int)Math.Min(groups, int.MaxValue), "pg")} "
+                + "for blocks that snapshots store twice"
+            : "";
 
     private static void JudgeReadErrors(List<HealthFinding> findings, ClusterMap map, ClusterStatistics statistics)
     {

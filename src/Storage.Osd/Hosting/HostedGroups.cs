@@ -10,6 +10,9 @@ internal sealed class HostedGroups(OsdState state, MapStore maps, GroupPast past
 
     public int Count => _groups.Count;
 
+    /// <summary>How many have yet to be searched for blocks that they store twice.</summary>
+    public int Resharing => _groups.Values.Count(group => group.IsResharing);
+
     /// <summary>All of them, while none comes or goes.</summary>
     public Dictionary<PgId, PlacementGroup>.ValueCollection All => _groups.Values;
 

@@ -5,7 +5,13 @@ namespace Storage.Osd;
 /// <summary>What an OSD tells a scraper.</summary>
 internal static class OsdMetricList
 {
-    public static void Write(MetricPage page, OsdState state, int groups, int splits, OperationsUnderWay operations)
+    public static void Write(
+        MetricPage page,
+        OsdState state,
+        HostedGroups groups,
+        int splits,
+        OperationsUnderWay operations
+    )
     {
         OsdCounters counted = state.Counters;
         page.Counter("storage_osd_operations_total", "Clients' operations")
@@ -25,7 +31,9 @@ internal static class OsdMetricList
             .Add(state.Store.Fetcher.Fetches);
         page.Counter("storage_osd_metadata_blocking_reads_total", "Blocks of metadata whose read stopped the loop")
             .Add(state.Store.Fetcher.BlockingReads);
-        page.Gauge("storage_osd_hosted_pgs", "PGs on this disk").Add(groups);
+        page.Gauge("storage_osd_hosted_pgs", "PGs on this disk").Add(groups.Count);
+        page.Gauge("storage_osd_resharing_pgs", "PGs that have yet to be searched for blocks that are stored twice")
+            .Add(groups.Resharing);
         page.Gauge("storage_osd_splitting_pgs", "PGs whose split has left work for the background").Add(splits);
         page.Counter("storage_osd_recovery_bytes_total", "Data copied for recovery and backfill")
             .Add(counted.RecoveryBytes);

@@ -98,6 +98,7 @@ internal sealed class StatisticsReports(
             EmptyDisks = state.Options.EmptyDisks(),
             Devices = disk.TakeReports(),
             Shards = ShardFigures(),
+            ResharingGroups = groups.Resharing,
             Tiers = tiers.Statistics(),
             RecoveryObjects = counters.RecoveryObjects,
             Durability = new(state.IsUp ? state.Store.DurableTransactions : 0, state.Losses.Unchecked),

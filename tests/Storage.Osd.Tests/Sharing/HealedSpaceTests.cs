@@ -140,7 +140,9 @@ public sealed class HealedSpaceTests
         history.Cluster.Disk(osd).CapacityBytes = history.Cluster.Disk(osd).UsedBytes;
         Array.ForEach(history.Members, history.Cluster.Crash);
         history.Cluster.Start(osd);
-        history.Cluster.RunUntil(() => history.UsedBytes(osd) == used, "all is shared again");
+        PlacementGroup copy = history.Cluster.Daemon(osd).FindGroup(history.Cluster.Group)!;
+        Assert.True(copy.IsResharing);
+        history.Cluster.RunUntil(() => history.UsedBytes(osd) == used && !copy.IsResharing, "all is shared again");
         history.Cluster.Start(history.Members[0]);
         history.Heal(history.Members[2]);
         history.AssertSound();

@@ -23,6 +23,9 @@ internal sealed partial class PlacementGroup
     /// <summary>What volumes take in this copy.</summary>
     public UsageCounters Usage => _store.Usage;
 
+    /// <summary>Whether this copy has yet to be searched for blocks that it stores twice.</summary>
+    public bool IsResharing => _state.IsMember && _state.Pool.SnapshotSequence > 0 && !_store.Unshared.IsEmpty;
+
     /// <inheritdoc cref="DiskComparison.FindForgotten"/>
     public string? FindForgotten(Epoch oldestMap) => Disk.FindForgotten(oldestMap, _intervalChanged);
 
