@@ -503,6 +503,9 @@ internal static class NamedScenarios
         new Scenario
         {
             Name = "full",
+            SnapshotShare = 1,
+            SnapshotInterval = TimeSpan.FromSeconds(1.5),
+            FaultLength = 2,
             FreedAfter = TimeSpan.FromMilliseconds(300),
             FaultInterval = TimeSpan.FromSeconds(2.5),
             Faults = Mix(
