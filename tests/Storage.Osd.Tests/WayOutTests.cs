@@ -66,8 +66,7 @@ public sealed class WayOutTests
         AwaitState("toofull");
         _snapshots.Remove(snapshot);
 
-        // This small reserve holds one shard, whose room comes back only after the commit. So a try trims one object.
-        _cluster.RunUntil(() => _cluster.Disk(_other).UsedBytes == once, "the clones are gone", seconds: 4 * Objects);
+        _cluster.RunUntil(() => _cluster.Disk(_other).UsedBytes == once, "the clones are gone");
         Assert.InRange(_cluster.Disk(_away).UsedBytes, 0, once + ObjectBytes);
     }
 
@@ -106,6 +105,75 @@ public sealed class WayOutTests
         Return(capacity: (long)(once / 0.92));
         _cluster.WaitClean();
         Assert.Equal(once, _cluster.Disk(_away).UsedBytes);
+    }
+
+    [Theory]
+    [MemberData(nameof(Shapes))]
+    public void SnapshotsAreFreedThoughAnOsdHasNoRoomForTheirObjects(bool isCoded, bool backfills, int member)
+    {
+        long once = Begin(isCoded, backfills, member);
+        WriteAll('b', "later", Objects / 2);
+        ulong first = _snapshots.Take();
+        WriteAll('c', "later", Objects / 2);
+        ulong second = _snapshots.Take();
+        WriteAll('d', "later", Objects / 2);
+        Return(capacity: (long)(once / 0.92));
+        AwaitState("toofull");
+
+        _snapshots.Remove(second);
+        _cluster.RunUntil(() => _cluster.Disk(_other).UsedBytes == 2 * once, "its clones are gone");
+        Assert.Equal(once, _cluster.Disk(_away).UsedBytes);
+
+        _cluster.Disk(_away).CapacityBytes *= 4;
+        _cluster.WaitClean();
+        _cluster.RunFor(5); // the lead goes back
+        ScrubTests.Scrub(_cluster, deep: true);
+        Assert.Equal("active+clean", _cluster.StateOf(_cluster.Group));
+        Assert.Equal(new string('b', ObjectBytes), _snapshots.Read("later7", first));
+    }
+
+    [Fact]
+    public void ADiscardThatFindsNoRoomEndsAndLetsItsObjectBeRemoved()
+    {
+        long once = Begin(isCoded: false, backfills: false, member: 2);
+        WriteAll('b', "later", count: 1);
+        Return(capacity: (long)(once / 0.97));
+        AwaitState("toofull");
+        Assert.Equal(
+            ResultCode.NoSpace,
+            _snapshots.Run("later0", new ObjectOperation().Add(OperationCode.Zero, 0, 4096))
+        );
+        Assert.Equal(ResultCode.Ok, _snapshots.Run("later0", new ObjectOperation().Add(OperationCode.Remove)));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void AStrayGivesItsRoomUpWhileTheBackfillWaitsUnlessCopiesAreLacking(bool isDegraded)
+    {
+        _cluster = new OsdCluster(5, configure: options => options with { LogEntries = 5 });
+        _cluster.WaitClean();
+        _snapshots = new SnapshotKit(_cluster);
+        WriteAll('a');
+        OsdId[] first = _cluster.Monitor.Map.Locate(_cluster.Group).Acting;
+        int stray = first[2].Value;
+        _cluster.Crash(stray);
+        _cluster.Monitor.Edit(first[2], osd => osd with { Weight = 0 });
+        WriteAll('b');
+        _cluster.WaitClean();
+
+        int spare = Enumerable.Range(0, 5).Single(osd => _cluster.Disk(osd).UsedBytes == 0);
+        _cluster.Disk(spare).CapacityBytes = 10 * ObjectBytes;
+        _cluster.Monitor.Edit(first[1], osd => osd with { Weight = 0 });
+        if (isDegraded)
+        {
+            _cluster.Crash(first[1].Value);
+        }
+
+        AwaitState("backfill_toofull");
+        _cluster.Start(stray);
+        _cluster.RunFor(20);
+        Assert.Equal(isDegraded ? Objects * ObjectBytes : 0, _cluster.Disk(stray).UsedBytes);
     }
 
     [Fact]

@@ -117,6 +117,9 @@ internal sealed partial class PlacementGroup
             case 'D' or 'L':
                 _log.LoadOld((char)key[0], key[1..], ref valueReader);
                 break;
+            case KeptRemovals.Letter:
+                _store.Removed.Add(ObjectId.Decode(ref keyReader), valueReader.ReadPgVersion());
+                break;
             case 'M':
                 _faults.LoadMissing(ObjectId.Decode(ref keyReader), valueReader.ReadPgVersion());
                 break;

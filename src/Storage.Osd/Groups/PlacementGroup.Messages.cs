@@ -89,6 +89,7 @@ internal sealed partial class PlacementGroup
                 _sender.HandleReply(from, ref reader);
                 break;
             case OsdMessageType.Pull:
+                _peeringMember.BeforePull(from, reader);
                 _sender.HandlePull(from, ref reader);
                 break;
             case OsdMessageType.Scan:
@@ -119,7 +120,7 @@ internal sealed partial class PlacementGroup
                 HandleRemove(from);
                 break;
             case OsdMessageType.Notify:
-                _peering.HandleNotify(from, ref reader);
+                _peering.HandleNotify(from, ref reader, _backfiller.Reservation.Stage == ReservationStage.TooFull);
                 break;
             case OsdMessageType.HistoryUpdate:
                 _peeringMember.HandleHistoryUpdate(from, ref reader);
@@ -146,7 +147,10 @@ internal sealed partial class PlacementGroup
             case OsdMessageType.SalvageReply:
                 _salvage.Collector.HandleReply(from, ref reader, data);
                 break;
-            case >= OsdMessageType.Committed and <= OsdMessageType.Rewind when _store.Erasure is { } erasure:
+            case OsdMessageType.Committed:
+                _replicaWrites.HandleCommitted(from, ref reader);
+                break;
+            case > OsdMessageType.Committed and <= OsdMessageType.Rewind when _store.Erasure is { } erasure:
                 HandleShardMessage(erasure, from, type, ref reader, data);
                 break;
             default:
@@ -174,11 +178,8 @@ internal sealed partial class PlacementGroup
             case OsdMessageType.ShardDamaged:
                 erasure.Server.HandleDamaged(from, ref reader, _faults);
                 break;
-            case OsdMessageType.Rewind:
-                _peeringMember.HandleRewind(from, ref reader);
-                break;
             default:
-                _replicaWrites.HandleCommitted(from, ref reader);
+                _peeringMember.HandleRewind(from, ref reader);
                 break;
         }
     }

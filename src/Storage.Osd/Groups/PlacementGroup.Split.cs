@@ -124,6 +124,7 @@ internal sealed partial class PlacementGroup
         child._faults.UpdateScrubErrors();
         child._store.Losses.Inherit(_store.Losses, transaction);
         child._store.Unshared.Inherit(_store.Unshared, transaction);
+        child._store.Removed.Inherit(_store.Removed);
         child._receipts.Inherit(_receipts, transaction);
 
         child._store.PersistInfo();
@@ -223,5 +224,6 @@ internal sealed partial class PlacementGroup
         }
 
         _faults.KeepOwn();
+        _store.Removed.KeepOwn();
     }
 }

@@ -397,6 +397,7 @@ internal sealed partial class PlacementGroup
     {
         _recount.Tick();
         _resharing.Tick();
+        _store.Removed.Tick();
         _store.Losses.Tick(_store);
         _store.Erasure?.Tick();
         if (_state.IsPrimary)

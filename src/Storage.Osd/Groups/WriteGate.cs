@@ -18,7 +18,7 @@ internal sealed class WriteGate(GroupState state, Scrubber scrubber, RecoveryOpe
     public bool MayDropClone(ObjectId clone) => !IsGathered(clone) && (IsOpen(clone) || MayPassMissing(clone));
 
     /// <summary>Whether a client may remove an object that other members miss. That is only done while they have no
-    /// room for it: if peering undoes the removal, the members that had the object may all have lost it.</summary>
+    /// room for it: if peering undoes the removal, the object has to wait for a member that has kept it.</summary>
     public bool MayRemoveMissed(ObjectId id) =>
         state.RecoveryLacksRoom && !state.Missing.ContainsKey(id) && MayPassMissing(id);
 

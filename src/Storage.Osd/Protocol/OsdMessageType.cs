@@ -73,7 +73,7 @@ public static class OsdMessageType
     /// which on it may read; the primary's epoch, last write, and last committed write.</summary>
     public const MessageType LeaseShare = (MessageType)0x314;
 
-    /// <summary>Primary → member of an erasure-coded PG: all members have every write up to this version.</summary>
+    /// <summary>Primary → member that keeps replaced data: all members have every write up to this version.</summary>
     public const MessageType Committed = (MessageType)0x315;
 
     /// <summary>Whoever gathers → holder of a shard: send these rows; object, first row and the one behind the last

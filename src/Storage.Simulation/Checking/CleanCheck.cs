@@ -19,6 +19,14 @@ internal static class CleanCheck
         return primary.IsKnownClean ? WhyNotComplete(cluster, primary) : "the PG is not clean";
     }
 
+    /// <summary>Why a stray's copy has to stay. A PG whose backfill waits for room need not be clean to do without
+    /// it, but must have all of its copies.</summary>
+    /// <returns>Null if the copy may go.</returns>
+    public static string? WhyStrayIsNeeded(SimulatedCluster cluster, OsdNode first, PgId id) =>
+        first.FindGroup(id) is { } primary && primary.StateWords.Contains("backfill_toofull", StringComparison.Ordinal)
+            ? WhyNotComplete(cluster, primary)
+            : WhyNotClean(cluster, first, id);
+
     /// <summary>Looks at the members' copies themselves, whatever their primary says.</summary>
     /// <returns>What is wrong, or null.</returns>
     public static string? WhyNotComplete(SimulatedCluster cluster, GroupView primary)

@@ -147,7 +147,7 @@ internal sealed class OsdMessageWatch(SimulatedCluster cluster, OsdNode node) : 
         if (type == OsdMessageType.Remove)
         {
             PgId removed = GroupHeader.Of(body).Group;
-            if (CleanCheck.WhyNotClean(cluster, node, removed) is { } why)
+            if (CleanCheck.WhyStrayIsNeeded(cluster, node, removed) is { } why)
             {
                 throw new SimulationFailedException(
                     $"{node.Name} has {peer} remove its copy of pg {removed}, and {why}"

@@ -210,13 +210,29 @@ internal sealed class OperationQueue : IOperationWaits
         _carryOut(operation);
     }
 
+    // A write that is in the log already only gets its answer, and need not wait for a member's room.
     private bool IsWritable(ClientOperation write) =>
-        _gate.IsOpen(write.Object) || (write.IsRemoval && _gate.MayRemoveMissed(write.Object));
+        _gate.IsOpen(write.Object)
+        || (write.IsRemoval && _gate.MayRemoveMissed(write.Object))
+        || (
+            _recovery.ExceedsReserve(write.Object)
+            && HasEnoughHolders(write.Object)
+            && _state.Log.TryFindOperation(write.Id, out _)
+        );
+
+    private bool HasEnoughHolders(ObjectId id) =>
+        !_state.Missing.ContainsKey(id)
+        && _state.Acting.Where(osd => osd == _state.Self || !_state.Peers[osd].Missing.ContainsKey(id)).ToArray()
+            is var holders
+        && holders.Length >= _state.Pool.MinSize
+        && _state.Map.AreEnough(_state.Pool, holders);
 
     // Such a write would wait until somebody deletes data, and would keep its own object from being deleted.
-    private bool CannotFit(ClientOperation operation) =>
-        operation is { IsWrite: true, Data.Length: > 0 }
-        && _recovery.ExceedsReserve(operation.Object)
+    // One without data, such as a discard, waits for a while first: other deletions may be about to free the room.
+    private bool CannotFit(ClientOperation operation, ObjectId wanted) =>
+        operation.IsWrite
+        && (operation.Data.Length > 0 || _host.Now - operation.Arrived > s_longestSpaceWait)
+        && _recovery.ExceedsReserve(wanted)
         && _lease.IsHeld
         && !_state.Log.TryFindOperation(operation.Id, out _);
 
@@ -246,7 +262,7 @@ internal sealed class OperationQueue : IOperationWaits
 
     public void WaitFor(ClientOperation operation, ObjectId wanted)
     {
-        if (CannotFit(operation))
+        if (CannotFit(operation, wanted))
         {
             Refuse(operation, ResultCode.NoSpace);
             return;

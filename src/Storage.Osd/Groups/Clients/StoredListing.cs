@@ -115,11 +115,7 @@ internal sealed class StoredListing(
         ObjectId? next = FirstBehind();
         reply.WriteBoolean(next is not null);
         next?.Encode(reply);
-        reply.WriteBoolean(
-            state.Missing.Keys.Any(id =>
-                VolumeObjects.TryParseData(id.Name, out ulong volume) && volumes.Contains(volume)
-            )
-        );
+        reply.WriteBoolean(AwaitsRecovery(volumes));
         if (usage.State.IsCounted)
         {
             usage.Current.List(volumes, (int)Math.Min(step.Length, MostLookedAt)).Encode(reply);
@@ -128,6 +124,15 @@ internal sealed class StoredListing(
         reply.PatchInt32(start - 4, reply.Length - start);
         return ResultCode.Ok;
     }
+
+    // An object that only others miss may have dropped a clone that its snapshot set still names. The clone before
+    // that one then seems to share nothing.
+    private bool AwaitsRecovery(VolumeRange volumes) =>
+        state
+            .Peers.Values.Where(peer => peer.IsActivated && !state.Pool.RemovedSnapshots.IsEmpty)
+            .SelectMany(peer => peer.Missing.Keys)
+            .Concat(state.Missing.Keys)
+            .Any(id => VolumeObjects.TryParseData(id.Name, out ulong volume) && volumes.Contains(volume));
 
     // Takes ids in order into the list: what is on the disk, and what belongs to the group but has yet to be brought
     // here. Says where the page ends, or null if nothing follows.

@@ -117,7 +117,7 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
     /// <returns>False, with nothing added, if this copy has not kept what that takes.</returns>
     public bool TryRollBack(ObjectId id, PgVersion prior, List<PgLogEntry> divergent)
     {
-        // A clone that was salvaged has an entry of its own, and goes back as a live object does.
+        // A clone that was salvaged, or dropped alone, has an entry of its own, and goes back as a live object does.
         bool isTrimmed = id.Snapshot != ObjectId.NoSnapshot && store.VersionOf(id) == PgVersion.Zero;
         if (isTrimmed && !divergent.Exists(entry => entry.Object == id))
         {
@@ -129,6 +129,8 @@ internal sealed class UndoLog(IPlacementGroupHost host, GroupState state, GroupS
 
             return isKept;
         }
+
+        isTrimmed = isTrimmed && host.Store.TryStat(state.Collection, StoredIds.UndoOfClone(id), out _);
 
         // The newest entries may have come by the log alone.
         List<PgLogEntry> own = divergent.FindAll(entry => entry.Object == id);

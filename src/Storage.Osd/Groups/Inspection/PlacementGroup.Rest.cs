@@ -93,7 +93,7 @@ internal sealed partial class PlacementGroup
             ("slots for recovery", _recovery.Reservation.Stage == ReservationStage.None ? 0 : 1),
             ("slots for backfill", _backfiller.Reservation.Stage == ReservationStage.None ? 0 : 1),
             ("slots given to the primary", _targetSlots.Count),
-            ("undo objects", _store.Erasure?.Undo.Count ?? 0),
+            ("undo objects", _store.Erasure?.Undo.Count ?? _store.Removed.Count),
             ("objects whose rows are being gathered", _store.Erasure?.Reader.Held ?? 0),
             ("cached stripes", _store.Erasure?.Cache.Count ?? 0),
             ("scrubs", _scrubber.IsBusy || _scrubMember.IsBusy ? 1 : 0),

@@ -85,6 +85,7 @@ internal sealed class LogMerger(
 
         RollBack(divergent, latest, common);
         store.Erasure?.Undo.RemoveAfter(common);
+        store.Removed.RemoveAfter(common);
         return true;
     }
 
@@ -250,13 +251,13 @@ internal sealed class LogMerger(
         }
     }
 
-    // Whole copies keep nothing of what a write replaces: members that lack the write have it.
+    // Whole copies keep only some removed objects. Members that lack any other write have what it has replaced.
     private bool TryUndo(ObjectId id, PgVersion prior, List<PgLogEntry> divergent)
     {
         if (
             prior == PgVersion.Zero
             || !state.Info.Covers(id)
-            || store.Erasure?.Undo.TryRollBack(id, prior, divergent) != true
+            || !(store.Erasure?.Undo.TryRollBack(id, prior, divergent) ?? store.Removed.TryRestore(id, prior))
         )
         {
             return false;
@@ -310,6 +311,7 @@ internal sealed class LogMerger(
     public void Reset(LogSegment segment)
     {
         store.Erasure?.Undo.RemoveAfter(PgVersion.Zero);
+        store.Removed.Reset();
         state.Log.Clear();
         faults.Reset();
         log.Clear();

@@ -292,7 +292,11 @@ internal sealed class Peering
         }
     }
 
-    public void HandleNotify(OsdId from, ref WireReader reader)
+    /// <summary>A stray tells of its copy, as it does every few seconds.</summary>
+    /// <param name="from">The stray.</param>
+    /// <param name="reader">The message.</param>
+    /// <param name="lacksRoom">Whether the PG's backfill waits for room.</param>
+    public void HandleNotify(OsdId from, ref WireReader reader, bool lacksRoom)
     {
         PgInfo.Decode(ref reader);
         PgHistory history = PgHistory.Decode(ref reader);
@@ -303,7 +307,7 @@ internal sealed class Peering
             _survivors.Probe(from);
             Continue();
         }
-        else if (_state.IsClean && !_state.IsTarget(from))
+        else if ((_state.IsClean || (lacksRoom && IsSurplus(from))) && !_state.IsTarget(from))
         {
             SendRemove(from);
         }
@@ -501,10 +505,18 @@ internal sealed class Peering
         _host.StateChanged();
     }
 
+    // Deletions do not reach a stray. If strays always stayed until their PGs are clean, two PGs could each wait for
+    // the room that the other's stray takes. A full acting set that lacks nothing is as safe as a clean one.
+    private bool IsSurplus(OsdId stray) =>
+        _state is { Phase: GroupPhase.Active, HasEnough: true, MissingCopies: 0, LostInFlight: 0, Info.ScrubErrors: 0 }
+        && _state.Acting.Length >= _state.Pool.Size
+        && _state.Peers.TryGetValue(stray, out PeerState? peer)
+        && peer.HasInfo;
+
     private void SendRemove(OsdId osd)
     {
         Invariant.Holds(
-            _state.IsClean && !_state.IsTarget(osd) && osd != _state.Self,
+            (_state.IsClean || IsSurplus(osd)) && !_state.IsTarget(osd) && osd != _state.Self,
             "a copy is removed that the PG still needs"
         );
         _host.Send(osd, OsdMessageType.Remove, _state.Begin());

@@ -199,6 +199,23 @@ internal sealed class PeeringMember(
         }
     }
 
+    /// <summary>The primary asks for an object. If this stray has removed that very version, the removal is not in the
+    /// log that counts. It is undone here, because no activation does that for a stray.</summary>
+    public void BeforePull(OsdId from, WireReader pull)
+    {
+        if (
+            from == state.Primary
+            && !state.IsMember
+            && store.Removed.EntryOf(ObjectId.Decode(ref pull), pull.ReadPgVersion()) is { } removal
+            && removal > state.Info.LogTail
+        )
+        {
+            merger.Rewind(state.Log.NewestUpTo(new PgVersion(removal.Epoch, removal.Number - 1), state.Info.LogTail));
+            store.PersistInfo();
+            store.SubmitMeta();
+        }
+    }
+
     /// <summary>The start of the interval is on disk here.</summary>
     public void OnActivated(OsdId primary)
     {

@@ -35,6 +35,9 @@ internal sealed class GroupStore(IPlacementGroupHost host, GroupState state, ISt
     /// <summary>Reads, encodes and undoes shards; null where members keep whole copies. Set once.</summary>
     public ErasureParts? Erasure { get; set; }
 
+    /// <summary>Removed objects that peering may still have to bring back.</summary>
+    public KeptRemovals Removed => field ??= new KeptRemovals(host, state, this);
+
     /// <summary>What volumes take in this copy.</summary>
     public UsageCounters Usage { get; } = new(host, state);
 

@@ -106,7 +106,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             return; // this OSD's own shard may be at hand, which does not help
         }
 
-        if (Refused.ExceedsReserve(id))
+        if (lane is null && Refused.ExceedsReserve(id))
         {
             return; // whoever waits for it asks again after a pause
         }

@@ -27,6 +27,10 @@ internal sealed class InFlightWrite
     /// <summary>It counts in <see cref="GroupState.LostInFlight"/>. Set when it is committed.</summary>
     public bool EndsMissing;
 
+    /// <summary>Members keep the object that it removes (<see cref="KeptRemovals"/>). Set when it is
+    /// committed.</summary>
+    public bool KeepsRemoved;
+
     /// <summary>Retries of the operation that arrived meanwhile.</summary>
     public readonly List<ClientOperation> Retries = [];
 

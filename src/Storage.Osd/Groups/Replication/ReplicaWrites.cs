@@ -42,6 +42,7 @@ internal sealed class ReplicaWrites(
         Epoch Interval,
         PgLogEntry Entry,
         bool WithData,
+        bool KeepsRemoved,
         ulong[] Behind,
         PgVersionAndCounts Counts,
         Transaction Transaction
@@ -94,7 +95,8 @@ internal sealed class ReplicaWrites(
         if (from == state.Primary && state.IsReplicaActive)
         {
             directReads.OnCommitted(committed);
-            store.Erasure!.Undo.OnCommitted(committed);
+            store.Erasure?.Undo.OnCommitted(committed);
+            store.Removed.OnCommitted(committed);
         }
     }
 
@@ -162,7 +164,8 @@ internal sealed class ReplicaWrites(
         }
 
         committed = reader.Remaining > 0 ? reader.ReadPgVersion() : PgVersion.Zero;
-        return new StalledWrite(from, state.Interval, entry, withData, behind, counts, transaction);
+        bool keepsRemoved = reader.Remaining > 0 && reader.ReadBoolean();
+        return new StalledWrite(from, state.Interval, entry, withData, keepsRemoved, behind, counts, transaction);
     }
 
     private bool IsNext(in StalledWrite write) =>
@@ -191,6 +194,7 @@ internal sealed class ReplicaWrites(
         // Undoing a removal must not bring back an outdated shard as if it were the prior version.
         bool isMissed = !write.Entry.IsLost && state.Missing.ContainsKey(write.Entry.Object);
         store.Erasure?.Undo.Save(write.Entry, isMissed ? new Transaction() : write.Transaction);
+        bool isKept = write.KeepsRemoved && store.Removed.TrySave(write.Entry);
         ObjectId[] missed = removals.Prepare(write.Entry);
         (ObjectId Id, PgVersion Need, bool IsDamaged)[] wereMissing = write.Entry.IsLost ? TakeLoss(write) : [];
         Invariant.Holds(
@@ -209,6 +213,7 @@ internal sealed class ReplicaWrites(
         PgVersion before = state.Info.LastUpdate;
         PgVersion trim = write.Counts.TrimTo <= before ? write.Counts.TrimTo : PgVersion.Zero;
         store.Transaction.Append(write.Transaction);
+        store.Unshared.BeforeWrite(write.Entry, write.Transaction, store.Transaction);
         SnapshotIndex.Follow(host.Store, store.Transaction, state.Collection, write.Entry.Object, write.Transaction);
         state.Info.LastUpdate = write.Entry.Version;
         (long objects, long bytes, bool estimated) = (state.Info.Objects, state.Info.Bytes, state.Info.CountsEstimated);
@@ -217,7 +222,6 @@ internal sealed class ReplicaWrites(
         if (write.Entry.IsLost)
         {
             counts.Doubt();
-            store.Unshared.Add(write.Entry.Object, store.Transaction); // each version is salvaged by itself
         }
 
         log.AppendWrite(write.Entry, trim > state.Info.LogTail ? trim : state.Info.LogTail);
@@ -238,6 +242,11 @@ internal sealed class ReplicaWrites(
         state.Log.ForgetIndex();
         log.OnWriteAppended(write.Entry);
         store.Erasure?.Undo.OnSaved();
+        if (isKept)
+        {
+            store.Removed.Add(write.Entry.Object, write.Entry.Version);
+        }
+
         foreach (ObjectId clone in missing)
         {
             faults.LoadMissing(clone, write.Entry.Version);

@@ -40,6 +40,9 @@ internal sealed class Replication : IEntryWriter
     // What the members of an erasure-coded PG were last told of CommittedTo.
     private PgVersion _told;
 
+    // Whole copies are told only until they know of this write, for which they keep a removed object.
+    private PgVersion _lastKept;
+
     public Replication(
         IPlacementGroupHost host,
         GroupState state,
@@ -145,7 +148,6 @@ internal sealed class Replication : IEntryWriter
         if (write.Entry.IsLost)
         {
             _counts.Doubt();
-            _store.Unshared.Add(id, _store.Transaction); // each version is salvaged by itself
         }
 
         // A loss writes the whole info down, which a restart would prefer to the tail in the same entry.
@@ -153,6 +155,8 @@ internal sealed class Replication : IEntryWriter
         write.Counts = new PgVersionAndCounts(trimTo, _state.Info.Objects, _state.Info.Bytes);
 
         _store.Receipts.BeforeWrite(in write.Entry, write.Transaction);
+        _store.Unshared.BeforeWrite(in write.Entry, write.Transaction, _store.Transaction);
+        write.KeepsRemoved = _store.Removed.IsNeededFor(in write.Entry) && _store.Removed.TrySave(in write.Entry);
         AppendOwn(write);
         ObjectId[] missed = _removals.Prepare(in write.Entry);
         SnapshotIndex.Follow(_host.Store, _store.Transaction, _state.Collection, id, write.Transaction);
@@ -173,6 +177,11 @@ internal sealed class Replication : IEntryWriter
         write.GrowthBytes = Math.Max(0, _host.Store.Usage.UsedBytes - used);
         _log.OnWriteAppended(in write.Entry);
         _store.Erasure?.Undo.OnSaved();
+        if (write.KeepsRemoved)
+        {
+            _store.Removed.Add(id, _lastKept = version);
+        }
+
         _events.OnWritten(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
         _counts.OnWrite(id, _state.Info.Objects - objects, _state.Info.Bytes - bytes);
         _log.Trim(write.Counts.TrimTo);
@@ -222,15 +231,17 @@ internal sealed class Replication : IEntryWriter
         _memberSteps?.Clear();
     }
 
-    /// <summary>Tells the members of an erasure-coded PG what is committed, if no write has done so.</summary>
+    /// <summary>Tells members that keep replaced data what is committed, if no write has done so.</summary>
     public void Tick()
     {
-        if (_store.Erasure is null || _state.Phase != GroupPhase.Active || _told == CommittedTo)
+        if ((_store.Erasure is null && _told >= _lastKept) || _state.Phase != GroupPhase.Active || _told == CommittedTo)
         {
             return;
         }
 
-        _store.Erasure.Undo.OnCommitted(_told = CommittedTo);
+        _told = CommittedTo;
+        _store.Erasure?.Undo.OnCommitted(CommittedTo);
+        _store.Removed.OnCommitted(CommittedTo);
         foreach (PeerState peer in _state.Peers.Values)
         {
             if (peer.IsActivated)
@@ -368,9 +379,19 @@ internal sealed class Replication : IEntryWriter
             }
         }
 
-        if (_state.Map.Stretch is not null || _memberSteps is not null || peer.Clock.Last is not null)
+        if (
+            _state.Map.Stretch is not null
+            || _memberSteps is not null
+            || peer.Clock.Last is not null
+            || write.KeepsRemoved
+        )
         {
             body.WriteVersion(CommittedTo); // for DirectReads and UndoLog
+        }
+
+        if (write.KeepsRemoved)
+        {
+            body.WriteBoolean(withData);
         }
 
         return body;
@@ -596,7 +617,7 @@ internal sealed class Replication : IEntryWriter
         _writing.Clear();
         _store.Erasure?.Undo.OnCommitted(CommittedTo);
         CommittedTo = PgVersion.Zero;
-        _durableHere = _told = PgVersion.Zero;
+        _durableHere = _told = _lastKept = PgVersion.Zero;
     }
 
     /// <summary>Asserts what must hold between events.</summary>

@@ -176,6 +176,15 @@ internal sealed class ScrubJudge(IGroupEnvironment host, GroupState state)
             return false;
         }
 
+        // The clone of a removed snapshot may be dropped before its object is trimmed.
+        if (known.Length > clones.Count)
+        {
+            known = Array.FindAll(known, clone =>
+                !clone.Snapshots.All(state.Pool.RemovedSnapshots.Contains)
+                || clones.Exists(entry => entry.Object.Snapshot == clone.Id)
+            );
+        }
+
         bool fit = known.Length == clones.Count;
         for (int i = 0; i < clones.Count && fit; i++)
         {

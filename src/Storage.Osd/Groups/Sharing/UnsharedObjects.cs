@@ -81,6 +81,20 @@ internal sealed class UnsharedObjects(IGroupEnvironment host, GroupState state)
         _names.ContainsKey(id.WithSnapshot(0))
         || (Cursor is not null && id.WithSnapshot(ObjectId.NoSnapshot) >= Cursor);
 
+    /// <summary>Notes the object of a write that may leave blocks unshared. Salvage rebuilds each version by itself.
+    /// A mover builds each version on the one before, and so writes again what a rollback took from an older
+    /// one.</summary>
+    /// <param name="entry">The write's entry.</param>
+    /// <param name="steps">Its steps, which the store does not have yet.</param>
+    /// <param name="transaction">Goes to the store with them.</param>
+    public void BeforeWrite(in PgLogEntry entry, Transaction steps, Transaction transaction)
+    {
+        if (entry.IsLost || (state.Pool.Tiering is not null && ConfirmsMovedHistory(entry.Object, steps)))
+        {
+            Add(entry.Object, transaction);
+        }
+    }
+
     /// <summary>A transaction gives an object blocks that its other versions may have as well.</summary>
     public void Add(ObjectId id, Transaction transaction)
     {
@@ -146,6 +160,14 @@ internal sealed class UnsharedObjects(IGroupEnvironment host, GroupState state)
             transaction.SetAttribute(state.Collection, GroupStore.MetaObject, Attribute, writer.WrittenSpan);
         }
     }
+
+    private bool ConfirmsMovedHistory(ObjectId id, Transaction steps) =>
+        SnapshotIndex.TryFindNewSet(id, steps, out ReadOnlyMemory<byte> after)
+        && !after.IsEmpty
+        && !SnapSet.Peek(after).Record.IsArriving
+        && host.Store.TryGetAttribute(state.Collection, id, SnapSet.Attribute, out ReadOnlyMemory<byte> before)
+        && SnapSet.Peek(before).Record.IsArriving
+        && SnapSet.Decode(after.Span).Clones.Length > 1;
 
     private static ObjectId Earlier(ObjectId? one, ObjectId other) => one is not null && one < other ? one : other;
 }

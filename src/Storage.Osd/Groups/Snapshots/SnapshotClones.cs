@@ -37,6 +37,10 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
             ? TierRecord.At(ObjectPlace.Original)
             : record;
 
+    /// <summary>The version that a clone has by the log. Zero if it was dropped ahead of its object's trim, although
+    /// the snapshot set still names it.</summary>
+    public PgVersion LoggedVersionOf(ObjectId clone) => state.Missing.GetValueOrDefault(clone, store.VersionOf(clone));
+
     /// <summary>Whether there is neither the live object nor a clone.</summary>
     public bool IsEmpty(ObjectId id) =>
         Peek(id) is { IsTombstone: true } head

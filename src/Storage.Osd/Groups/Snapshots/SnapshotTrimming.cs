@@ -57,7 +57,7 @@ internal sealed class SnapshotTrimming(
                 return false;
             }
 
-            if (trimming.IsAllowed && trimming.TryTrim(id))
+            if (trimming.IsAllowed && (trimming.TryTrim(id) || trimming.TryDropClone(id)))
             {
                 return false;
             }
@@ -230,12 +230,42 @@ internal sealed class SnapshotTrimming(
     // A trim changes the live object, so every member needs that first. Says whether it is being copied now.
     private bool TryRecover(ObjectId id)
     {
-        if (state.IsMissedByAnyone(id) && !state.Unfound.Contains(id) && TrimRoom.Justifies(host, state, id, _dropped))
+        if (
+            state.IsMissedByAnyone(id)
+            && !DropsClonesFirst(id)
+            && !state.Unfound.Contains(id)
+            && TrimRoom.Justifies(host, state, id, _dropped)
+        )
         {
             recovery.CopyFirst(id);
         }
 
         return recovery.IsCopying(id);
+    }
+
+    // While other members miss the live object, its clones go one by one, each with an entry of its own. That needs no
+    // room anywhere. The snapshot set and the index name them until the object is recovered, and is trimmed as usual.
+    private bool DropsClonesFirst(ObjectId id) =>
+        state.Map.Level >= FormatLevel.MissedRemovals && !state.Missing.ContainsKey(id) && state.IsMissedByAnyone(id);
+
+    private bool TryDropClone(ObjectId id)
+    {
+        if (!DropsClonesFirst(id) || Array.Find(snapshots.Peek(id).ToSet().Clones, MayDrop) is not { } dropped)
+        {
+            return false;
+        }
+
+        ObjectId gone = id.WithSnapshot(dropped.Id);
+        PgVersion prior = snapshots.LoggedVersionOf(gone);
+        InFlightWrite write = writer.Rent();
+        write.Transaction.Remove(state.Collection, gone);
+        write.Entry = new PgLogEntry(state.NextVersion, prior, gone, LogEntryKind.Delete, default, [], []);
+        return TryCommit(write, 1, dropped.Size);
+
+        bool MayDrop(SnapClone clone) =>
+            clone.Snapshots.All(state.Pool.RemovedSnapshots.Contains)
+            && snapshots.LoggedVersionOf(id.WithSnapshot(clone.Id)) != PgVersion.Zero
+            && gate.MayDropClone(id.WithSnapshot(clone.Id));
     }
 
     private void FetchClones(ObjectId id, FetchWait wait)
@@ -296,13 +326,10 @@ internal sealed class SnapshotTrimming(
         {
             ulong dropped = _dropped[i];
             ObjectId clone = id.WithSnapshot(dropped);
-            effects[i] = new CloneEffect(
-                dropped,
-                LogEntryKind.Delete,
-                state.Missing.GetValueOrDefault(clone, store.VersionOf(clone))
-            );
+            effects[i] = new CloneEffect(dropped, LogEntryKind.Delete, snapshots.LoggedVersionOf(clone));
             write.Transaction.Remove(state.Collection, clone);
-            bytes += Array.Find(before.Clones, known => known.Id == dropped)!.Size;
+            bytes +=
+                effects[i].Prior == PgVersion.Zero ? 0 : Array.Find(before.Clones, known => known.Id == dropped)!.Size;
         }
 
         LogEntryKind kind = LogEntryKind.Modify;
@@ -317,25 +344,35 @@ internal sealed class SnapshotTrimming(
             store.SetVersion(write.Transaction, id, version);
         }
 
-        write.IsTrim = true;
         write.Entry = new PgLogEntry(version, prior, id, kind, default, [], effects);
-        if (!writer.TryCommit(write, -effects.Length, -bytes, null))
+        return TryCommit(write, effects.Count(effect => effect.Prior != PgVersion.Zero), bytes);
+    }
+
+    private bool TryCommit(InFlightWrite write, int clones, long bytes)
+    {
+        write.IsTrim = true;
+        if (!writer.TryCommit(write, -clones, -bytes, null))
         {
             writer.Recycle(write);
             return false;
         }
 
         host.Reached(RarePath.CloneTrimmed);
-        host.Counters.TrimmedClones += effects.Length;
+        host.Counters.TrimmedClones += clones;
         return true;
     }
 
-    /// <summary>An object's trim is durable on all members.</summary>
+    /// <summary>An object's trim, or the removal of one of its clones, is durable on all members.</summary>
     public void OnTrimmed(ObjectId id)
     {
         if (_steps.Remove(id, out TrimStep? step))
         {
             host.Finish(step);
+        }
+        else if (_steps.TryGetValue(id.WithSnapshot(ObjectId.NoSnapshot), out step))
+        {
+            host.Finish(step);
+            host.Schedule(state.Work, step, WorkClass.Trim, 0);
         }
 
         Continue();

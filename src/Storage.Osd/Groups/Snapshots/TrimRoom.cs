@@ -3,7 +3,8 @@ using Storage.Cluster;
 namespace Storage.Osd;
 
 /// <summary>Decides whether a live object is recovered ahead of its turn so that its clones can be trimmed. Such a copy
-/// may pass the limit for background work, so it has to be worth its room.</summary>
+/// may pass the limit for background work, so it has to be worth its room. It is needed only if the primary itself
+/// misses the object, or while an upgrade is not finished.</summary>
 internal static class TrimRoom
 {
     /// <summary>Whether each member that misses an object may be given it.</summary>

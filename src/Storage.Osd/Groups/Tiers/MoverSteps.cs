@@ -114,6 +114,9 @@ internal sealed class MoverSteps(
             return new CloneEffect(clone.Id, LogEntryKind.Delete, store.VersionOf(id.WithSnapshot(clone.Id)));
         });
         SnapSet next = (drops ? SnapSet.Empty.WithTombstone(true) : set).WithRecord(swap.Next);
+        dropped = Array.FindAll(dropped, clone =>
+            snapshots.LoggedVersionOf(id.WithSnapshot(clone.Id)) != PgVersion.Zero
+        );
         long objects = dropped.Length + (drops && !set.IsTombstone ? 1 : 0);
         long bytes = drops ? size + dropped.Sum(clone => clone.Size) : 0;
         if (Commit(operation, write, swap.Next == default ? null : next, -objects, -bytes))
