@@ -82,7 +82,10 @@ internal sealed class ParentCache(long budget)
         ResultCode result = await parent.ReadAsync(start, count, read, use, cancellation);
         if (result != ResultCode.Ok)
         {
-            return result;
+            // The piece may have lost other bytes than those that are asked for.
+            return result == ResultCode.IoError
+                ? await parent.ReadAsync(offset, length, into, use, cancellation)
+                : result;
         }
 
         var entry = new Entry((parent, piece), Copy(read, count));

@@ -174,7 +174,35 @@ internal sealed partial class ObjectPart
         }
 
         shown.Clear();
-        return result;
+        return result == ResultCode.IoError && Runs().Count(run => !run.IsOwn) > 1
+            ? await ReadEachRunAsync(parent)
+            : result;
+    }
+
+    // What the parent has lost may lie between its runs, where the clone has written.
+    private async ValueTask<ResultCode> ReadEachRunAsync(ParentImage parent)
+    {
+        Composed = new VolumeRead();
+        var shown = new VolumeRead();
+        foreach ((long start, long end, bool isOwn) in Runs())
+        {
+            if (isOwn)
+            {
+                Composed.AddShared(Data, (int)(start - Offset), (int)(end - start));
+                continue;
+            }
+
+            ResultCode result = await parent.ReadAsync(start, (int)(end - start), shown, _request!.Use, Cancellation);
+            Composed.TakeOver(shown);
+            if (result != ResultCode.Ok)
+            {
+                Composed.Clear();
+                Composed = null;
+                return result;
+            }
+        }
+
+        return ResultCode.Ok;
     }
 
     private async ValueTask<ResultCode> ListParentAsync(ParentImage parent)

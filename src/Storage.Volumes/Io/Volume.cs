@@ -220,28 +220,39 @@ public sealed partial class Volume : IVolume
             operation.Add(OperationCode.Read, range.Offset & (Info.ObjectSize - 1), range.Length);
         }
 
+        using OperationResult result = await ReadObjectAsync(ranges[0].Offset, operation, cancellation);
+        for (int i = 0; i < ranges.Length && result.Result is ResultCode.Ok or ResultCode.NotFound; i++)
+        {
+            into.AddShared(result.IsOk ? result.DataOf(i) : default, 0, (int)ranges[i].Length);
+        }
+
+        return result.Result == ResultCode.NotFound ? ResultCode.Ok : result.Result;
+    }
+
+    /// <summary>Runs reading steps on the data object in which an offset lies.</summary>
+    internal async ValueTask<OperationResult> ReadObjectAsync(
+        long offset,
+        ObjectOperation operation,
+        CancellationToken cancellation
+    )
+    {
         while (true)
         {
             SnapshotContext? used = ContextOf(withSnapshots: IsReadOnly);
-            using OperationResult result = await _client.ExecuteAsync(
+            OperationResult result = await _client.ExecuteAsync(
                 Info.PoolId,
-                Info.DataObject(ranges[0].Offset >> Info.ObjectOrder),
+                Info.DataObject(offset >> Info.ObjectOrder),
                 operation,
                 new OperationContext(used, Info.Snapshot?.Id) { Use = DataUsage.Background },
                 cancellation
             );
-            if (result.Result == ResultCode.StaleSnapshots)
+            if (result.Result != ResultCode.StaleSnapshots)
             {
-                await LearnAsync(used!.Barrier);
-                continue;
+                return result;
             }
 
-            for (int i = 0; i < ranges.Length && result.Result is ResultCode.Ok or ResultCode.NotFound; i++)
-            {
-                into.AddShared(result.IsOk ? result.DataOf(i) : default, 0, (int)ranges[i].Length);
-            }
-
-            return result.Result == ResultCode.NotFound ? ResultCode.Ok : result.Result;
+            result.Dispose();
+            await LearnAsync(used!.Barrier);
         }
     }
 

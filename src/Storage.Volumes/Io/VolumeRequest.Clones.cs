@@ -137,6 +137,12 @@ internal sealed partial class VolumeRequest
             read.CopyTo(content);
             part.Operation.AddData(OperationCode.Fill, block & (volume.Info.ObjectSize - 1), content);
         }
+        else if (result == ResultCode.IoError)
+        {
+            // The parent has lost the block, which does not matter if the clone has written it since.
+            InheritedBlocks inherited = await InheritedBlocks.ReadAsync(volume, block, _cancellation);
+            result = inherited.Within(block, block + length).Any() ? result : ResultCode.Ok;
+        }
 
         read.Clear();
         return result;

@@ -278,7 +278,59 @@ public sealed class CloneFlattener(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        var operation = new ObjectOperation();
+        ResultCode result = await TryCopyAsync(from, to, index, extents, code, new ObjectOperation(), cancellation);
+        if (result == ResultCode.IoError && code == OperationCode.Fill)
+        {
+            result = await FillInheritedAsync(from, to, index, extents, cancellation);
+        }
+
+        VolumeStore.ThrowUnless(
+            result == ResultCode.Ok,
+            result,
+            $"copy the parent of volume {to.Info.Name} at {extents[0].Offset}"
+        );
+    }
+
+    // The parent has lost bytes, so this reads only what the clone has not written. The guard notices a rollback,
+    // after which the object would own less, and the blocks that were left out would become zeroes.
+    private async Task<ResultCode> FillInheritedAsync(
+        ParentImage from,
+        Volume to,
+        long index,
+        VolumeExtent[] extents,
+        CancellationToken cancellation
+    )
+    {
+        ResultCode result = ResultCode.GuardFailed;
+        while (result == ResultCode.GuardFailed)
+        {
+            InheritedBlocks inherited = await InheritedBlocks.ReadAsync(to, extents[0].Offset, cancellation);
+            if (inherited.Own is not { } own)
+            {
+                return ResultCode.Ok;
+            }
+
+            VolumeExtent[] needed =
+            [
+                .. extents.SelectMany(one => inherited.Within(one.Offset, one.Offset + one.Length)),
+            ];
+            var guard = new ObjectOperation().AddAttribute(OperationCode.CompareAttribute, OwnBlocks.Attribute, own);
+            result = await TryCopyAsync(from, to, index, needed, OperationCode.Fill, guard, cancellation);
+        }
+
+        return result;
+    }
+
+    private async Task<ResultCode> TryCopyAsync(
+        ParentImage from,
+        Volume to,
+        long index,
+        VolumeExtent[] extents,
+        OperationCode code,
+        ObjectOperation operation,
+        CancellationToken cancellation
+    )
+    {
         var read = new VolumeRead();
         try
         {
@@ -291,7 +343,11 @@ public sealed class CloneFlattener(VolumeStore store)
                     DataUsage.Background,
                     cancellation
                 );
-                VolumeStore.ThrowUnless(brought == ResultCode.Ok, brought, $"read the parent of volume {to.Info.Name}");
+                if (brought != ResultCode.Ok)
+                {
+                    return brought;
+                }
+
                 read.CutOnlyAt(OwnBlocks.BlockSize); // a block is filled once, so as a whole
                 long at = extent.Offset & (to.Info.ObjectSize - 1);
                 foreach (VolumePiece piece in read.Pieces)
@@ -315,7 +371,7 @@ public sealed class CloneFlattener(VolumeStore store)
             if (operation.Count > 0)
             {
                 await to.MarkAsync([index], cancellation);
-                ResultCode result = await store.Objects.ChangeDataAsync(
+                return await store.Objects.ChangeDataAsync(
                     to,
                     index,
                     operation,
@@ -323,8 +379,9 @@ public sealed class CloneFlattener(VolumeStore store)
                     evenIfFull: false,
                     code == OperationCode.Fill ? from.Parent : null
                 );
-                VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"write {to.Info.DataObject(index)}");
             }
+
+            return ResultCode.Ok;
         }
         finally
         {
