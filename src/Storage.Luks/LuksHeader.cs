@@ -38,8 +38,10 @@ public sealed class LuksHeader
 
     /// <summary>Slots are numbered from 0 to one less than this.</summary>
     public const int MostSlots = 32;
+
+    /// <summary>The usual length of each of the header's two copies, and the least one.</summary>
+    public const int CopyLength = 16 << 10;
     private const int BinaryLength = 4096;
-    private const int CopyLength = 16 << 10;
     private const int ChecksumAt = 448;
     private const int ChecksumLength = 64;
     private const int SmallestSector = 512;

@@ -166,6 +166,18 @@ public sealed class LuksContainers(VolumeStore store)
     {
         var area = new byte[Math.Min(volume.Size, LuksHeader.LongestArea)];
         ResultCode result = await volume.ReadAsync(0, area, cancellation);
+        const int Copy = LuksHeader.CopyLength;
+        if (result == ResultCode.IoError && area.Length > 2 * Copy)
+        {
+            // One copy of the header is enough, and checksums tell which. The key slots behind them exist only once.
+            ResultCode first = await volume.ReadAsync(0, area.AsMemory(0, Copy), cancellation),
+                second = await volume.ReadAsync(Copy, area.AsMemory(Copy, Copy), cancellation);
+            if (first == ResultCode.Ok || second == ResultCode.Ok)
+            {
+                result = await volume.ReadAsync(2 * Copy, area.AsMemory(2 * Copy), cancellation);
+            }
+        }
+
         return result == ResultCode.Ok
             ? area
             : throw new VolumeException(

@@ -1,6 +1,8 @@
+using System.Text.Json.Nodes;
 using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Luks;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Tests.Kit.Block;
@@ -9,9 +11,10 @@ using Xunit;
 
 namespace Storage.Volumes.Tests;
 
-/// <summary>Clones of a snapshot of which one block is destroyed in all copies.</summary>
-public sealed class LostParentBlockTests
+/// <summary>What a block that is destroyed in all copies costs clones and encrypted volumes.</summary>
+public sealed class LostBlockTests
 {
+    private const string CheapKey = """{"type":"pbkdf2","hash":"sha256","iterations":1000,"salt":"AAECAw=="}""";
     private const int Block = 4096;
     private const int Size = 16 * Block;
     private const int Lost = 5 * Block;
@@ -25,7 +28,7 @@ public sealed class LostParentBlockTests
     private VolumeInfo _image = null!;
     private Volume _clone = null!;
 
-    public LostParentBlockTests()
+    public LostBlockTests()
     {
         var random = new Random(5);
         random.NextBytes(_data);
@@ -40,13 +43,7 @@ public sealed class LostParentBlockTests
             await _store.Clones.CloneAsync(s_golden, s_clone);
             _clone = await _store.OpenAsync(s_clone);
         });
-        string name = _image.DataObject(0);
-        PgId group = _cluster.GroupOf(name);
-        foreach (OsdId osd in _cluster.Monitor.Map.Locate(group).Acting)
-        {
-            Assert.True(_cluster.Store(osd.Value).FlipBit(new(group), Placement.ObjectOf(name), Lost));
-        }
-
+        Destroy(_image, Lost);
         Run(async () => Assert.Equal(ResultCode.IoError, await _clone.ReadAsync(Lost, new byte[Block], default)));
         _cluster.WaitClean();
     }
@@ -113,6 +110,36 @@ public sealed class LostParentBlockTests
 
             Assert.Equal([(s_image, false), (s_golden, true), (before, false), (grandchild, true)], readers);
         });
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(LuksHeader.CopyLength)]
+    public void OneCopyOfAnEncryptionHeaderIsEnough(int lost)
+    {
+        var name = new VolumeName("pool", "secret");
+        byte[] key = _data[..LuksHeader.KeyLength];
+        LuksChange container = LuksHeader.Create(key, "secret"u8, LuksKeyCost.Read(JsonNode.Parse(CheapKey)!));
+        VolumeInfo info = null!;
+        Run(async () =>
+            info = await _store.Containers.CreateEncryptedAsync(name, Size, VolumeInfo.DefaultObjectOrder, container)
+        );
+        Destroy(info, lost);
+        Run(async () =>
+        {
+            byte[] area = await LuksContainers.ReadContainerAsync(await _store.OpenAsync(name));
+            Assert.Equal(key, LuksHeader.Read(area).TryUnlock("secret"u8, area));
+        });
+    }
+
+    private void Destroy(VolumeInfo volume, int offset)
+    {
+        string name = volume.DataObject(0);
+        PgId group = _cluster.GroupOf(name);
+        foreach (OsdId osd in _cluster.Monitor.Map.Locate(group).Acting)
+        {
+            Assert.True(_cluster.Store(osd.Value).FlipBit(new(group), Placement.ObjectOf(name), offset));
+        }
+    }
 
     private async Task AssertReadsAsync(int offset, int length)
     {
