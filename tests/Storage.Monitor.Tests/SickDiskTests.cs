@@ -99,6 +99,26 @@ public sealed class SickDiskTests
         Assert.EndsWith("an operator has taken it back", Detail("OSD_DISK_SLOW"));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void AMendedDiskComesBackSoonAfterAnyRelapseAndIsStillJudged(bool isNamed)
+    {
+        int[] named = isNamed ? [2] : [];
+        for (int round = 0; round < 4; round++)
+        {
+            _disks[2] = s_crawling;
+            Pass(60);
+            Assert.True(_core.Admin("OsdTrust", new OsdIdsRequest { Osds = { named }, Mended = true }).Refusal.IsNone);
+            Pass(30);
+            Assert.Equal([2], Down);
+
+            _disks[2] = s_sound;
+            Pass(60);
+            Assert.Empty(Findings());
+        }
+    }
+
     [Fact]
     public void OfTwoSlowDisksOnlyOneIsSetAside()
     {

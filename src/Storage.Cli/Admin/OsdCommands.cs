@@ -13,6 +13,11 @@ namespace Storage.Cli.Admin;
 /// <summary><c>osd</c>: the OSDs, and the OSD daemon itself.</summary>
 internal static class OsdCommands
 {
+    private static readonly Option<bool> s_mended = new("--mended")
+    {
+        Description = "The cause is removed: only forget their relapses, so that they come back once they are sound.",
+    };
+
     public static Command Build() =>
         StorageCommand.Group(
             "osd",
@@ -238,11 +243,15 @@ internal static class OsdCommands
         {
             verb.Add(Changes.Sure);
         }
+        else if (name == "trust")
+        {
+            verb.Add(s_mended);
+        }
 
         return verb.Does(
             async (run, cancellation) =>
             {
-                var request = new OsdIdsRequest { Confirmed = run.Get(Changes.Sure) };
+                var request = new OsdIdsRequest { Confirmed = run.Get(Changes.Sure), Mended = run.Get(s_mended) };
                 request.Osds.AddRange(run.Get(osds).Select(OsdName.Parse));
                 if (name is "in" or "out")
                 {

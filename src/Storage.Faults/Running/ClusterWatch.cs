@@ -49,6 +49,11 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
                 _accepted[check.Code] = check.Summary;
             }
 
+            if (status.Checks.Any(check => check.Code is "OSD_DISK_HUNG" or "OSD_DISK_SLOW" or "NETWORK_LINK_BAD"))
+            {
+                await DeclareMendedAsync(patience.Token).ConfigureAwait(false);
+            }
+
             string[] checks =
             [
                 .. status
@@ -66,6 +71,21 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
             return "the monitors do not answer";
+        }
+    }
+
+    // The monitors take each injected fault for a relapse, and after a few they would keep its OSD away for hours.
+    private async Task DeclareMendedAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            await admin
+                .OsdTrustAsync(new OsdIdsRequest { Mended = true }, cancellationToken: cancellation)
+                .ConfigureAwait(false);
+        }
+        catch (RpcException e) when (e.StatusCode == StatusCode.FailedPrecondition)
+        {
+            // A disk still hangs. Its health check says so, and the next poll asks again.
         }
     }
 }

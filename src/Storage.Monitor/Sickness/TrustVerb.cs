@@ -12,16 +12,15 @@ internal sealed class TrustVerb(MapLeader leader)
 
     private void Trust(OsdIdsRequest request, AdminReplyTo reply)
     {
-        if (request.Osds.Count == 0)
+        if (request.Osds.Count == 0 && !request.Mended)
         {
             throw new RefusedException(RefusalReason.InvalidRequest, "no OSD is named");
         }
 
-        OsdId[] osds = [.. request.Osds.Distinct().Select(id => new OsdId(id))];
         var answer = new OsdIdsReply();
         leader.Request(
             new MapChange(
-                (draft, change) => Draft(draft, change, osds, answer),
+                (draft, change) => Draft(draft, change, request, answer),
                 outcome =>
                 {
                     answer.Epoch = outcome.Epoch.Value;
@@ -31,8 +30,12 @@ internal sealed class TrustVerb(MapLeader leader)
         );
     }
 
-    private Verdict Draft(MapDraft draft, MapChange change, OsdId[] osds, OsdIdsReply answer)
+    private Verdict Draft(MapDraft draft, MapChange change, OsdIdsRequest request, OsdIdsReply answer)
     {
+        OsdId[] osds =
+            request.Osds.Count > 0
+                ? [.. request.Osds.Distinct().Select(id => new OsdId(id))]
+                : [.. leader.Map!.Osds.Select(osd => osd.Id).Where(leader.Map.IsSick)];
         foreach (OsdId osd in osds)
         {
             if (draft.FindOsd(osd) is null)
@@ -50,6 +53,41 @@ internal sealed class TrustVerb(MapLeader leader)
         }
 
         answer.Changed.Clear();
+        if (request.Mended)
+        {
+            ForgetRelapses(draft, osds, answer);
+        }
+        else
+        {
+            TakeBack(draft, osds, answer);
+        }
+
+        return answer.Changed.Count > 0 ? Verdict.Drafted : Verdict.NoChange;
+    }
+
+    private static void ForgetRelapses(MapDraft draft, OsdId[] osds, OsdIdsReply answer)
+    {
+        foreach (OsdId osd in osds)
+        {
+            SickMark? mark = SickMark.Parse(draft.GetConfiguration(SickMark.KeyOf(osd)));
+            SickMark? mended = mark?.State == SickState.Sick ? mark with { Strikes = 0 } : null;
+            if (mended != mark)
+            {
+                draft.SetConfiguration(SickMark.KeyOf(osd), mended?.Encode());
+                draft.Log(EventLevel.Info, "admin", $"{osd} is declared mended, and its relapses are forgotten");
+                answer.Changed.Add(osd.Value);
+            }
+        }
+
+        answer.Message =
+            answer.Changed.Count == 0
+                ? "none of these OSDs has a relapse to forget"
+                : $"relapses forgotten: {string.Join(", ", answer.Changed.Select(id => new OsdId(id)))}; an OSD that "
+                    + "is set aside comes back as soon as it proves sound";
+    }
+
+    private static void TakeBack(MapDraft draft, OsdId[] osds, OsdIdsReply answer)
+    {
         long ends = draft.ClockMilliseconds + (long)SickOsds.Probation.TotalMilliseconds;
         foreach (OsdId osd in osds)
         {
@@ -67,6 +105,5 @@ internal sealed class TrustVerb(MapLeader leader)
                 ? "none of these OSDs is marked as sick"
                 : $"taken back: {string.Join(", ", answer.Changed.Select(id => new OsdId(id)))}; for a day, only a "
                     + "hanging disk is a reason to be set aside again";
-        return answer.Changed.Count > 0 ? Verdict.Drafted : Verdict.NoChange;
     }
 }
