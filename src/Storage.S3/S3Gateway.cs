@@ -329,6 +329,10 @@ public sealed partial class S3Gateway
             ),
             IamException iam => new S3Exception(new S3Error(iam.Code, iam.Status, iam.Message)),
             ObjectDisposedException => new S3Exception(S3Error.ServiceUnavailable, "The gateway is stopping."),
+            { InnerException: ObjectOperationException { Result: Messaging.ResultCode.IoError } } => new S3Exception(
+                S3Error.InternalError,
+                "The cluster cannot read a part of this object. If 'storage lost ls' names it, upload it again."
+            ),
             _ => new S3Exception(S3Error.InternalError),
         };
         if (answer.Error == S3Error.InternalError)

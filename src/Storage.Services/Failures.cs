@@ -50,6 +50,7 @@ public static class Failures
             ), // which means nothing to a user
             ObjectOperationException { Result: Messaging.ResultCode.NoSpace } =>
                 $"{e.Message}. A disk is full, or the pool is at its quota: 'storage health --detail' says which.",
+            ObjectOperationException { Result: Messaging.ResultCode.IoError } => $"{e.Message}. {LossText.Advice}",
             ObjectOperationException
             {
                 Result: Messaging.ResultCode.NotPermitted or Messaging.ResultCode.InDoubt

@@ -398,7 +398,8 @@ internal static class Chunks
             int got = code == ResultCode.Ok ? result.AllData.Length : 0;
             result.Dispose();
             throw new MalformedDataException(
-                $"chunk {objectName}: wanted {length} bytes at {parts[0].Offset}, got {got} ({code})"
+                $"chunk {objectName}: wanted {length} bytes at {parts[0].Offset}, got {got} ({code})",
+                new ObjectOperationException(code, $"cannot read {objectName}")
             );
         }
 

@@ -39,7 +39,8 @@ internal sealed class SnapshotImage(LoopCalls loop, Volume volume, VolumeSnapsho
     {
         if (result != ResultCode.Ok)
         {
-            throw new BackupException($"volume {volume.Info.Name}: cannot {action}: {result}");
+            string advice = result == ResultCode.IoError ? $". {LossText.Advice}" : "";
+            throw new BackupException($"volume {volume.Info.Name}: cannot {action}: {result}{advice}");
         }
     }
 }
