@@ -21,7 +21,7 @@ public sealed class RangeReaders(VolumeStore store)
     private readonly VolumeNames _names = new(store);
     private readonly Dictionary<VolumePlace, Member?> _members = [];
 
-    /// <summary>Finds a volume by its id, also one that was removed and still has data; null if there is none.</summary>
+    /// <summary>Finds a volume by its id, also one that was removed and still has data; else null.</summary>
     public async ValueTask<VolumeInfo?> FindAsync(VolumePlace place, CancellationToken cancellation) =>
         (await MemberAsync(place, cancellation))?.Info;
 
