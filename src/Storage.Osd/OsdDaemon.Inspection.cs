@@ -107,6 +107,11 @@ public sealed partial class OsdDaemon
             out text
         );
 
+    /// <summary>Ends the inventory that a PG which this OSD leads waits for; false if it waits for none.</summary>
+    public bool TryEndInventory(PgId group) =>
+        FindGroup(group)?.State.History.LostLog is { AwaitsInventory: true } loss
+        && _orders.TryCarryOut(group, Messaging.PgCommand.EndInventory, (int)loss.Before.Value, out _);
+
     /// <summary>Compares what this OSD keeps of a PG for snapshots with itself: each clone belongs to an object that
     /// knows it, the index says what the objects say, and nothing but the given snapshots is kept. For a PG that is
     /// clean and idle.</summary>

@@ -72,6 +72,7 @@ public sealed class HealthTests
             { "PG_BACKFILL_FULL", "is active+backfill_toofull, acting" },
             { "PG_RECOVERY_FULL", "is active+recovery_toofull, acting" },
             { "OBJECT_UNFOUND", "pg 1.0: 2 unfound" },
+            { "PG_LOG_LOST", "pg 1.0 has an older copy" },
             { "DATA_LOST", "pg 1.0: 3 with lost bytes" },
             { "POOL_FULL", "pool 'p' holds 4000 bytes in 40 objects of 40" },
             { "POOL_NEARFULL", "pool 'p' holds 4000 bytes of 4200 in 40 objects" },
@@ -538,6 +539,9 @@ public sealed class HealthTests
             case "OBJECT_UNFOUND":
                 Report("active+recovery_unfound", unfound: 2);
                 break;
+            case "PG_LOG_LOST":
+                Report("active+clean", log: new LostLog(new Epoch(5), LostLogStage.Undecided));
+                break;
             case "DATA_LOST":
                 Report("active+clean", lost: 3);
                 break;
@@ -592,7 +596,7 @@ public sealed class HealthTests
             _core.Now
         );
 
-    private void Report(string state, long unfound = 0, long scrubErrors = 0, long lost = 0)
+    private void Report(string state, long unfound = 0, long scrubErrors = 0, long lost = 0, LostLog log = default)
     {
         foreach (Storage.Cluster.OsdInfo osd in _core.Map.Osds.Where(osd => osd.IsUp))
         {
@@ -618,6 +622,7 @@ public sealed class HealthTests
                     )
                     {
                         LostObjects = lost,
+                        LostLog = log,
                     }),
             ];
             _core.Statistics(osd.Id.Value, 10, groups);

@@ -98,6 +98,13 @@ public sealed class OfflineGroupsTests
         Assert.Null(_cluster.Read("a"));
         Assert.Equal(ResultCode.Ok, _cluster.Write("a", _content[..9000]));
 
+        // A volume's data is not taken for a hole, neither before nor after a part of it is written again.
+        const string Data = "volume_data.00000000000000a1.0000000000000000";
+        Assert.Equal(ResultCode.IoError, ReadAt(0));
+        Assert.Equal(ResultCode.Ok, _cluster.Write(Data, _content[..100]));
+        Assert.True(_cluster.Daemon(_cluster.Primary(_cluster.Group)).TryEndInventory(_cluster.Group));
+        Assert.Equal((ResultCode.Ok, ResultCode.IoError), (ReadAt(0), ReadAt(100)));
+
         // The OSDs that were given up bring nothing back.
         foreach (int osd in _members.Except(survivors))
         {
@@ -116,6 +123,9 @@ public sealed class OfflineGroupsTests
         Assert.Null(_cluster.Read("other"));
         ScrubTests.Scrub(_cluster, deep: true);
         Assert.Equal(0, ScrubTests.Status(_cluster).Errors);
+
+        ResultCode ReadAt(int offset) =>
+            new SnapshotKit(_cluster).Run(Data, new ObjectOperation().Add(OperationCode.Read, offset, 100));
     }
 
     [Fact]

@@ -390,6 +390,7 @@ public sealed class ScrubTests
 
         Scrub(cluster, deep: true);
         int primary = cluster.Primary(cluster.Group);
+        Assert.Equal(1, cluster.Daemon(primary).FindGroup(cluster.Group)!.Report.Statistics().LostObjects);
         Assert.Throws<InvalidOperationException>(() => cluster.Read("object7"));
         cluster.Crash(primary);
         cluster.RunFor(3);

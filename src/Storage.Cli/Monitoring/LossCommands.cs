@@ -47,7 +47,7 @@ internal static class LossCommands
     {
         foreach (
             Rpc.Admin.HealthCheck check in health.Checks.Where(check =>
-                check is { Code: "DATA_LOST" or "OBJECT_UNFOUND", Detail.Count: > 0 }
+                check is { Code: "DATA_LOST" or "OBJECT_UNFOUND" or "PG_LOG_LOST", Detail.Count: > 0 }
             )
         )
         {

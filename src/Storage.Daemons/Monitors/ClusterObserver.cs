@@ -83,6 +83,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
             RepeatAsync("the list of uncounted buckets", TimeSpan.FromMinutes(1), PollUncountedAsync),
             RepeatAsync("the health of jobs and schedules", TimeSpan.FromSeconds(20), PollJobsAsync),
             RepeatAsync("the wishes for tiers", TimeSpan.FromSeconds(10), ReconcileWishesAsync),
+            RepeatAsync("the inventory of lost data", s_look, TakeInventoryAsync),
             RepeatAsync("the records of usage", TimeSpan.FromMinutes(1), CloseHoursAsync)
         );
 
@@ -247,6 +248,16 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
                 );
                 return true;
             });
+        }
+    }
+
+    private async Task TakeInventoryAsync(CancellationToken cancellation)
+    {
+        if (daemon.IsLeader && LastPicture?.Status.Checks.Any(check => check.Code == "PG_LOG_LOST") == true)
+        {
+            await (await OpenClientAsync(cancellation)).CallAsync(services =>
+                services.Losses.TakeInventoryAsync(cancellation)
+            );
         }
     }
 

@@ -284,6 +284,9 @@ public sealed record PgStatistics(
     /// <summary>Objects with bytes that were given up and not written since. Stands there too.</summary>
     public long LostObjects { get; init; }
 
+    /// <summary>Whether it went on without a part of its log. Stands there too.</summary>
+    public LostLog LostLog { get; init; }
+
     internal void Encode(WireWriter writer)
     {
         writer.WriteInt64(Group.Pool);
@@ -514,6 +517,7 @@ public sealed record OsdStatistics(
             foreach (PgStatistics group in Groups)
             {
                 writer.WriteInt64(group.LostObjects);
+                group.LostLog.Encode(writer);
             }
 
             writer.WriteInt64(ResharingGroups);
@@ -629,7 +633,7 @@ public sealed record OsdStatistics(
     {
         for (int i = 0; i < groups.Length; i++)
         {
-            groups[i] = groups[i] with { LostObjects = reader.ReadTally() };
+            groups[i] = groups[i] with { LostObjects = reader.ReadTally(), LostLog = LostLog.Decode(ref reader) };
         }
 
         return groups;

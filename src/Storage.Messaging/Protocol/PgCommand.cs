@@ -23,6 +23,9 @@ public enum PgCommand : byte
     /// <summary>Give up the objects that are not found.</summary>
     DeleteUnfound = 6,
 
+    /// <summary>All that was lost with the log is marked. The argument is the epoch that names the loss.</summary>
+    EndInventory = 7,
+
     /// <summary>Count the OSD's read errors and repairs from now on.</summary>
     ClearErrors = 16,
 

@@ -278,6 +278,8 @@ internal sealed partial class AdminQueries(
             info.Misplaced = (ulong)report.MisplacedCopies;
             info.Unfound = (ulong)report.UnfoundObjects;
             info.Lost = (ulong)report.LostObjects;
+            info.MayBeOutdated = report.LostLog.Stage == LostLogStage.Undecided;
+            info.AwaitsInventorySince = report.LostLog.AwaitsInventory ? report.LostLog.Before.Value : 0;
             info.Version = report.LastUpdate.ToString();
             info.ScrubErrors = (ulong)report.ScrubErrors;
             info.LastScrubUnixMs = report.LastScrub;

@@ -144,6 +144,7 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
         {
             UnfoundMode.Revert => PgCommand.RevertUnfound,
             UnfoundMode.Delete => PgCommand.DeleteUnfound,
+            UnfoundMode.EndInventory => PgCommand.EndInventory,
             _ => throw new RefusedException(
                 RefusalReason.InvalidRequest,
                 "say what becomes of the objects: revert or delete"
@@ -152,10 +153,17 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
         PgId group = ParseGroup(request.Pgid);
         if (!request.Confirmed)
         {
-            long unfound = context
+            PgStatistics? report = context
                 .Leader.Statistics.Views(context.Map!, context.Loop.Now, context.Leader.Policy.StaleAfter)
                 .Where(view => view.Group == group)
-                .Sum(view => view.Report?.UnfoundObjects ?? 0);
+                .Select(view => view.Report)
+                .FirstOrDefault();
+            RefusedException.ThrowUnless(
+                report?.LostLog.Stage != LostLogStage.Undecided,
+                $"pg {group} went on from an older copy. With revert, volumes show its older data; with delete, all "
+                    + "their data in this PG is lost until it is written again; confirm (--yes-i-really-mean-it)"
+            );
+            long unfound = report?.UnfoundObjects ?? 0;
             RefusedException.ThrowUnless(
                 unfound > 0
                     || command != PgCommand.DeleteUnfound
@@ -178,7 +186,8 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
             );
         }
 
-        requests.Order(PrimaryOf(group), group, command, 0, (refusal, text) => reply(
+        requests.Order(PrimaryOf(group), group, command, unchecked((int)request.InventorySince), (refusal, text) =>
+            reply(
                 refusal,
                 new ChangeReply
                 {
@@ -186,7 +195,8 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
                     Changed = true,
                     Message = text,
                 }
-            ));
+            )
+        );
     }
 
     private PgId ParseGroup(string text) =>

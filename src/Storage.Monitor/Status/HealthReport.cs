@@ -59,6 +59,7 @@ public static class HealthReport
         "PG_BACKFILL_FULL",
         "PG_DAMAGED",
         "PG_DEGRADED",
+        "PG_LOG_LOST",
         "PG_PLACEMENT",
         "PG_RECOVERY_FULL",
         "PG_SHARED_DEVICE",
@@ -530,6 +531,21 @@ public static class HealthReport
             [.. lost.Select(view => $"pg {view.Group}: {view.Report!.LostObjects} with lost bytes")],
             "'storage lost ls' names the volumes and offsets, buckets and keys: write those bytes again, restore "
                 + "them from a backup, or delete them"
+        );
+        PgView[] unsure = [.. views.Where(view => view.Report is { LostLog.IsOpen: true })];
+        Add(
+            findings,
+            "PG_LOG_LOST",
+            HealthLevel.Error,
+            $"{unsure.Length} pgs went on without the log of some writes, and answer errors for data that may be lost",
+            [
+                .. unsure.Select(view =>
+                    $"pg {view.Group} "
+                    + (view.Report!.LostLog.AwaitsInventory ? "waits for its inventory" : "has an older copy")
+                ),
+            ],
+            "for each pg with an older copy, 'storage pg mark-unfound-lost PG revert' accepts its data, and 'delete' "
+                + "gives it up; the inventory follows by itself when all pgs of the pool are active"
         );
 
         static string PartsOf(PgView[] some) =>

@@ -210,6 +210,17 @@ internal sealed partial class PlacementGroup
         };
         _tierGate = new TierGate(host, _state, _snapshots, _replication, _operations);
         _moverSteps = new MoverSteps(host, _state, _store, _snapshots, gate, _replication, _operations, _tierGate);
+        LostLog = new LostLogGate(
+            host,
+            _state,
+            _store,
+            _snapshots,
+            gate,
+            _tierGate,
+            _replication,
+            _operations,
+            _peering.Activation
+        );
         _operations.WaitsForMover = _tierGate.Blocks;
         _clientWrites = new ClientWrites(
             host,
@@ -265,6 +276,9 @@ internal sealed partial class PlacementGroup
     public SnapshotClones Clones => _snapshots;
 
     public ReceiptBook Receipts => _receipts;
+
+    /// <summary>Guards users' data after the PG has gone on without a part of its log.</summary>
+    public LostLogGate LostLog { get; }
 
     /// <summary>What operators see.</summary>
     public GroupReport Report => _report;
@@ -338,6 +352,11 @@ internal sealed partial class PlacementGroup
             return;
         }
 
+        if (!LostLog.Admits(operation))
+        {
+            return;
+        }
+
         // SalvageReads has judged the tier of an object that is missing here.
         if (
             _state.Pool.Tiering is not null
@@ -378,6 +397,11 @@ internal sealed partial class PlacementGroup
         {
             text = $"pg {_state.Id} takes no writes with {_state.Acting.Length} shards: lower min_size for this";
             return false;
+        }
+
+        if (LostLog.TryDecide(revert, out text))
+        {
+            return true;
         }
 
         if (_state.Unfound.Count == 0)

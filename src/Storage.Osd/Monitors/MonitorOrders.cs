@@ -102,6 +102,8 @@ internal sealed class MonitorOrders(
                 return true;
             case PgCommand.RevertUnfound or PgCommand.DeleteUnfound:
                 return group.TryGiveUpUnfound(command == PgCommand.RevertUnfound, out text);
+            case PgCommand.EndInventory:
+                return group.LostLog.TryClose(new Epoch(unchecked((uint)argument)), out text);
             default:
                 text = $"{state.Id} knows no command {(byte)command}";
                 return false;

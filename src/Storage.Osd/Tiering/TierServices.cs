@@ -87,7 +87,7 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
 
     public void SettleNow(PoolInfo pool, ObjectId id, Action<bool> done) =>
         Settle(pool, id, s_limitForClients, isAtRest =>
-            state.Loop.Schedule(isAtRest ? TimeSpan.Zero : s_pauseAfterFailure, _ => Tell(done, false), null)
+            state.Loop.Schedule(isAtRest ? TimeSpan.Zero : s_pauseAfterFailure, _ => Tell(done, isAtRest), null)
         );
 
     /// <summary>The daemon ends.</summary>

@@ -30,18 +30,55 @@ public sealed class ChunkOwners(IObjectClient client, S3Options options, TimePro
     public async Task<List<ChunkOwner>> FindAsync(IReadOnlySet<string> chunks, CancellationToken cancellation)
     {
         var owners = new List<ChunkOwner>();
-        if (chunks.Count == 0 || client.Map?.FindPool(options.IndexPool) is null)
+        await VisitAsync(
+            bucket =>
+                chunks.Any(chunk =>
+                    chunk.StartsWith($"{TierWishes.BucketDataPrefix}{bucket.Id}.", StringComparison.Ordinal)
+                ),
+            found => owners.AddRange(found.Select(one => one.Owner).Where(owner => chunks.Contains(owner.Chunk))),
+            cancellation
+        );
+        return owners;
+    }
+
+    /// <summary>Lists the chunks of all buckets that should be in a pool and whose names are wanted.</summary>
+    public async Task<List<string>> ListAsync(
+        PoolInfo pool,
+        Func<string, bool> isWanted,
+        CancellationToken cancellation
+    )
+    {
+        var names = new List<string>();
+        await VisitAsync(
+            _ => true,
+            found =>
+                names.AddRange(
+                    found
+                        .Where(one => one.Pool == 0 ? pool.Name == options.DataPool : one.Pool == pool.Id)
+                        .Select(one => one.Owner.Chunk)
+                        .Where(isWanted)
+                ),
+            cancellation
+        );
+        return names;
+    }
+
+    private async Task VisitAsync(
+        Func<BucketRecord, bool> isSearched,
+        Action<IEnumerable<(long Pool, ChunkOwner Owner)>> take,
+        CancellationToken cancellation
+    )
+    {
+        if (client.Map?.FindPool(options.IndexPool) is null)
         {
-            return owners;
+            return;
         }
 
         foreach (string name in await _index.ListNamesAfterAsync(BucketNames.Prefix, "", cancellation))
         {
             if (
                 (await new BucketNames(_index).ReadAsync(name, cancellation)).Bucket is { } bucket
-                && chunks.Any(chunk =>
-                    chunk.StartsWith($"{TierWishes.BucketDataPrefix}{bucket.Id}.", StringComparison.Ordinal)
-                )
+                && isSearched(bucket)
             )
             {
                 foreach (string shard in bucket.Layout.AllShards)
@@ -51,8 +88,6 @@ public sealed class ChunkOwners(IObjectClient client, S3Options options, TimePro
                 }
             }
         }
-
-        return owners;
 
         async Task SearchAsync(BucketRecord bucket, string shard, string kind)
         {
@@ -65,14 +100,12 @@ public sealed class ChunkOwners(IObjectClient client, S3Options options, TimePro
                     && await _index.GetOmapAsync(shard, IndexNames.Manifest(key, entry), cancellation) is { } manifest
                         ? Json.Read(manifest, RecordContext.Default.Manifest).Segments
                         : entry.Segments;
-                owners.AddRange(
-                    ChunksOf(bucket, key, entry.VersionId, segments).Where(one => chunks.Contains(one.Chunk))
-                );
+                take(ChunksOf(bucket, key, entry.VersionId, segments));
             }
         }
     }
 
-    private static IEnumerable<ChunkOwner> ChunksOf(
+    private static IEnumerable<(long Pool, ChunkOwner Owner)> ChunksOf(
         BucketRecord bucket,
         string key,
         string? version,
@@ -85,13 +118,16 @@ public sealed class ChunkOwners(IObjectClient client, S3Options options, TimePro
             for (long chunk = 0; chunk < segment.Chunks; chunk++)
             {
                 long offset = chunk * segment.Chunk;
-                yield return new ChunkOwner(
-                    Chunks.Name(bucket.Id, segment.Id, chunk),
-                    bucket.Name,
-                    key,
-                    version,
-                    start + offset,
-                    Math.Min(segment.Chunk, segment.Size - offset)
+                yield return (
+                    segment.Pool,
+                    new ChunkOwner(
+                        Chunks.Name(bucket.Id, segment.Id, chunk),
+                        bucket.Name,
+                        key,
+                        version,
+                        start + offset,
+                        Math.Min(segment.Chunk, segment.Size - offset)
+                    )
                 );
             }
 

@@ -30,7 +30,7 @@ public sealed class LossService(ServiceContext context)
         List<StoredLoss> stored = await AskGroupsAsync(request.Pg, incomplete, cancellation);
         Func<StoredLoss, VolumeInfo?> volumeOf = await FindVolumesAsync(stored, cancellation);
         ILookup<string, ChunkOwner> owners = await FindKeysAsync(stored, cancellation);
-        var losses = new List<Loss>();
+        List<Loss> losses = await TakeHeaderlessAsync(stored, volumeOf, cancellation);
         foreach (StoredLoss one in stored)
         {
             if (losses.Count >= MostLosses)
@@ -57,7 +57,30 @@ public sealed class LossService(ServiceContext context)
     public async Task<LossList> RepairAsync(LossRequest request, Caller caller, CancellationToken cancellation)
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
-        List<StoredLoss> stored = await AskGroupsAsync(request.Pg, [], cancellation);
+        await TakeInventoryAsync(cancellation);
+        await RepairAsync(request.Pg, cancellation);
+        return await ListAsync(request, caller, cancellation);
+    }
+
+    /// <summary>Has the PGs with lost logs mark what they lack, with the process's rights.</summary>
+    /// <returns>How many PGs have done so.</returns>
+    public async Task<int> TakeInventoryAsync(CancellationToken cancellation)
+    {
+        PgListReply all = await context.Admin().PgListAsync(new PgListRequest(), cancellationToken: cancellation);
+        var since = new Epoch(all.Pgs.Select(pg => pg.AwaitsInventorySince).DefaultIfEmpty().Max());
+        ClusterMap map = await context.Client.WaitForMapAsync(since, cancellation);
+        string[] closed = await new LossInventory(context, map).TakeAsync(all.Pgs, cancellation);
+        foreach (string pg in closed)
+        {
+            await RepairAsync(pg, cancellation);
+        }
+
+        return closed.Length;
+    }
+
+    private async Task RepairAsync(string pg, CancellationToken cancellation)
+    {
+        List<StoredLoss> stored = await AskGroupsAsync(pg, [], cancellation);
 
         // In a pool with tiers, an object that is lost as a whole gives way to a copy in another tier until it is
         // written. A write from here must not take that chance away.
@@ -74,8 +97,50 @@ public sealed class LossService(ServiceContext context)
                 await new LostRangeRepair(context.Store).RunAsync(volume, one.Name, one.From, one.To, cancellation);
             }
         }
+    }
 
-        return await ListAsync(request, caller, cancellation);
+    // Replaces the objects of each volume that has lost its header by one row for that volume.
+    private async Task<List<Loss>> TakeHeaderlessAsync(
+        List<StoredLoss> stored,
+        Func<StoredLoss, VolumeInfo?> volumeOf,
+        CancellationToken cancellation
+    )
+    {
+        var losses = new List<Loss>();
+        foreach (
+            IGrouping<PoolInfo, StoredLoss> pool in stored
+                .Where(one => IdOf(one).Length > 0 && volumeOf(one) is null)
+                .GroupBy(one => one.Pool)
+                .ToArray()
+        )
+        {
+            losses.AddRange(await ReadNamesAsync(limit => InPoolAsync(pool, limit), s_volumePatience, cancellation));
+        }
+
+        return losses;
+
+        static string IdOf(StoredLoss one) =>
+            VolumeObjects.TryParse(one.Name, out ulong id) ? VolumeObjects.IdOf(id) : "";
+
+        async Task<IReadOnlyList<Loss>> InPoolAsync(IGrouping<PoolInfo, StoredLoss> pool, CancellationToken limit)
+        {
+            Dictionary<string, (VolumeName Name, bool IsFormer)> names = await new VolumeNames(context.Store).ReadAsync(
+                pool.Key.Id,
+                pool.Key.Name,
+                limit
+            );
+            IReadOnlyList<ListedVolume> listed = await context.Store.Listing.ReadAsync(pool.Key.Name, "", limit);
+            HashSet<(VolumeName, bool)> headerless =
+            [
+                .. listed.Where(one => one.Info is null).Select(one => (one.Name, false)),
+            ];
+            HashSet<StoredLoss> theirs =
+            [
+                .. pool.Where(one => headerless.Contains(names.GetValueOrDefault(IdOf(one)))),
+            ];
+            stored.RemoveAll(theirs.Contains);
+            return [.. theirs.DistinctBy(IdOf).Select(one => one.AsWholeVolume(names[IdOf(one)].Name))];
+        }
     }
 
     private async Task<List<StoredLoss>> AskGroupsAsync(
@@ -85,7 +150,14 @@ public sealed class LossService(ServiceContext context)
     )
     {
         PgListReply all = await context.Admin().PgListAsync(new PgListRequest(), cancellationToken: cancellation);
-        PgInfo[] groups = [.. all.Pgs.Where(pg => only.Length > 0 ? pg.Pgid == only : pg.Lost + pg.Unfound > 0)];
+        PgInfo[] groups =
+        [
+            .. all.Pgs.Where(pg =>
+                only.Length > 0
+                    ? pg.Pgid == only
+                    : pg.Lost + pg.Unfound > 0 || pg.MayBeOutdated || pg.AwaitsInventorySince != 0
+            ),
+        ];
         if (only.Length > 0 && groups.Length == 0)
         {
             throw new ServiceException(ErrorCode.NotFound, $"there is no pg '{only}': 'storage pg ls' lists them.");
@@ -93,8 +165,9 @@ public sealed class LossService(ServiceContext context)
 
         ClusterMap map = await context.Client.WaitForMapAsync(Epoch.None, cancellation);
         var stored = new List<StoredLoss>();
-        foreach (string pg in groups.Select(group => group.Pgid))
+        foreach (PgInfo group in groups)
         {
+            string pg = group.Pgid;
             bool isComplete = false;
             if (
                 stored.Count < MostLosses
@@ -104,7 +177,18 @@ public sealed class LossService(ServiceContext context)
             )
             {
                 stored.AddRange(StoredLoss.Parse(pg, map.FindPool(tier.OwnerId) ?? tier, answer));
-                isComplete = (bool?)answer["lost_is_cut"] == false;
+                isComplete =
+                    (bool?)answer["lost_is_cut"] == false && group is { AwaitsInventorySince: 0, MayBeOutdated: false };
+                if (group.MayBeOutdated)
+                {
+                    stored.AddRange(
+                        await ReadNamesAsync(
+                            limit => new LossInventory(context, map).ListDoubtedAsync(group, MostLosses, limit),
+                            s_volumePatience,
+                            cancellation
+                        )
+                    );
+                }
             }
 
             if (!isComplete)

@@ -45,6 +45,9 @@ internal sealed record StoredLoss(
 
     public Loss AsObject() => Describe("object", "", From, To);
 
+    /// <summary>For a volume that has lost its header, without which none of it can be read.</summary>
+    public Loss AsWholeVolume(VolumeName name) => Describe("volume", name.ToString(), 0, long.MaxValue);
+
     /// <summary>A row for the volume and for each snapshot that has these bytes.</summary>
     public List<Loss> InVolume(VolumeInfo volume)
     {

@@ -145,7 +145,9 @@ internal sealed class OsdProcess
     /// <param name="group">The PG.</param>
     /// <param name="revert">Go back to older versions where there are some; else the objects go.</param>
     /// <returns>False if there is nothing to give up, or not yet.</returns>
-    public bool TryGiveUpUnfound(PgId group, bool revert) => _daemon.TryGiveUpUnfound(group, revert, out _);
+    public bool TryGiveUpUnfound(PgId group, bool revert) =>
+        _daemon.TryEndInventory(group) // mixes that lose logs have no volumes and no buckets
+        || _daemon.TryGiveUpUnfound(group, revert, out _);
 
     /// <summary>What scrub found wrong.</summary>
     public string? ListInconsistent(PgId group) => _daemon.ListInconsistentJson(group);

@@ -91,7 +91,9 @@ internal sealed class LostData(SimulatedCluster cluster, History history, RunClo
     {
         Random draws = cluster.NextRandom();
         TimeSpan settled = cluster.Loop.Now + TimeSpan.FromSeconds(60);
-        for (int look = 1; cluster.Loop.Now < settled && !cluster.IsClean(); look++)
+
+        // A clean PG that has lost its log needs two orders.
+        for (int look = 1; cluster.Loop.Now < settled && (look <= 20 || !cluster.IsClean()); look++)
         {
             clock.RunFor(TimeSpan.FromMilliseconds(500));
             foreach (PgId group in look % 10 == 0 ? cluster.Groups.In(cluster.NewestMap) : [])

@@ -107,7 +107,8 @@ public sealed class VolumeNames(VolumeStore store)
             : (VolumeStore.DecodeEntry(key, entry), key, false);
     }
 
-    private async ValueTask<Dictionary<string, (VolumeName, bool)>> ReadAsync(
+    /// <summary>Reads a pool's directory: for each volume's id its name and whether that is a former one.</summary>
+    public async ValueTask<Dictionary<string, (VolumeName, bool)>> ReadAsync(
         long pool,
         string poolName,
         CancellationToken cancellation

@@ -57,6 +57,10 @@ public sealed class VolumeRemoval(VolumeStore store)
                 cancellation
             );
         }
+        else if (!store.Tenant.IsConfined(pool.Id, Access.Read))
+        {
+            await RemoveLeftoversAsync(pool.Id, id, cancellation);
+        }
 
         if (!isKept)
         {
@@ -98,6 +102,36 @@ public sealed class VolumeRemoval(VolumeStore store)
             VolumeStore.EncodeEntry(volume.Id),
             onlyUnfinished: true
         );
+
+    // The header may have been lost with its PG, and then the data is still there.
+    private async ValueTask RemoveLeftoversAsync(long pool, string id, CancellationToken cancellation)
+    {
+        if ((await store.Client.WaitForMapAsync(Epoch.None, cancellation)).Level < FormatLevel.LostRanges)
+        {
+            return;
+        }
+
+        await foreach (
+            StoredStretch stretch in store.Client.EnumerateStoredAsync(
+                pool,
+                VolumeInfo.DataPrefixOf(id),
+                cancellation: cancellation
+            )
+        )
+        {
+            await VolumeListing.EachAsync(stretch.Objects.Select(one => one.Id.Name).Distinct(), RemoveOneAsync);
+        }
+
+        await RemoveOneAsync(ObjectMap.NameOf(id));
+
+        async Task<ResultCode> RemoveOneAsync(string name)
+        {
+            var remove = new ObjectOperation().Add(OperationCode.Remove);
+            ResultCode result = await store.TryRunAsync(pool, name, remove, cancellation, evenIfFull: true);
+            VolumeStore.ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"remove {name}");
+            return result;
+        }
+    }
 
     // A volume that was restored and put into the trash again has the same key, and another time of expiry.
     private async ValueTask<byte[]> ReadEntryAsync(

@@ -239,7 +239,8 @@ public sealed partial class VolumeStore
         VolumeInfo info = await ReadHeaderAsync(pool.Id, name, id, cancellation)
             ?? throw new VolumeException(
                 VolumeProblem.Removing,
-                $"volume {name} has lost its header: its removal was interrupted; remove it again"
+                $"volume {name} has lost its header: its removal was interrupted, or the header's PG was given up; "
+                    + "remove it again"
             );
         return name.Snapshot is null ? info : AtSnapshot(info, name.Snapshot);
     }

@@ -95,6 +95,7 @@ internal sealed class DirectReads(IGroupEnvironment host, GroupState state)
         && IsCommitted(_notedAfter, operation)
         && IsCommitted(_lastUnsure.GetValueOrDefault(operation.Object.Hash), operation)
         && state.Info.IsComplete
+        && !state.History.LostLog.IsOpen
         && !state.Missing.ContainsKey(operation.Object)
         && (state.Map.Flags & ClusterFlags.Pause) == 0
         && !state.IsFenced(operation)

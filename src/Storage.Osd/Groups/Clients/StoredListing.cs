@@ -51,6 +51,15 @@ internal sealed class StoredListing(
 
         uint last = (uint)step.Offset;
         string prefix = Encoding.UTF8.GetString(step.Value);
+        if (
+            state.History.LostLog.IsOpen
+            && !measures
+            && prefix.StartsWith(VolumeObjects.DataPrefix, StringComparison.Ordinal)
+        )
+        {
+            return ResultCode.NotSupported; // an export would take lost objects for holes; now it asks for each
+        }
+
         int mostLookedAt = OperationLimits.MostListedObjects(readsAttributes: knowsStubs && !measures);
         ObjectId? next = TakePage(from, (int)Math.Min(step.Length, mostLookedAt));
 

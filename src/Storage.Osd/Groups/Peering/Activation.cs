@@ -21,6 +21,7 @@ internal sealed class Activation
     private readonly IPeeringEvents _events;
     private TimeSpan _activateSentAt;
     private bool _selfActivated;
+    private LostLog _lostLog;
     private (PgInfo Info, LogSegment Segment)? _chosen;
 
     public Activation(
@@ -50,6 +51,9 @@ internal sealed class Activation
     /// <summary>An erasure-coded PG takes the chosen log in the transaction that starts the interval. A copy that has
     /// undone writes must show that it is of a later interval than those that still have them.</summary>
     public void MergeAtStart(PgInfo authority, LogSegment segment) => _chosen = (authority, segment);
+
+    /// <summary>A log is chosen. What it may lack is judged now, because witnesses may leave later.</summary>
+    public void OnChosen(PgInfo authority) => _lostLog = new LostLogCheck(_host, _state).Judge(authority);
 
     /// <summary>Invariants 2 and 5: not before the map has our up_thru, nor while an older primary may still hold a
     /// lease.</summary>
@@ -90,6 +94,7 @@ internal sealed class Activation
             "an erasure-coded PG goes active with fewer than k different shards"
         );
         _state.Phase = GroupPhase.Activating;
+        _state.History.LostLog = _lostLog.Supersedes(_state.History.LostLog) ? _lostLog : _state.History.LostLog;
         if (_chosen is var (authority, segment))
         {
             _chosen = null;

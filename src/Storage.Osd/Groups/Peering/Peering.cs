@@ -164,6 +164,7 @@ internal sealed class Peering
             return;
         }
 
+        Activation.OnChosen(best);
         if (authority != _state.Self && best.LastUpdate != _state.Info.LastUpdate)
         {
             _state.Phase = GroupPhase.GetLog;

@@ -41,6 +41,7 @@ public sealed record PastInterval(Epoch First, Epoch Last, OsdId[] Acting, Epoch
 internal sealed class PgHistory
 {
     private const byte FormatVersion = 1;
+    private const byte WithLostLog = 2;
 
     /// <summary>Epoch of the pool's creation.</summary>
     public Epoch Created;
@@ -68,6 +69,9 @@ internal sealed class PgHistory
     /// <summary>Intervals since <see cref="LastEpochClean"/> that may have accepted writes, oldest first.</summary>
     public List<PastInterval> Past = [];
 
+    /// <summary>The last time that the PG went on without a part of its log.</summary>
+    public LostLog LostLog;
+
     /// <summary>Some of the past that matters is unknown; peers must tell.</summary>
     public bool HasGap => KnownFrom > GapStart;
 
@@ -78,7 +82,8 @@ internal sealed class PgHistory
     /// <returns>Whether anything changed.</returns>
     public bool Merge(PgHistory other)
     {
-        bool changed = false;
+        bool changed = other.LostLog.Supersedes(LostLog);
+        LostLog = changed ? other.LostLog : LostLog;
         if (other.LastEpochStarted > LastEpochStarted)
         {
             LastEpochStarted = other.LastEpochStarted;
@@ -122,7 +127,7 @@ internal sealed class PgHistory
 
     public void Encode(WireWriter writer)
     {
-        writer.WriteByte(FormatVersion);
+        writer.WriteByte(LostLog == default ? FormatVersion : WithLostLog);
         writer.WriteUInt32(Created.Value);
         writer.WriteUInt32(KnownFrom.Value);
         writer.WriteUInt32(LastEpochStarted.Value);
@@ -135,11 +140,16 @@ internal sealed class PgHistory
         {
             interval.Encode(writer);
         }
+
+        if (LostLog != default)
+        {
+            LostLog.Encode(writer);
+        }
     }
 
     public static PgHistory Decode(ref WireReader reader)
     {
-        reader.ReadVersion(FormatVersion, "PG history");
+        byte format = reader.ReadVersion(WithLostLog, "PG history");
         var history = new PgHistory
         {
             Created = reader.ReadEpoch(),
@@ -155,6 +165,7 @@ internal sealed class PgHistory
             history.Past.Add(PastInterval.Decode(ref reader));
         }
 
+        history.LostLog = format == WithLostLog ? LostLog.Decode(ref reader) : default;
         return history;
     }
 }

@@ -183,6 +183,7 @@ internal sealed class GroupReport
             LastDeepScrub = _state.Info.LastDeepScrub,
             Proof = _receipts.Proof,
             LostObjects = _store.Losses.Count,
+            LostLog = _state.History.LostLog,
         };
     }
 

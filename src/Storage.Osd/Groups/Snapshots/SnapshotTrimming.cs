@@ -295,6 +295,9 @@ internal sealed class SnapshotTrimming(
         }
     }
 
+    // Such an object is not served. A trim would give it a new version, and so make its older data pass for new.
+    private bool IsDoubted(ObjectId id) => state.History.LostLog.DoubtsOlderData && VolumeObjects.Contains(id.Name);
+
     private bool TryTrim(ObjectId id)
     {
         // The object may have moved to another tier while it waited for its turn. Then nothing is left to drop.
@@ -303,6 +306,7 @@ internal sealed class SnapshotTrimming(
         SnapSet set = before.Trim(state.Pool.RemovedSnapshots, _dropped);
         if (
             ReferenceEquals(set, before)
+            || IsDoubted(id)
             || !gate.IsOpen(id)
             || gate.IsGathered(id)
             || !_dropped.TrueForAll(clone => gate.MayDropClone(id.WithSnapshot(clone)))

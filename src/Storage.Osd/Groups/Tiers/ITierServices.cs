@@ -20,6 +20,6 @@ internal interface ITierServices
     /// <summary>Settles an object for which a client waits.</summary>
     /// <param name="pool">One of its tiers.</param>
     /// <param name="id">The object.</param>
-    /// <param name="done">Called later with false, whatever has come of it, and within seconds.</param>
+    /// <param name="done">Called later, and within seconds, with whether the object is at rest.</param>
     void SettleNow(PoolInfo pool, ObjectId id, Action<bool> done);
 }

@@ -29,6 +29,9 @@ internal sealed class TierGate(
     // While the operations on an object go on for which another tier has just had no room.
     private ObjectId? _refusedRoom;
 
+    // While those go on whose object has just been settled.
+    private ObjectId? _settled;
+
     private PoolTiering Tiering => state.Pool.Tiering!;
 
     /// <summary>Whether clients wait for a mover at this object.</summary>
@@ -76,6 +79,18 @@ internal sealed class TierGate(
         bool asksIfMissing = operation.Generation == ObjectPlace.Missing && !operation.MayCreate;
         return (asksIfMissing && record.Forward == default && snapshots.IsEmpty(id))
             || Redirect(operation, record.Forward);
+    }
+
+    /// <summary>For a directory that may have lost stubs: whether all tiers have just been asked for an object that is
+    /// missing here. If not, the operation waits for that.</summary>
+    public bool ConfirmsMissing(ClientOperation operation)
+    {
+        if (_settled != operation.Object)
+        {
+            WaitForSettling(operation);
+        }
+
+        return _settled == operation.Object;
     }
 
     /// <summary>Whether a member that is not the primary may answer a read.</summary>
@@ -200,7 +215,8 @@ internal sealed class TierGate(
             // The stub leads nowhere, a copy was still arriving when this tier became the directory, or leftovers keep
             // the successor from saying that the object is missing.
             host.Reached(RarePath.ClientWaitedForSettling);
-            host.Tiers.SettleNow(state.Pool, operation.Object, Park(operation));
+            operation.HasWaitedForMover = true;
+            WaitForSettling(operation);
             return false;
         }
 
@@ -235,8 +251,20 @@ internal sealed class TierGate(
         return Redirect(operation, default);
     }
 
+    private void WaitForSettling(ClientOperation operation)
+    {
+        (ObjectId id, Action<bool> resume) = (operation.Object, Park(operation));
+        host.Tiers.SettleNow(state.Pool, id, isAtRest =>
+        {
+            _settled = isAtRest ? id : null;
+            resume(false);
+            _settled = null;
+        });
+    }
+
     private void WaitForMove(ClientOperation operation, long tier, long bytes = 0)
     {
+        operation.HasWaitedForMover = true;
         bool isNew = snapshots.RecordOf(operation.Object) == default;
         host.Tiers.MoveNow(state.Pool, operation.Object, tier, isNew ? bytes : null, Park(operation));
     }
@@ -244,7 +272,6 @@ internal sealed class TierGate(
     private Action<bool> Park(ClientOperation operation)
     {
         ObjectId id = operation.Object;
-        operation.HasWaitedForMover = true;
         _withMover.Add(id);
         waits.WaitForRows(operation);
         return wasRefused =>
