@@ -23,7 +23,7 @@ internal static class PoolButtons
             Warning = "Converts the pool to another redundancy. That may move all of its data, while clients go on.",
         },
         Of("pool rm", "!{pool}", RemoveAsync),
-        Of("pool tier add", "!{pool} {class}:{redundancy}", AddTierAsync),
+        Of("pool tier add", "!{pool} {class}:{redundancy} --failure-domain={domain}?", AddTierAsync),
         Of("pool tier drain", "!{pool} {tier}", (admin, run) => DrainAsync(admin, run, cancels: false)),
         Of("pool tier cancel", "{pool} {tier}", (admin, run) => DrainAsync(admin, run, cancels: true)),
         Of("pool tier pause", "{pool}", (admin, run) => PauseAsync(admin, run, pauses: true)),
@@ -83,7 +83,12 @@ internal static class PoolButtons
         var request = new PoolTierAddRequest
         {
             Pool = run.Subject,
-            Tier = new PoolTierSpec { DeviceClass = parts[0], Redundancy = parts[1] },
+            Tier = new PoolTierSpec
+            {
+                DeviceClass = parts[0],
+                Redundancy = parts[1],
+                FailureDomain = run.Change.FindOption("failure-domain") ?? "",
+            },
             Confirmed = run.Change.Insists,
         };
         PoolTierReply reply = await admin.PoolTierAddAsync(request);

@@ -195,11 +195,17 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
                     Confirmed = sure,
                 });
                 break;
-            case ["tier", "add", var pool, var tier] when tier.Split(':') is [var kind, var redundancy]:
+            case ["tier", "add", var pool, var tier, .. var options]
+                when tier.Split(':') is [var kind, var redundancy] && FailureDomainIn(options) is { } domain:
                 change.Ask("PoolTierAdd", sure => new PoolTierAddRequest
                 {
                     Pool = pool,
-                    Tier = new PoolTierSpec { DeviceClass = kind, Redundancy = redundancy },
+                    Tier = new PoolTierSpec
+                    {
+                        DeviceClass = kind,
+                        Redundancy = redundancy,
+                        FailureDomain = domain,
+                    },
                     Confirmed = sure,
                 });
                 change.Notes.Add("Objects move to a new tier later, as they are used. These moves are not counted.");
@@ -208,6 +214,15 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
                 throw Unknown(["pool", .. words]);
         }
     }
+
+    // Empty without options, and null for any other option.
+    private static string? FailureDomainIn(string[] options) =>
+        string.Join('=', options).Split('=') switch
+        {
+            [""] => "",
+            ["--failure-domain", var domain] => domain,
+            _ => null,
+        };
 
     private void StopDaemon(string name)
     {
