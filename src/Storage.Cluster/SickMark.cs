@@ -14,7 +14,7 @@ public enum SickCause
     /// <summary>Its network loses packets.</summary>
     BadLink,
 
-    /// <summary>Its network drops large frames, so that no data passes.</summary>
+    /// <summary>Its network drops large frames or all, so that no data passes.</summary>
     BlockedLink,
 }
 

@@ -21,6 +21,7 @@ public sealed class BadLinkTests
 
     [Theory]
     [InlineData(LinkCondition.Blocked, 15, "^[02]$")]
+    [InlineData(LinkCondition.Silent, 15, "^[02]$")]
     [InlineData(LinkCondition.Lossy, 14, "^$")]
     [InlineData(LinkCondition.Lossy, 20, "^[02]$")]
     public void OneEndOfASingleLinkIsBlamedIfItStaysBad(LinkCondition condition, int seconds, string blamed) =>
@@ -31,6 +32,29 @@ public sealed class BadLinkTests
     [InlineData(50, "1")]
     public void TheLastLinksToRecoverFromAFaultOfAllHaveTimeForThat(int seconds, string blamed) =>
         Assert.Equal(blamed, Judge(LinkCondition.Lossy, ("01 02 03 04 12 13 14 23 24 34", 15), ("01 12", seconds)));
+
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(8, false)]
+    [InlineData(1, true)]
+    public void ASilentPeerMeansACutOnlyIfThatPeerKeepsRunning(int secondsBetweenItsReports, bool isCut)
+    {
+        ClusterMap map = new CoreHarness(osds: 3).Map;
+        var cuts = new CutLinks();
+        bool wasConfirmed = false;
+        for (int second = 0; second < 60; second++)
+        {
+            var now = TimeSpan.FromSeconds(second);
+            cuts.Tick(now);
+            wasConfirmed |= cuts.Confirms(map, new OsdId(0), new OsdId(1), now);
+            if (secondsBetweenItsReports > 0 && second % secondsBetweenItsReports == 0)
+            {
+                wasConfirmed |= cuts.Confirms(map, new OsdId(1), new OsdId(0), now);
+            }
+        }
+
+        Assert.Equal(isCut, wasConfirmed);
+    }
 
     [Fact]
     public void AReportThatIsCutOffIsMalformed()

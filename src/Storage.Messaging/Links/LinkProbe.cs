@@ -17,8 +17,9 @@ internal sealed class LinkProbe(IEventLoop loop, ITransport transport, EntityKin
     private const int RedialAfter = 2;
     private const int BlockedAfter = 5;
 
-    // Seconds without any answer, after which nothing is known of the link any more.
-    private const int ForgottenAfter = 10;
+    // Seconds without any answer. After the second figure, what was known of the link is dropped and it is redialled.
+    private const int SilentAfter = 4;
+    private const int ForgottenAfter = 11;
 
     // Stalls among the last 128 probes.
     private const int LossyFrom = 8;
@@ -53,15 +54,16 @@ internal sealed class LinkProbe(IEventLoop loop, ITransport transport, EntityKin
     public LinkCondition Condition =>
         _stalledSeconds >= BlockedAfter ? LinkCondition.Blocked
         : _isLossy ? LinkCondition.Lossy
+        : _silentSeconds > SilentAfter ? LinkCondition.Silent
         : LinkCondition.Sound;
 
     /// <summary>Called once a second.</summary>
     public void Tick()
     {
-        if (++_silentSeconds > ForgottenAfter)
+        if (++_silentSeconds % ForgottenAfter == 0)
         {
             Close();
-            (_stalls, _isLossy, _silentSeconds) = (0, false, 0);
+            (_stalls, _isLossy) = (0, false);
         }
 
         if (_overtaken >= 2)

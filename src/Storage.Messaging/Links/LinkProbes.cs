@@ -25,7 +25,9 @@ public sealed class LinkProbes(IEventLoop loop, ITransport transport, EntityKind
     public bool IsDue => loop.Now >= _nextAt;
 
     /// <summary>Probes these daemons, and no others any more.</summary>
-    public void Tick((ulong Peer, NodeAddress Address)[] wanted)
+    /// <param name="wanted">The daemons.</param>
+    /// <param name="shouldAnswer">Whether the silence of a daemon counts as a bad link; null if that of none does.</param>
+    public void Tick((ulong Peer, NodeAddress Address)[] wanted, Func<ulong, bool>? shouldAnswer = null)
     {
         _nextAt = loop.Now + s_interval;
         foreach ((ulong peer, LinkProbe probe) in _probes.ToArray())
@@ -46,7 +48,11 @@ public sealed class LinkProbes(IEventLoop loop, ITransport transport, EntityKind
         foreach ((ulong peer, LinkProbe probe) in _probes)
         {
             probe.Tick();
-            if (probe.Condition != LinkCondition.Sound)
+            if (
+                probe.Condition == LinkCondition.Silent
+                    ? shouldAnswer?.Invoke(peer) == true
+                    : probe.Condition != LinkCondition.Sound
+            )
             {
                 (bad ??= []).Add((peer, probe.Condition));
             }

@@ -6,7 +6,7 @@ namespace Storage.Messaging.Links;
 /// <summary>What probes show of a link. The numbers are on the wire, and a higher one is worse.</summary>
 public enum LinkCondition
 {
-    /// <summary>Nothing speaks against it. A peer that answers nothing at all is a matter for heartbeats.</summary>
+    /// <summary>Nothing speaks against it.</summary>
     Sound,
 
     /// <summary>Large probes stall again and again, as when packets are lost.</summary>
@@ -14,6 +14,9 @@ public enum LinkCondition
 
     /// <summary>Small probes pass and large ones never do, as when the ends disagree on the MTU.</summary>
     Blocked,
+
+    /// <summary>Nothing is answered. That speaks against the link only if the peer is known to run.</summary>
+    Silent,
 }
 
 /// <summary>Daemon → monitor, once a second while a link to an OSD is bad. Body: version u8, the gateway's name, count
@@ -57,7 +60,7 @@ public sealed record LinkReport(string Gateway, IReadOnlyList<(OsdId Osd, LinkCo
         reader.ExpectEnd();
         return
             (gateway.Length == 0 || GatewayRecord.IsName(gateway))
-            && links.All(link => link.Condition is LinkCondition.Lossy or LinkCondition.Blocked)
+            && links.All(link => link.Condition is LinkCondition.Lossy or LinkCondition.Blocked or LinkCondition.Silent)
             ? new LinkReport(gateway, links)
             : throw new MalformedDataException("a report of links has a bad name or an unknown condition");
     }

@@ -52,7 +52,7 @@ public sealed class LinkWatch(IEventLoop loop, ITransport transport)
             (_neighbours, _chosenIn) = (ChooseNeighbours(map, kind, id), map.Epoch);
         }
 
-        _probes.Tick(ChooseTargets(map));
+        ProbeTargets(map, reportsSilence: kind == EntityKind.Osd);
         foreach ((OsdId osd, _) in Bad)
         {
             Doubt(osd);
@@ -83,6 +83,11 @@ public sealed class LinkWatch(IEventLoop loop, ITransport transport)
         OsdInfo[] hosts = [.. after.DistinctBy(osd => osd.Address.Host)];
         return [.. (hosts.Length > 1 ? hosts : after).Skip(own >= 0 ? 1 : 0).Take(Neighbours).Select(osd => osd.Id)];
     }
+
+    private void ProbeTargets(ClusterMap map, bool reportsSilence) =>
+        _probes.Tick(ChooseTargets(map), peer =>
+            reportsSilence && (map.IsUp(new OsdId((int)peer)) || map.IsSick(new OsdId((int)peer)))
+        );
 
     private (ulong Peer, NodeAddress Address)[] ChooseTargets(ClusterMap map)
     {

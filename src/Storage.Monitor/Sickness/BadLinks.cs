@@ -27,6 +27,7 @@ internal sealed class BadLinks(MapLeader leader)
     private static readonly TimeSpan s_allRecover = TimeSpan.FromSeconds(30);
 
     private readonly Dictionary<(string Reporter, OsdId To), Link> _links = [];
+    private readonly CutLinks _cuts = new();
     private TimeSpan? _widespreadAt;
     private bool _isWidespread;
 
@@ -43,6 +44,7 @@ internal sealed class BadLinks(MapLeader leader)
             if (
                 to != from
                 && leader.Map?.FindOsd(to) is not null
+                && (condition != LinkCondition.Silent || _cuts.Confirms(leader.Map, from, to, now))
                 && (from.IsSome || known is not null || _links.Count < MostLinks)
             )
             {
@@ -54,6 +56,7 @@ internal sealed class BadLinks(MapLeader leader)
     /// <summary>Tells <see cref="SickOsds"/> whom the reports point to.</summary>
     public void Tick(TimeSpan now)
     {
+        _cuts.Tick(now);
         foreach (Link old in _links.Values.Where(link => now - link.At > s_lifetime).ToArray())
         {
             _links.Remove((old.Reporter, old.To));
@@ -80,7 +83,7 @@ internal sealed class BadLinks(MapLeader leader)
                 string peers = string.Join(", ", suspect.Peers.Order().Take(6));
                 leader.Sick.Suspect(
                     suspect.Osd,
-                    suspect.Condition == LinkCondition.Blocked ? SickCause.BlockedLink : SickCause.BadLink,
+                    suspect.Condition >= LinkCondition.Blocked ? SickCause.BlockedLink : SickCause.BadLink,
                     $"its link to {peers} {Describe(suspect.Condition)}",
                     now
                 );
@@ -126,28 +129,35 @@ internal sealed class BadLinks(MapLeader leader)
                 ),
             [.. blamed.Select(sick => $"{NameOf(sick.Osd)}: {sick.Evidence}; {sick.Consequence}"), .. links],
             (_isWidespread ? "half of the hosts or more are affected, so no further OSD is set aside; " : "")
-                + "compare the MTU of the hosts and switches, and look for errors of ports and cables (ip -s link)"
+                + "compare the MTU of the hosts and switches, check routes and firewalls, and look for errors of "
+                + "ports and cables (ip -s link)"
         );
     }
 
     /// <summary>What a bad link does.</summary>
     public static string Describe(LinkCondition condition) =>
-        condition == LinkCondition.Blocked ? "drops large frames" : "loses packets";
+        condition switch
+        {
+            LinkCondition.Silent => "carries nothing",
+            LinkCondition.Blocked => "drops large frames",
+            _ => "loses packets",
+        };
 
     // Of a single link, either end may be at fault. One end is set aside all the same, because every write of
     // their PGs would else wait for that link. The link between two sites has rules of its own.
     private static bool IsProven(ClusterMap map, Suspect suspect, TimeSpan now)
     {
         TimeSpan age = now - suspect.Links.Min(link => link.Since);
-        bool isBlocked = suspect.Condition == LinkCondition.Blocked;
-        return (
+        TimeSpan settles = suspect.Condition switch
+        {
+            LinkCondition.Silent => s_blockedSettles,
+            LinkCondition.Blocked => suspect.Hosts > 1 ? s_blockedSettles : s_blockedPairSettles,
+            _ => suspect.Hosts > 1 ? s_lossySettles : s_lossyPairSettles,
+        };
+        return age >= settles
+            && (
                 map.Stretch is not { } sites
                 || suspect.Peers.Any(peer => sites.SiteOf(peer) == sites.SiteOf(suspect.Osd))
-            )
-            && (
-                suspect.Hosts > 1
-                    ? age >= (isBlocked ? s_blockedSettles : s_lossySettles)
-                    : age >= (isBlocked ? s_blockedPairSettles : s_lossyPairSettles)
             );
     }
 

@@ -37,8 +37,8 @@ internal sealed partial class Peer(
 
     public bool IsOpen { get; private set; }
 
-    /// <summary>Whether pings on the connection for data have gone unanswered.</summary>
-    public bool IsDataLate => IsOpen && state.Now - _dataHeardAt > state.Options.HeartbeatInterval * 2.5;
+    /// <summary>Whether the connection for data does not open, or its pings go unanswered.</summary>
+    public bool IsDataLate => !IsRefused && state.Now - _dataHeardAt > state.Options.HeartbeatInterval * 2.5;
 
     /// <summary>Whether the last attempt to connect found no process.</summary>
     public bool IsRefused { get; private set; }

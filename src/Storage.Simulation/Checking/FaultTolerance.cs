@@ -68,7 +68,10 @@ internal sealed class FaultTolerance(SimulatedCluster cluster)
 
     public void Update()
     {
-        HasHadBadLinks |= cluster.Network.Options.DelayProbability > 0;
+        HasHadBadLinks =
+            HasHadBadLinks
+            || cluster.Network.Options.DelayProbability > 0
+            || cluster.Osds.Any(from => cluster.Osds.Any(to => cluster.Network.IsBlocked(from.Host, to.Host)));
         TimeSpan now = cluster.Loop.Now,
             common = cluster.Osds.Select(osd => osd.Disk.Delay).DefaultIfEmpty().Min();
         foreach (OsdNode osd in cluster.Osds)

@@ -50,6 +50,15 @@ internal sealed class LinkAndMonitorFaults(
         SimulatedNode victim = shape == 0 ? cluster.Leader ?? cluster.Monitors[0] : OsdAt(0);
         SimulatedNode[] others = shape == 1 ? [OsdAt(1)] : [.. cluster.Daemons.Concat(clients).Except([victim])];
         SimulatedNode[] suspects = shape == 1 ? [victim, .. others] : [victim];
+        if (shape == 1 && fault.Targets[3] % 2 == 0)
+        {
+            Note($"the link from {victim.Name} to {others[0].Name} carries nothing");
+            cluster.Network.Partition(victim.Host, others[0].Host);
+            return LastAsync(fault, suspects, "NETWORK_LINK_BAD", () =>
+                cluster.Network.Heal(victim.Host, others[0].Host)
+            );
+        }
+
         LinkDefect defect = fault.Targets[2] % 2 == 0 ? new(0, true) : new(10 + (fault.Targets[3] % 16), false);
         Note($"the link from {victim.Name} to {(shape == 1 ? others[0].Name : "all others")} {defect}");
         cluster.Tolerance.HasHadBadLinks = true;

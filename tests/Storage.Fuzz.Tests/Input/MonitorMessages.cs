@@ -197,7 +197,7 @@ internal sealed class MonitorMessages(Extremes random, ClusterMap map, AdminRequ
                 MessageType.LinkReport,
                 new LinkReport(
                     random.Mostly(""),
-                    [.. SomeOsds().Select(osd => (osd, (LinkCondition)random.Mostly(random.Next(1, 3))))]
+                    [.. SomeOsds().Select(osd => (osd, (LinkCondition)random.Mostly(random.Next(1, 4))))]
                 ).Encode()
             )
         );
