@@ -24,6 +24,12 @@ public sealed partial class MonitorClusterTests
             Wait(9);
         }
 
+        Node follower = links == 1 ? _nodes.First(node => node != first) : first;
+        var pinger = new Pinger(_network, follower.Options.Self.Address);
+        pinger.Ping();
+        Wait(1);
+        Assert.Equal(0, pinger.Answers);
+
         Impair(null);
         Wait(60);
         Assert.Empty(HealthDetail("NETWORK_LINK_BAD"));

@@ -41,7 +41,9 @@ internal sealed class MonitorFitness(
 
     /// <summary>Whether clients get maps sooner from the leader than from this monitor.</summary>
     public bool SendsClientsAway =>
-        (IsSick || driver.IsStalled) && context.Raft.Leader.Value != context.Id && IsSound(context.Raft.Leader.Value);
+        (IsSick || driver.IsStalled || quorumLinks.IsLinkToLeaderBad)
+        && context.Raft.Leader.Value != context.Id
+        && IsSound(context.Raft.Leader.Value);
 
     /// <summary>Judges anew, and hands leadership over if that helps.</summary>
     public void Tick()

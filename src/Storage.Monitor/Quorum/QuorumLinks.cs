@@ -5,14 +5,17 @@ using Storage.Monitor.Sickness;
 
 namespace Storage.Monitor.Quorum;
 
-/// <summary>Probes the leader's links to the other monitors, which carry every change of the map. A former leader goes
-/// on while one of its links is bad. Otherwise it would seem sound, and could be handed leadership again.</summary>
+/// <summary>Probes the links between the leader and the other monitors, from both ends. A monitor with a bad link probes
+/// all others. Otherwise a former leader would seem sound, and could be handed leadership again.</summary>
 internal sealed class QuorumLinks(MonitorContext context, MonitorRoster roster)
 {
     private readonly LinkProbes _probes = new(context.Loop, context.Transport, EntityKind.Monitor);
 
     /// <inheritdoc cref="LinkProbes.AreMostBad"/>
     public bool AreMostBad => _probes.AreMostBad;
+
+    /// <summary>Whether the reports that this monitor forwards may not reach the leader.</summary>
+    public bool IsLinkToLeaderBad => _probes.Bad.Any(link => link.Peer == context.Raft.Leader.Value);
 
     /// <summary>A line of health for each bad link.</summary>
     public IEnumerable<string> Describe() =>
@@ -22,13 +25,12 @@ internal sealed class QuorumLinks(MonitorContext context, MonitorRoster roster)
 
     public void Tick()
     {
-        if (_probes.IsDue)
+        if (_probes.IsDue && context.Map?.Level >= FormatLevel.SickDisks)
         {
-            bool probes =
-                context.Map?.Level >= FormatLevel.SickDisks && (context.Leader.IsLeading || _probes.Bad.Count > 0);
+            bool probesAll = context.Leader.IsLeading || _probes.Bad.Count > 0;
             _probes.Tick([
                 .. from monitor in roster.Monitors
-                where probes && monitor.Id != context.Id
+                where monitor.Id != context.Id && (probesAll || monitor.Id == context.Raft.Leader.Value)
                 select (monitor.Id, monitor.Address),
             ]);
         }
