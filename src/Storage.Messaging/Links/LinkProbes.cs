@@ -26,7 +26,7 @@ public sealed class LinkProbes(IEventLoop loop, ITransport transport, EntityKind
 
     /// <summary>Probes these daemons, and no others any more.</summary>
     /// <param name="wanted">The daemons.</param>
-    /// <param name="shouldAnswer">Whether the silence of a daemon counts as a bad link; null if that of none does.</param>
+    /// <param name="shouldAnswer">Whether the silence of a daemon counts as a bad link; null for never.</param>
     public void Tick((ulong Peer, NodeAddress Address)[] wanted, Func<ulong, bool>? shouldAnswer = null)
     {
         _nextAt = loop.Now + s_interval;

@@ -5,8 +5,8 @@ using Storage.Monitor.Sickness;
 
 namespace Storage.Monitor.Quorum;
 
-/// <summary>Probes the links between the leader and the other monitors, from both ends. A monitor with a bad link probes
-/// all others. Otherwise a former leader would seem sound, and could be handed leadership again.</summary>
+/// <summary>Probes the links between the leader and the other monitors, from both ends. A monitor with a bad link
+/// probes all others. Otherwise a former leader would seem sound, and could be handed leadership again.</summary>
 internal sealed class QuorumLinks(MonitorContext context, MonitorRoster roster)
 {
     private readonly LinkProbes _probes = new(context.Loop, context.Transport, EntityKind.Monitor);
