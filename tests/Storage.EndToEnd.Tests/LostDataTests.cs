@@ -68,13 +68,13 @@ public sealed class LostDataTests(ClusterFixture shared)
         );
         Assert.Equal(data[..At], await disk.ReadAsync(0, At));
         Assert.Equal(data[(At + Block)..], await disk.ReadAsync(At + Block, data.Length - At - Block));
-        await WaitForLossesAsync(cluster, "a/key", "rotting", "rotting@before");
+        await WaitForLossesAsync(cluster, "a/key", "rotting", "rotting-clone", "rotting@before");
         string health = (await cluster.StorageAsync("health", "--detail")).Output;
         Assert.Contains($"volume rotting: 4096 bytes at offset {At}", health, StringComparison.Ordinal);
 
         await disk.WriteAsync(At, data[At..(At + Block)]);
         Assert.Equal(data, await disk.ReadAsync(0, data.Length));
-        await WaitForLossesAsync(cluster, "a/key", "rotting@before");
+        await WaitForLossesAsync(cluster, "a/key", "rotting-clone", "rotting@before");
 
         await disk.DisconnectAsync();
         await cluster.OkAsync("volume", "rm", "rotting-clone", "--now");

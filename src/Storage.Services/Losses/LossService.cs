@@ -30,6 +30,7 @@ public sealed class LossService(ServiceContext context)
         List<StoredLoss> stored = await AskGroupsAsync(request.Pg, incomplete, cancellation);
         Func<StoredLoss, VolumeInfo?> volumeOf = await FindVolumesAsync(stored, cancellation);
         ILookup<string, ChunkOwner> owners = await FindKeysAsync(stored, cancellation);
+        using var volumes = new VolumeLosses(context, s_volumePatience);
         List<Loss> losses = await TakeHeaderlessAsync(stored, volumeOf, cancellation);
         foreach (StoredLoss one in stored)
         {
@@ -40,9 +41,9 @@ public sealed class LossService(ServiceContext context)
             }
 
             losses.AddRange(
-                volumeOf(one) is { } volume
-                    ? one.InVolume(volume)
-                    : owners[one.Name].Select(one.InBucket).DefaultIfEmpty(one.AsObject())
+                await volumes.NameAsync(one, incomplete, cancellation) is [_, ..] rows ? rows
+                : volumeOf(one) is { } volume ? one.InVolume(volume)
+                : owners[one.Name].Select(one.InBucket).DefaultIfEmpty(one.AsObject())
             );
         }
 

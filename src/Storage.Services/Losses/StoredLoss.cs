@@ -57,18 +57,16 @@ internal sealed record StoredLoss(
         }
 
         var losses = new List<Loss>();
-        IEnumerable<(string Name, long Size)> images = volume
+        IEnumerable<(VolumeName Name, long Size)> images = volume
             .Snapshots.All.Where(snapshot => snapshot.Id > Snapshots.After && snapshot.Id <= Snapshots.UpTo)
-            .Select(snapshot => ($"{volume.Name}@{snapshot.Name}", snapshot.Size));
-        foreach ((string name, long size) in IsLive ? images.Prepend((volume.Name.ToString(), volume.Size)) : images)
+            .Select(snapshot => (volume.Name with { Snapshot = snapshot.FormerName }, snapshot.Size));
+        foreach ((VolumeName name, long size) in IsLive ? images.Prepend((volume.Name, volume.Size)) : images)
         {
             long start = index * volume.ObjectSize;
             (long from, long to) = (start + From, Math.Min(size, start + Math.Min(To, volume.ObjectSize)));
-            losses.Add(Describe("encryption_header", name, from, Math.Min(to, volume.DataOffset)));
-            losses.Add(Describe("volume", name, Math.Max(0, from - volume.DataOffset), to - volume.DataOffset));
+            losses.AddRange(VolumeLosses.RowsOf(this, new RangeReader(name, false, volume.DataOffset, from, to)));
         }
 
-        losses.RemoveAll(loss => loss.Length <= 0);
         return losses.Count > 0 ? losses : [Describe("outside_volume", volume.Name.ToString(), From, To)];
     }
 
