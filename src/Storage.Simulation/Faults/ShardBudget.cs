@@ -31,7 +31,7 @@ internal sealed class ShardBudget(SimulatedCluster cluster, PoolInfo tier, Strip
     public void OnSizesChanged(int? minSize) => _lowestMinSize = Math.Min(_lowestMinSize, minSize ?? int.MaxValue);
 
     public int CountDestroyable(OsdNode osd) =>
-        cluster.HasDamage(null, osd) ? 0
+        cluster.HasDamage(null, osd) || cluster.Osds.Any(MayGetDamageBack) ? 0
         : cluster.Destroyed.Count == 0 && cluster.IsClean() ? (cluster.HasDamage(null, null) ? 1 : layout.ParityShards)
         : HasSpare
         && osd.ListObjects(tier.Id, StoredGroups.IsContent)
@@ -83,6 +83,10 @@ internal sealed class ShardBudget(SimulatedCluster cluster, PoolInfo tier, Strip
 
         return isDone;
     }
+
+    // A write has replaced a damaged block, which waits in an undo slot of its PG and returns if the write is undone.
+    // Those slots have no name.
+    private static bool MayGetDamageBack(OsdNode osd) => osd.Disk.HasDamage("");
 
     // Whoever has a newer version can go back to this one, unless the newer one is final.
     private bool IsDecodableWithout(OsdNode osd, CollectionId collection, ObjectId id)
