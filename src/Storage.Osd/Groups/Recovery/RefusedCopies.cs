@@ -4,9 +4,9 @@ namespace Storage.Osd;
 
 /// <summary>
 /// The objects for which recovery has found no room. Recovery passes them over, because others may need no new space or
-/// even free some. It then tries one of them from time to time, and more and more for as long as they fit. The clones of
-/// an object wait together, so that they keep their order. The live object does not wait for them: it matters most, and
-/// often only replaces what the member has.
+/// even free some. It then tries one of them from time to time, and more and more for as long as they fit. The clones
+/// of an object wait together, so that they keep their order. The live object does not wait for them: it matters most,
+/// and often only replaces what the member has.
 /// </summary>
 /// <param name="host">For time.</param>
 /// <param name="state">The group's.</param>
