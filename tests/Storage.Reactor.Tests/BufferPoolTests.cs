@@ -8,6 +8,27 @@ namespace Storage.Reactor.Tests;
 public sealed class BufferPoolTests
 {
     [Fact]
+    public void Threads_that_end_take_no_buffers_with_them()
+    {
+        const int Threads = 200;
+        var made = new HashSet<PageBuffer>();
+        for (int i = 0; i < Threads; i++)
+        {
+            var thread = new Thread(() =>
+            {
+                PageBuffer buffer = BufferPool.Shared.Rent(32 << 10);
+                made.Add(buffer);
+                buffer.Release();
+            });
+            thread.Start();
+            thread.Join();
+        }
+
+        // Two would do, but other tests use this pool at the same time.
+        Assert.InRange(made.Count, 1, Threads / 2);
+    }
+
+    [Fact]
     public void Threads_never_get_the_same_buffer_and_none_is_lost()
     {
         // Little: some are given back to the system meanwhile.

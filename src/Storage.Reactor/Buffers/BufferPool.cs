@@ -29,6 +29,7 @@ public sealed class BufferPool
     private static ThreadBuffers? t_own;
 
     private readonly ConcurrentQueue<ThreadBuffers> _threads = new();
+    private readonly List<(Thread Owner, PageBuffer?[] Buffers)> _lastBuffers = [];
 
     /// <summary>Creates a pool.</summary>
     /// <param name="idleBudget">Bytes kept for reuse, at most.</param>
@@ -159,7 +160,7 @@ public sealed class BufferPool
 
         if (ReferenceEquals(this, Shared))
         {
-            PageBuffer?[] last = t_last ??= new PageBuffer?[Classes];
+            PageBuffer?[] last = t_last ??= AdoptLastBuffers();
             if (last[index] is null)
             {
                 last[index] = buffer; // the common case: no shared state is touched
@@ -168,6 +169,24 @@ public sealed class BufferPool
         }
 
         Keep(buffer, index);
+    }
+
+    // Threads of the thread pool end when they are idle, and nothing would free the native memory that they had at
+    // hand. So a new thread takes over from one that has ended.
+    private PageBuffer?[] AdoptLastBuffers()
+    {
+        lock (_lastBuffers)
+        {
+            int ended = _lastBuffers.FindLastIndex(one => !one.Owner.IsAlive);
+            PageBuffer?[] buffers = ended < 0 ? new PageBuffer?[Classes] : _lastBuffers[ended].Buffers;
+            if (ended >= 0)
+            {
+                _lastBuffers.RemoveAt(ended);
+            }
+
+            _lastBuffers.Add((Thread.CurrentThread, buffers));
+            return buffers;
+        }
     }
 
     private void Count(ThreadBuffers? own, int change)
