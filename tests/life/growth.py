@@ -2,6 +2,7 @@
 import contextlib
 import ctypes
 import json
+import re
 import statistics
 import time
 from collections import defaultdict
@@ -78,11 +79,14 @@ class Figures:
             self.values[f"pool {pool['name']}: objects"][day] = pool["objects"]
 
     def report(self, early: range, late: range) -> list[str]:
-        """Prints each figure's mean over both spans of days, and returns the figures that have grown too much."""
+        """Prints each figure's level in both spans of days, and returns the figures that have grown too much."""
         grown = []
         print(f"{'':56}{f'days {early[0]}-{early[-1]}':>14}{f'days {late[0]}-{late[-1]}':>14}")
         for name, values in sorted(self.values.items()):
-            before, after = (statistics.mean(values[day] for day in span if day in values) for span in (early, late))
+            # About every 170 days a monitor's log takes a second file of 4 MiB, until the next snapshot frees the
+            # first. That doubles a mean, so what is left after trimming is compared.
+            level = min if re.match(r"mon\.\w+: (database|folder)", name) else statistics.mean
+            before, after = (level(values[day] for day in span if day in values) for span in (early, late))
             if after > before * (1 + MOST_GROWTH):
                 grown.append(name)
             print(f"{name:56}{before:14.0f}{after:14.0f}{'  GROWN' if name in grown else ''}")
