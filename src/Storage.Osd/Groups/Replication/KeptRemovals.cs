@@ -61,7 +61,14 @@ internal sealed class KeptRemovals(IGroupEnvironment host, GroupState state, Gro
         _kept.Add(new Removal(id.WithSnapshot(ObjectId.NoSnapshot), entry));
 
     /// <summary>All members have every entry up to this one: frees their objects, and submits that.</summary>
-    public void OnCommitted(PgVersion version) => Free(removal => removal.Entry <= version);
+    public void OnCommitted(PgVersion version)
+    {
+        if (_kept.Count > 0)
+        {
+            PgVersion committed = version; // captured only here, so that a write without kept objects allocates nothing
+            Free(removal => removal.Entry <= committed);
+        }
+    }
 
     /// <summary>Frees the objects of entries that a later interval has started with, and submits that.</summary>
     public void Tick()
