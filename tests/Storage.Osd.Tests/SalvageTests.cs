@@ -258,6 +258,51 @@ public sealed class SalvageTests
         Assert.Equal(recover ? 0 : Blocks, Unreadable().Count);
     }
 
+    // The returning member's live object is the snapshot's last source, until the newer version replaces it.
+    [Theory]
+    [InlineData("2", false)]
+    [InlineData("2", true)]
+    [InlineData("2+1", false)]
+    [InlineData("2+1", true)]
+    public void ASnapshotIsMendedAtOnceFromAMemberThatNeverKnewIt(string redundancy, bool backfills)
+    {
+        Begin(redundancy);
+        Assert.Equal(ResultCode.Ok, _snapshots.Run(Name, new ObjectOperation().Add(OperationCode.Truncate, 2 * Block)));
+        byte[] then = _content[..(2 * Block)];
+        ulong snapshot = _snapshots.Take();
+        _cluster.Crash(_holders[^1]);
+        Damage(_holders.Length - 2, 0);
+        Write(0, 2 * Block);
+        OutrunLog(backfills);
+
+        _cluster.Start(_holders[^1]);
+        _cluster.RunFor(30);
+
+        Assert.Equal("active+clean", _cluster.StateOf(_cluster.Group));
+        Assert.Empty(Unreadable(then, snapshot));
+    }
+
+    // The listing of a pool with tiers asks this of objects that are on the move, and would fail as a whole.
+    [Theory]
+    [InlineData("3")]
+    [InlineData("2+1")]
+    public void AnUnfoundObjectStillTellsItsSnapshots(string redundancy)
+    {
+        Begin(redundancy);
+        ulong snapshot = _snapshots.Take();
+        Write(0, Block);
+        Array.ForEach(_holders, osd => _cluster.Store(osd).SetReadError(Collection, s_id));
+        Assert.Equal(Blocks, Unreadable().Count);
+        Assert.Contains("unfound", _cluster.StateOf(_cluster.Group), StringComparison.Ordinal);
+
+        using OperationResult listed = _cluster.Execute(Name, new ObjectOperation().Add(OperationCode.ListSnapshots));
+
+        Assert.Equal(ResultCode.Ok, listed.Result);
+        (_, bool isLive, IReadOnlyList<ObjectClone> clones) = listed.SnapshotsOf(0);
+        Assert.True(isLive);
+        Assert.Equal(snapshot, Assert.Single(clones).Id);
+    }
+
     [Theory]
     [InlineData("3")]
     [InlineData("4+2")]

@@ -118,6 +118,10 @@ internal sealed class ClientReads
                 ),
                 OperationCode.ListStored => ListStored(read, in step),
                 _ when operation.Object.Name.Length == 0 => ResultCode.Invalid,
+                OperationCode.ListSnapshots when _salvage.Find(operation.Object) is { } unfound => _snapshots.List(
+                    unfound.Description!.Snapshots,
+                    read.Reply
+                ),
                 OperationCode.ListSnapshots => _snapshots.List(operation.Object, read.Reply),
                 OperationCode.ListChanges => _changes.List(
                     operation.Object,

@@ -34,7 +34,8 @@ internal sealed class VersionQueue
 
     /// <summary>Takes out the first object that can be copied now.</summary>
     /// <param name="isNameBusy">Whether any version under an object's name is being copied.</param>
-    /// <param name="isReady">Whether an object can be copied; the others stay where they are.</param>
+    /// <param name="isReady">Whether an object can be copied. If not, its later versions wait too: what they would
+    /// replace on the target may hold the last sound blocks of that object.</param>
     /// <param name="id">The object.</param>
     public bool TryTake(
         Func<ObjectId, bool> isNameBusy,
@@ -42,10 +43,7 @@ internal sealed class VersionQueue
         [NotNullWhen(true)] out ObjectId? id
     )
     {
-        id = _names
-            .Where(versions => !isNameBusy(versions.Min!))
-            .SelectMany(versions => versions)
-            .FirstOrDefault(isReady);
+        id = _names.Select(versions => versions.Min!).FirstOrDefault(oldest => !isNameBusy(oldest) && isReady(oldest));
         if (id is not null)
         {
             Remove(id);

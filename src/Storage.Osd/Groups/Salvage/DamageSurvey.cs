@@ -64,6 +64,9 @@ internal sealed class DamageSurvey
 
     public bool HasSoundData { get; private set; }
 
+    /// <summary>Whether a holder was offered a <see cref="Guess"/>. Only another survey shows if it fitted.</summary>
+    public bool HasGuessed { get; set; }
+
     /// <summary>Whether the members can take what is left in one write.</summary>
     public bool CanBeWritten { get; set; }
 

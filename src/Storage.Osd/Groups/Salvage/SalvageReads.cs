@@ -161,6 +161,7 @@ internal sealed class SalvageReads(
                 OperationCode.Stat
                 or OperationCode.GetAttributes
                 or OperationCode.ListExtents
+                or OperationCode.ListSnapshots
                 or OperationCode.AssertExists => true,
                 _ => false,
             };

@@ -58,6 +58,9 @@ internal sealed class Salvager(
         /// <summary>Surveys in a row after which the case should have resolved itself.</summary>
         public int Attempts { get; set; }
 
+        /// <summary>Whether the last two surveys have found the same bytes unreadable.</summary>
+        public bool IsConfirmed { get; set; }
+
         public bool IsWanted { get; set; }
 
         public bool IsOrdered { get; set; }
@@ -167,7 +170,9 @@ internal sealed class Salvager(
     }
 
     private bool WillResolve(Case known) =>
-        known.Survey is { IsCutOff: false, Unreadable.IsEmpty: true } || MayGiveUp(known);
+        known.Survey is { IsCutOff: false, Unreadable.IsEmpty: true }
+        || known is { Survey.HasGuessed: true, IsConfirmed: false }
+        || MayGiveUp(known);
 
     private bool MayGiveUp(Case known) =>
         known.Survey is { CanBeWritten: true } survey
@@ -257,7 +262,7 @@ internal sealed class Salvager(
                 foreach (HeldRows held in answers.Where(held => held.Version == survey.Version))
                 {
                     Mend(survey, held, solved, TouchedRange.Nothing, row => solved.LostIn(row) == 0);
-                    Mend(survey, held, guessed, TouchedRange.Everything, row =>
+                    survey.HasGuessed |= Mend(survey, held, guessed, TouchedRange.Everything, row =>
                         solved.LostIn(row) != 0 && guessed.LostIn(row) == 0
                     );
                 }
@@ -268,7 +273,8 @@ internal sealed class Salvager(
     }
 
     // The holder takes an uncertain block only if it fits the checksum that it keeps of the damaged one.
-    private void Mend(
+    // Returns whether there was any block to offer.
+    private bool Mend(
         DamageSurvey survey,
         HeldRows holder,
         SolvedRows solved,
@@ -291,6 +297,8 @@ internal sealed class Salvager(
         {
             copies.SendBlocks(holder.Osd, OsdMessageType.Mend, survey.Object, survey.Version, uncertain, blocks);
         }
+
+        return blocks.Count > 0;
     }
 
     private void Conclude(Case known, DamageSurvey survey)
@@ -302,7 +310,7 @@ internal sealed class Salvager(
         }
 
         // A read that has failed once may succeed the next time, and a guess may have mended the block.
-        bool isConfirmed = known.Survey?.Unreadable.IsSameAs(survey.Unreadable) == true;
+        known.IsConfirmed = known.Survey?.Unreadable.IsSameAs(survey.Unreadable) == true;
         (known.Survey, known.SurveyedAt, known.IsWanted) = (survey, host.Now, false);
         known.Attempts = WillResolve(known) ? known.Attempts + 1 : 0;
         if (survey is { IsCutOff: false, Unreadable.IsEmpty: true } && !known.IsOrdered)
@@ -310,7 +318,7 @@ internal sealed class Salvager(
             state.Unfound.Remove(id);
             events.OnWanted(id);
         }
-        else if (isConfirmed && MayGiveUp(known) && writer.TryCommit(survey, _members))
+        else if (known.IsConfirmed && MayGiveUp(known) && writer.TryCommit(survey, _members))
         {
             host.Reached(RarePath.ObjectSalvaged);
             findings.Forget(id);

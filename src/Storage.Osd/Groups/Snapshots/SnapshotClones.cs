@@ -300,14 +300,12 @@ internal sealed class SnapshotClones(IGroupEnvironment host, GroupState state, G
     }
 
     /// <summary>Answers with an object's snapshots and the clones that show them.</summary>
-    public ResultCode List(ObjectId id, WireWriter reply)
-    {
-        if (IsEmpty(id))
-        {
-            return ResultCode.NotFound;
-        }
+    public ResultCode List(ObjectId id, WireWriter reply) =>
+        IsEmpty(id) ? ResultCode.NotFound : List(Peek(id).ToSet(), reply);
 
-        SnapSet set = Peek(id).ToSet();
+    /// <summary>The same for an object whose snapshots other OSDs have told.</summary>
+    public ResultCode List(SnapSet set, WireWriter reply)
+    {
         var answer = new WireWriter(64);
         answer.WriteUInt64(set.Sequence);
         answer.WriteBoolean(!set.IsTombstone);
