@@ -5,7 +5,7 @@ using Storage.Simulation.Running;
 namespace Storage.Simulation.Checking;
 
 /// <summary>The repairs that an operator asks for once the faults are over.</summary>
-internal sealed class FinalScrub(SimulatedCluster cluster, RunClock clock)
+internal sealed class FinalScrub(SimulatedCluster cluster)
 {
     /// <summary>Repairs where a scrub found no copy of an object whole, and left it to the operator.</summary>
     public void RepairUncertain()
@@ -25,7 +25,7 @@ internal sealed class FinalScrub(SimulatedCluster cluster, RunClock clock)
     }
 
     /// <summary>A deep scrub has to find and repair what bit flips are left; nothing else may be wrong.</summary>
-    public void ScrubAll()
+    public void ScrubAll(LostData lost)
     {
         bool flipped = cluster.Damaged.Count > 0;
         var groups = new List<(PgId Group, long Before)>();
@@ -36,13 +36,13 @@ internal sealed class FinalScrub(SimulatedCluster cluster, RunClock clock)
             primary.Repair(group);
         }
 
-        clock.Await(
+        lost.Await(
             () => groups.TrueForAll(IsScrubbed),
-            cluster.Loop.Now + TimeSpan.FromSeconds(120),
+            TimeSpan.FromSeconds(120),
             "not every PG was deep-scrubbed",
             NotScrubbed
         );
-        clock.Await(cluster.IsClean, cluster.Loop.Now + TimeSpan.FromSeconds(60), "not clean after the last scrub");
+        lost.Await(cluster.IsClean, TimeSpan.FromSeconds(60), "not clean after the last scrub");
         foreach ((PgId group, _) in groups)
         {
             if (PrimaryOf(group).ScrubStatusOf(group)!.Value.Errors > 0)

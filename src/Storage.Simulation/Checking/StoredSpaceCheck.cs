@@ -24,10 +24,13 @@ internal sealed class StoredSpaceCheck(SimulatedCluster cluster)
     // Blocks in which an object has ended. Versions of different lengths cannot always share such a block.
     private readonly HashSet<Position> _ends = [];
 
+    // Blocks that were damaged while a part of them was written. What such a write made shows only after the repair.
+    private readonly HashSet<Position> _writtenWhileDamaged = [];
+
     private readonly record struct Position(long Pool, string Name, long Block);
 
     /// <summary>Notes the blocks that a logged write has left on a disk. Healing adds nothing to the log.</summary>
-    public void OnSubmitted(IObjectStore store, Transaction transaction)
+    public void OnSubmitted(MemoryObjectStore store, Transaction transaction)
     {
         bool isLogged = false;
         foreach (ref readonly TransactionStep step in transaction.Steps)
@@ -56,7 +59,7 @@ internal sealed class StoredSpaceCheck(SimulatedCluster cluster)
             FindWaste
         );
 
-    private void NoteWrite(IObjectStore store, in TransactionStep step)
+    private void NoteWrite(MemoryObjectStore store, in TransactionStep step)
     {
         (ObjectId id, long pool) = (step.Object!, step.Collection.Group.Pool);
         store.TryStat(step.Collection, id, out long size);
@@ -71,6 +74,10 @@ internal sealed class StoredSpaceCheck(SimulatedCluster cluster)
         {
             _writes.TryAdd((position, place.Checksum!.Value), []);
             _writes[(position, place.Checksum.Value)].Add(version);
+            if (store.IsDamaged(step.Collection, id, position.Block * Block))
+            {
+                _writtenWhileDamaged.Add(position);
+            }
         }
     }
 
@@ -121,7 +128,8 @@ internal sealed class StoredSpaceCheck(SimulatedCluster cluster)
         ObjectId[] versions
     )
     {
-        int seen = _writes.GetValueOrDefault(content)?.Count ?? 0;
+        int seen = _writes.GetValueOrDefault(content)?.Count
+            ?? (_writtenWhileDamaged.Contains(content.Position) ? 1 : 0);
         if (cluster.Groups.LayoutOf(collection.Group.Pool) is not { } layout)
         {
             // The real store gives a clone its own copy of each block that is still in the journal.
@@ -142,7 +150,7 @@ internal sealed class StoredSpaceCheck(SimulatedCluster cluster)
     }
 
     private static IEnumerable<(Position Position, BlockPlace Place)> Locate(
-        IObjectStore store,
+        MemoryObjectStore store,
         CollectionId collection,
         ObjectId id,
         long from,

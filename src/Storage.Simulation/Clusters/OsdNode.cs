@@ -46,7 +46,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
     public NodeStore? Store { get; private set; }
 
     /// <summary>Sees each transaction that the disk has taken, in all lives of the OSD.</summary>
-    public Action<IObjectStore, Transaction>? Submitted { get; set; }
+    public Action<MemoryObjectStore, Transaction>? Submitted { get; set; }
 
     /// <summary>Its disk as a thing that outlives processes.</summary>
     public MemoryDisk Disk { get; private set; } = NewDisk();

@@ -26,6 +26,18 @@ internal sealed class LostData(SimulatedCluster cluster, History history, RunClo
         return cluster.Loop.Now - _outrunSince > TimeSpan.FromSeconds(30);
     }
 
+    /// <summary>Waits for something after the clients have ended. Damage that they never read shows only now, and may
+    /// need the operator like any other.</summary>
+    public void Await(Func<bool> condition, TimeSpan patience, string otherwise, Func<string?>? detail = null)
+    {
+        clock.Await(() => condition() || IsOutrun(), cluster.Loop.Now + patience, otherwise, detail);
+        if (!condition())
+        {
+            GiveUpOutrun([]);
+            clock.Await(condition, cluster.Loop.Now + patience, otherwise, detail);
+        }
+    }
+
     /// <summary>Ends the clients, and gives up the objects of which no copy is whole.</summary>
     public void GiveUpOutrun(SimulatedNode[] clients)
     {

@@ -20,7 +20,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
     private const long MostStates = 100_000;
 
     private readonly LostData _lost = new(cluster, history, clock);
-    private readonly FinalScrub _scrub = new(cluster, clock);
+    private readonly FinalScrub _scrub = new(cluster);
     private readonly StoredSpaceCheck _space = new(cluster);
     private ClientNode? _reader;
     private bool _isGone;
@@ -217,7 +217,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             clock.AwaitAll([end], TimeSpan.FromMinutes(10), "buckets are not read and removed");
         }
 
-        cluster.Tiers?.Finish(clock);
+        cluster.Tiers?.Finish(clock, _lost);
     }
 
     /// <summary>The same for a cluster of monitors alone.</summary>
@@ -289,7 +289,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
             );
             TierCheck? tiers = cluster.Tiers is null || cluster.IsDataGivenUp ? null : new(cluster, clock, _reader!);
             tiers?.AwaitRest();
-            _scrub.ScrubAll();
+            _scrub.ScrubAll(_lost);
 
             // Disks settle what was under way, then all copies are compared.
             clock.RunFor(TimeSpan.FromSeconds(Math.Min(2, cluster.Scenario.HealedDuration.TotalSeconds)));

@@ -126,16 +126,16 @@ internal sealed class TierOperator(SimulatedCluster cluster)
     }
 
     /// <summary>Lets the drains end that are under way, and then pauses all moves.</summary>
-    public void Finish(RunClock clock)
+    public void Finish(RunClock clock, LostData lost)
     {
         if (Tiering is { IsPaused: true })
         {
             cluster.Command("PoolTierPause", Pausing(false), PoolTierReply.Parser);
         }
 
-        clock.Await(
+        lost.Await(
             () => cluster.IsClean() && Tiering?.Tiers.Any(tier => tier.IsDraining) != true,
-            cluster.Loop.Now + TimeSpan.FromSeconds(60),
+            TimeSpan.FromSeconds(60),
             "a drain has not ended",
             () =>
                 $"{string.Join(", ", Tiering!.Tiers)}: "

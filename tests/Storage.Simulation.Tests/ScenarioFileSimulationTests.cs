@@ -1,0 +1,38 @@
+using Storage.Simulation.Running;
+using Xunit;
+
+namespace Storage.Simulation.Tests;
+
+/// <summary>The short scenarios in <c>cluster/faults/simulation</c>, which are dense in faults of disks.</summary>
+public sealed class ScenarioFileSimulationTests
+{
+    [Theory]
+    [InlineData("destroyed-blocks", "fault.DestroyBlock")]
+    [InlineData("forgetful-disks", "fault.LostWrites")]
+    [InlineData("filling-disks", "fault.FullDisk")]
+    [InlineData("rotting-disks", "fault.DamageCopies")]
+    public void TheClusterHeals(string file, string fault)
+    {
+        SimulationResult[] results = [.. Enumerable.Range(1, 3).Select(seed => Run(file, (ulong)seed))];
+
+        Assert.Contains(results, result => result.Coverage.ContainsKey(fault));
+    }
+
+    // In this seed an object is cut down to its destroyed block, and is first read when the faults are over.
+    [Fact]
+    public void AnObjectWithoutASoundBlockWaitsForTheOperator() =>
+        Assert.Equal(1, Run("destroyed-blocks", 7005011).Coverage["damage.outrun"]);
+
+    // In this seed only the primary takes a write to a part of a block, and its own copy of that block is damaged.
+    [Fact]
+    public void AWriteIntoADamagedBlockIsMendedFromAnOlderCopy() =>
+        Assert.Contains("osd.object_mended", Run("rotting-disks", 8020618).Coverage.Keys);
+
+    private static SimulationResult Run(string file, ulong seed)
+    {
+        Scenario scenario = Scenario.Load(Path.Combine(AppContext.BaseDirectory, "scenarios", $"{file}.json"));
+        SimulationResult result = new SimulationRun(seed, scenario).Execute();
+        Assert.True(result.Failure is null, result.Failure);
+        return result;
+    }
+}
