@@ -5,8 +5,8 @@ namespace Storage.Backup;
 
 /// <summary>
 /// The backups in a bucket. Chunks have names of their own content; pages of an index name a volume's chunks; a backup
-/// names its pages. Nothing is ever written over but signs of life, so writers need no lock. docs/formats.md describes
-/// all objects.
+/// names its pages. Nothing is ever written over but signs of life, so writers need no lock.
+/// docs/internals/formats.md describes all objects.
 /// </summary>
 public sealed class Repository : IDisposable
 {

@@ -143,7 +143,7 @@ public sealed class Trust
         {
             return $"its certificate is of '{certificate?.Issuer}', and only this cluster's is trusted "
                 + $"('{string.Join("', '", _names)}'). If the cluster's authority was replaced, "
-                + "this identity or token has missed that: see docs/authority.md";
+                + "this identity or token has missed that: see docs/operate/authority.md";
         }
 
         var peer = PeerCertificate.Of(shown);

@@ -58,7 +58,7 @@ public sealed partial class ContractTests(ApiFixture api) : IClassFixture<ApiFix
     {
         string[][] rows =
         [
-            .. File.ReadLines(Path.Combine(Path.GetDirectoryName(ThisFile())!, "../../docs/api.md"))
+            .. File.ReadLines(Path.Combine(Path.GetDirectoryName(ThisFile())!, "../../docs/reference/api.md"))
                 .Select(line => line.Split(" | ")),
         ];
         IEnumerable<string> routes =

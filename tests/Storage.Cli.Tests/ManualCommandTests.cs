@@ -18,7 +18,7 @@ public sealed partial class ManualCommandTests
     [Fact]
     public void TheReferenceIsThatOfTheProgram()
     {
-        string path = Path.Combine(s_root, "docs/commands.md");
+        string path = Path.Combine(s_root, "docs/reference/commands.md");
         string page = File.ReadAllText(path);
         var wanted = new StringBuilder(page[..page.IndexOf("\n## ", StringComparison.Ordinal)]);
         foreach (Command top in Visible(StorageCommand.Build()).OrderBy(top => top.Name, StringComparer.Ordinal))
@@ -34,7 +34,7 @@ public sealed partial class ManualCommandTests
 
         Assert.True(
             File.ReadAllText(path) == wanted.ToString(),
-            "docs/commands.md is stale. Renew it with: STORAGE_REWRITE_MANUAL=1 dotnet test -c Release "
+            "docs/reference/commands.md is stale. Renew it with: STORAGE_REWRITE_MANUAL=1 dotnet test -c Release "
                 + "tests/Storage.Cli.Tests --filter TheReferenceIsThatOfTheProgram"
         );
     }
@@ -42,8 +42,9 @@ public sealed partial class ManualCommandTests
     [Fact]
     public void TheProgramKnowsEveryCommandAndOptionOfTheExamples()
     {
+        string[] pages = Directory.GetFiles(Path.Combine(s_root, "docs"), "*.md", SearchOption.AllDirectories);
         var examples = (
-            from page in Directory.GetFiles(Path.Combine(s_root, "docs"), "*.md").Append($"{s_root}/README.md")
+            from page in pages.Append($"{s_root}/README.md")
             from Match block in ShellBlock().Matches(File.ReadAllText(page))
             from Match line in CommandLine().Matches(block.Value.Replace("\\\n", " ", StringComparison.Ordinal))
             select (Page: Path.GetFileName(page), Line: line.Groups["line"].Value)
@@ -68,7 +69,7 @@ public sealed partial class ManualCommandTests
     [Fact]
     public void HealthPointsToTheEntryOfItsCheck() =>
         Assert.EndsWith(
-            "docs/health.md#osd_down",
+            "docs/reference/health.md#osd_down",
             StatusCommands.EntryOf(new HealthCheck { Code = "OSD_DOWN" }),
             StringComparison.Ordinal
         );

@@ -126,7 +126,7 @@ public sealed partial class PackageTests(ClusterFixture cluster)
             using Storage.Cluster;
 
             await using StorageCluster cluster = await StorageCluster.ConnectAsync("cluster/data");
-            {{string.Concat(Samples("docs/library.md").Select(sample => $"{{\n{sample}}}\n"))}}
+            {{string.Concat(Samples("docs/reference/library.md").Select(sample => $"{{\n{sample}}}\n"))}}
             """;
 
     [GeneratedRegex("```csharp\n(.*?)```", RegexOptions.Singleline)]

@@ -69,14 +69,14 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
     [Fact]
     public void TheManualNamesWhatIsServed()
     {
-        string manual = File.ReadAllText(Path.Combine(Vectors(), "../../../docs/s3.md"));
+        string manual = File.ReadAllText(Path.Combine(Vectors(), "../../../docs/use/s3.md"));
         Assert.All(Enum.GetNames<S3Action>(), name => Assert.Contains($"`{name}`", manual, StringComparison.Ordinal));
     }
 
     [Fact]
     public void TheManualsTableOfRequestsIsThatOfTheCode()
     {
-        string page = Path.Combine(Vectors(), "../../../docs/s3-requests.md");
+        string page = Path.Combine(Vectors(), "../../../docs/reference/s3-requests.md");
         string[] lines = File.ReadAllLines(page);
         int head = Array.FindIndex(lines, line => line.StartsWith("| operation |", StringComparison.Ordinal));
         Assert.True(head >= 0, "the table of requests has lost its head");

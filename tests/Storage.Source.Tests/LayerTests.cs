@@ -4,13 +4,15 @@ using Xunit;
 
 namespace Storage.Source.Tests;
 
-/// <summary>docs/architecture.md lists the layers from top to bottom; a project refers only to those below
+/// <summary>docs/internals/architecture.md lists the layers from top to bottom; a project refers only to those below
 /// it.</summary>
 public sealed partial class LayerTests
 {
     private static readonly List<string> s_layers =
     [
-        .. Layer().Matches(Repository.Read("docs/architecture.md")).Select(match => match.Groups["name"].Value),
+        .. Layer()
+            .Matches(Repository.Read("docs/internals/architecture.md"))
+            .Select(match => match.Groups["name"].Value),
     ];
 
     [Fact]

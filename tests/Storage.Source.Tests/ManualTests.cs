@@ -6,14 +6,16 @@ namespace Storage.Source.Tests;
 /// <summary>The lists of the manual that have to be complete.</summary>
 public sealed partial class ManualTests
 {
+    private const string HealthPage = "docs/reference/health.md";
+
     [Fact]
     public void EveryHealthCodeHasAnEntryAndNoOtherHas()
     {
         string[] codes = Names(ListedCode(), "src/Storage.Monitor/Status/HealthReport.cs");
-        string[] entries = Names(Entry(), "docs/health.md");
+        string[] entries = Names(Entry(), HealthPage);
         Repository.ExpectNone([
-            .. codes.Except(entries).Select(code => $"docs/health.md needs '### {code}', with meaning and remedy"),
-            .. entries.Except(codes).Select(code => $"docs/health.md explains {code}, which HealthReport.Codes lacks"),
+            .. codes.Except(entries).Select(code => $"{HealthPage} needs '### {code}', with meaning and remedy"),
+            .. entries.Except(codes).Select(code => $"{HealthPage} explains {code}, which HealthReport.Codes lacks"),
         ]);
     }
 
@@ -21,9 +23,10 @@ public sealed partial class ManualTests
     public void TheIndexListsEveryPage()
     {
         string index = Repository.Read("docs/README.md");
+        string folder = Path.Combine(Repository.Root, "docs");
         Repository.ExpectNone(
-            from path in Directory.GetFiles(Path.Combine(Repository.Root, "docs"), "*.md")
-            let page = Path.GetFileName(path)
+            from path in Directory.GetFiles(folder, "*.md", SearchOption.AllDirectories)
+            let page = Path.GetRelativePath(folder, path)
             where page != "README.md" && !index.Contains($"]({page})", StringComparison.Ordinal)
             select $"docs/README.md needs a row for {page}"
         );

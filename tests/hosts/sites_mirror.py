@@ -1,4 +1,4 @@
-"""Two secure clusters 40 ms apart, as docs/disaster.md tells: berlin on hosts 1 to 3, paris on 4 to 6."""
+"""Two secure clusters 40 ms apart, as docs/operate/disaster.md tells: berlin on hosts 1 to 3, paris on 4 to 6."""
 import concurrent.futures
 import os
 import re

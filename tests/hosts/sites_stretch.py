@@ -1,4 +1,4 @@
-"""One secure cluster over two sites and a tiebreaker, as docs/disaster.md tells."""
+"""One secure cluster over two sites and a tiebreaker, as docs/operate/disaster.md tells."""
 import time
 
 from distance import Database, Links, SitesCase

@@ -1,4 +1,4 @@
-"""Two NBD gateways behind one address, with the very recipe of docs/gateways.md."""
+"""Two NBD gateways behind one address, with the very recipe of docs/operate/gateways.md."""
 import os
 import re
 import signal
@@ -15,7 +15,7 @@ class SharedAddress(HostsCase):
     def test_the_other_gateway_takes_over(self):
         self.boot()
         self.shared = self.address(90)
-        manual = (ROOT / "docs/gateways.md").read_text()
+        manual = (ROOT / "docs/operate/gateways.md").read_text()
         recipe = re.search(r"```text\n(.*?)```", manual, re.DOTALL)[1]
         self.on(1, re.search(r"^sysctl .*", manual, re.MULTILINE)[0])
         self.hypervisor = ["nsenter", "--net", "--target", (self.data / "hosts/host1/pid").read_text().strip()]

@@ -130,7 +130,7 @@ internal static class StatusCommands
 
     /// <summary>Where the manual explains a check.</summary>
     internal static string EntryOf(HealthCheck check) =>
-        $"{OperatorCommands.Manual}/health.md#{check.Code.ToLowerInvariant()}";
+        $"{OperatorCommands.Manual}/reference/health.md#{check.Code.ToLowerInvariant()}";
 
     /// <summary>A check's lines for people. The PGs of OSDs that are down would bury the cause.</summary>
     internal static IEnumerable<string> DetailOf(HealthCheck check, HealthReply all)
