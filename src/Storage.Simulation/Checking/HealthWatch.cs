@@ -22,6 +22,7 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
     private static readonly TimeSpan s_osdVerdict = TimeSpan.FromSeconds(40);
 
     private readonly HashSet<(OsdId Osd, int Strikes)> _setAside = [];
+    private readonly Dictionary<PgId, Epoch> _lastClean = [];
     private Dictionary<string, TimeSpan> _wrongSince = [];
     private MonitorDaemon? _leader;
 
@@ -107,10 +108,20 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
                 ?? [];
             if (!words.Contains("active") || words.Any(word => word is "degraded" or "undersized" or "inconsistent"))
             {
-                yield return ($"pg {group} has not served with all its copies", s_groupVerdict);
+                yield return (
+                    $"pg {group}, last clean in epoch {LastCleanOf(group)}, has not served with all its copies",
+                    s_groupVerdict
+                );
             }
         }
     }
+
+    // A PG may have been clean between two looks, and then what is wrong with it now is new.
+    private Epoch LastCleanOf(PgId group) =>
+        _lastClean[group] = cluster
+            .Osds.Select(osd => osd.FindGroup(group)?.History.LastEpochClean ?? default)
+            .Append(_lastClean.GetValueOrDefault(group))
+            .Max();
 
     private void CheckSickDisk(ClusterMap map, OsdNode osd, TimeSpan lasted)
     {
