@@ -79,6 +79,30 @@ public sealed class CacheTests
     }
 
     [Fact]
+    public void NamesWithoutAnObjectLeaveTheCacheAlthoughItHasRoom()
+    {
+        using var kit = new StoreKit();
+        DiskObjectStore store = kit.Open(change: options => options with { CheckpointBytes = 4 << 20 });
+        var transaction = new Transaction();
+        transaction.CreateCollection(C);
+        transaction.Touch(C, O);
+        store.Submit(transaction, new CommitLog(), 0);
+        store.MemoryTargetBytes = 1L << 40;
+        kit.Settle();
+        for (uint i = 0; i < 10_000; i++)
+        {
+            Assert.False(store.TryStat(C, new ObjectId($"absent{i}", i), out _));
+        }
+
+        long filled = store.MetadataBytes;
+        kit.Loop.RunFor(TimeSpan.FromMinutes(5));
+
+        Assert.InRange(filled - store.MetadataBytes, 8 << 20, 12 << 20);
+        Assert.True(store.TryStat(C, O, out _));
+        kit.Close(store);
+    }
+
+    [Fact]
     public void AnObjectsAttributesAreWhatASortedDictionaryWouldHold()
     {
         var random = new Random(1);

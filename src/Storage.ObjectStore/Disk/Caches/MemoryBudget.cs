@@ -160,6 +160,7 @@ internal sealed class MemoryBudget
             Shrink();
         }
 
+        _objects().ForgetAbsent();
         GiveIdleBuffersToCache();
         long target = _memory.ProcessTarget;
         if (_memory.IsFirst)

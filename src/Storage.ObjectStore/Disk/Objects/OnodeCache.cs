@@ -35,6 +35,8 @@ internal sealed class OnodeCache(
     private const int RememberedNames = 1 << 12;
     private const int SparesKept = 4096; // the budget goes up and down by some megabytes
     private const int LooksPerShrink = 512;
+    private const int LooksForAbsent = 64;
+    private const int LeastForAbsent = 32 * LooksForAbsent; // entries; so a name stays for at least 32 calls
     private const long LeastForCheckpoint = 16 << 20; // a smaller cache is not worth a checkpoint of its own
     private readonly Dictionary<CollectionId, DiskCollection> _collections = [];
     private readonly LinkedItems<Onode> _recent = new(); // in the order in which they come by for eviction
@@ -220,6 +222,26 @@ internal sealed class OnodeCache(
     /// <summary>Evicts some entries if the cache is above its budget. Not while a transaction is applied.</summary>
     /// <returns>True if that has helped, and more should go.</returns>
     public bool Shrink() => Evict(LooksPerShrink) && Bytes > memory.MetadataBudget;
+
+    /// <summary>Evicts some names that have no object, and that nobody has asked for since they last came by. Removed
+    /// objects would else fill the whole budget in time. Not while a transaction is applied.</summary>
+    public void ForgetAbsent()
+    {
+        for (int looked = 0; looked < LooksForAbsent && _recent.Count > LeastForAbsent; looked++)
+        {
+            Onode onode = _recent.First!;
+            _recent.Remove(onode);
+            if (onode is { Exists: false, IsEvictable: true, WasUsed: false })
+            {
+                Forget(onode);
+            }
+            else
+            {
+                onode.WasUsed &= onode.Exists;
+                _recent.Add(onode);
+            }
+        }
+    }
 
     // Looks at a few only; those that cannot go yet, or were used since they last came by, come by again. So what the
     // running transaction holds stays: it was used just now, and a round is longer than all that one step of it looks
