@@ -53,6 +53,7 @@ public static class DaemonHost
         var systemd = new SystemdNotifier();
         context.StillStarting = () => Notify(systemd, new ServiceState("EXTEND_TIMEOUT_USEC=900000000"));
         string role = name.Split('.')[0];
+        using Timer memory = MemoryTrimmer.Start(hasLargeHeap: role is "osd" or "cluster");
         IDaemon daemon;
         IDisposable? traces;
         try

@@ -134,6 +134,29 @@ public sealed class BufferPoolTests
     }
 
     [Fact]
+    public void WhatABurstHasLeftIsFreedWhileASmallerLoadGoesOn()
+    {
+        const int Size = 64 << 10;
+        var pool = new BufferPool();
+        RentAtOnce(10);
+        Assert.Equal(0, pool.FreeUnused());
+
+        PageBuffer[] steady = RentAtOnce(3);
+        Assert.Equal(7 * Size, pool.FreeUnused());
+        Assert.Equal(3 * Size, pool.IdleBytes);
+
+        Assert.Empty(RentAtOnce(3).Except(steady));
+        Assert.Equal(0, pool.FreeUnused());
+
+        PageBuffer[] RentAtOnce(int count)
+        {
+            PageBuffer[] buffers = [.. Enumerable.Range(0, count).Select(_ => pool.Rent(Size))];
+            Array.ForEach(buffers, buffer => buffer.Release());
+            return buffers;
+        }
+    }
+
+    [Fact]
     public void IdleBuffersAreGivenBackAndThoseInUseAreNot()
     {
         var pool = new BufferPool();

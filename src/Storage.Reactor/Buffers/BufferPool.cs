@@ -29,7 +29,7 @@ public sealed class BufferPool
     private static ThreadBuffers? t_own;
 
     private readonly ConcurrentQueue<ThreadBuffers> _threads = new();
-    private readonly List<(Thread Owner, PageBuffer?[] Buffers)> _lastBuffers = [];
+    private readonly ConcurrentDictionary<Thread, PageBuffer?[]> _lastBuffers = new();
 
     /// <summary>Creates a pool.</summary>
     /// <param name="idleBudget">Bytes kept for reuse, at most.</param>
@@ -129,6 +129,39 @@ public sealed class BufferPool
         TrimHeap();
     }
 
+    /// <summary>Frees the idle buffers that nobody has rented since the last call. So a process that is never quiet
+    /// does not keep for good what its largest burst has needed.</summary>
+    /// <returns>The bytes that were freed.</returns>
+    public long FreeUnused()
+    {
+        ReclaimFromEndedThreads();
+        long freed = 0;
+        var used = new Stack<PageBuffer>();
+        for (int index = 0; index < Classes; index++)
+        {
+            while (_free[index].Pop() is { } idle)
+            {
+                if (idle.IsUnused)
+                {
+                    freed += idle.Capacity;
+                    Free(idle, index);
+                }
+                else
+                {
+                    idle.IsUnused = true;
+                    used.Push(idle);
+                }
+            }
+
+            while (used.TryPop(out PageBuffer? kept))
+            {
+                _free[index].Push(kept);
+            }
+        }
+
+        return freed;
+    }
+
     /// <summary>Gives native memory that was freed back to the system. It may take milliseconds: not for a loop's
     /// thread.</summary>
     public static void TrimHeap() => Libc.TrimHeap();
@@ -160,7 +193,7 @@ public sealed class BufferPool
 
         if (ReferenceEquals(this, Shared))
         {
-            PageBuffer?[] last = t_last ??= AdoptLastBuffers();
+            PageBuffer?[] last = t_last ??= AddThread();
             if (last[index] is null)
             {
                 last[index] = buffer; // the common case: no shared state is touched
@@ -171,21 +204,27 @@ public sealed class BufferPool
         Keep(buffer, index);
     }
 
-    // Threads of the thread pool end when they are idle, and nothing would free the native memory that they had at
-    // hand. So a new thread takes over from one that has ended.
-    private PageBuffer?[] AdoptLastBuffers()
+    private PageBuffer?[] AddThread()
     {
-        lock (_lastBuffers)
-        {
-            int ended = _lastBuffers.FindLastIndex(one => !one.Owner.IsAlive);
-            PageBuffer?[] buffers = ended < 0 ? new PageBuffer?[Classes] : _lastBuffers[ended].Buffers;
-            if (ended >= 0)
-            {
-                _lastBuffers.RemoveAt(ended);
-            }
+        ReclaimFromEndedThreads();
+        var buffers = new PageBuffer?[Classes];
+        _lastBuffers[Thread.CurrentThread] = buffers;
+        return buffers;
+    }
 
-            _lastBuffers.Add((Thread.CurrentThread, buffers));
-            return buffers;
+    // Threads of the thread pool end when they are idle, and nothing else would free what they had at hand.
+    private void ReclaimFromEndedThreads()
+    {
+        foreach (Thread ended in _lastBuffers.Keys.Where(thread => !thread.IsAlive))
+        {
+            _lastBuffers.TryRemove(ended, out PageBuffer?[]? buffers);
+            for (int index = 0; index < buffers?.Length; index++)
+            {
+                if (buffers[index] is { } buffer)
+                {
+                    Keep(buffer, index);
+                }
+            }
         }
     }
 

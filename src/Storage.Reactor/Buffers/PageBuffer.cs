@@ -88,10 +88,14 @@ public sealed unsafe class PageBuffer : MemoryManager<byte>
     /// <summary>The number of the idle one below it.</summary>
     internal int Below { get; set; }
 
+    /// <summary>Whether nobody has rented it since the last <see cref="BufferPool.FreeUnused"/>.</summary>
+    internal bool IsUnused { get; set; }
+
     internal void BeginUse()
     {
         Invariant.Holds(_references == 0);
         _references = 1;
+        IsUnused = false;
         KnownChecksums?.Forget();
     }
 
