@@ -40,6 +40,6 @@ public sealed partial class PlantedBugTests
         return git.ExitCode == 0 ? "" : $"exit code {git.ExitCode}, {error}";
     }
 
-    [GeneratedRegex(@"^.+\n\nScenario: [\w-]+\nSeeds: \d+\.\.\d+\nFound by: .+\n\ndiff --git ")]
+    [GeneratedRegex(@"^.+\n\nScenario: [\w./-]+\nSeeds: \d+\.\.\d+\nFound by: .+\n\ndiff --git ")]
     private static partial Regex Heading();
 }
