@@ -101,6 +101,7 @@ public sealed class ClusterSimulationTests
     [InlineData("s3", 700287)] // a gateway dies while it moves an index, and the cluster is slow
     [InlineData("beacons", 700273)] // the leading monitor returns from a loss of power
     [InlineData("tiering", 702457)] // a write's answer is lost just before its tier is empty
+    [InlineData("read-only", 9013800)] // a reader is entered in the header while one of its reads is verified
     public void RareCoincidencesDoNoHarm(string scenario, ulong seed) =>
         Assert.Null(new SimulationRun(seed, Scenario.Load(scenario)).Execute().Failure);
 

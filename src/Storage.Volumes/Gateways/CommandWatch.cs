@@ -53,8 +53,12 @@ public sealed class CommandWatch
             return true;
         }
 
+        // The watch may end during this read. A later command has seen the reader in the header.
         VolumeHead head = await _steps.ReadAsync(default);
-        if (head.CommandStamp != _first.CommandStamp || await ShowsOlderCommandAsync(head, _first))
+        if (
+            _first is { } first
+            && (head.CommandStamp != first.CommandStamp || await ShowsOlderCommandAsync(head, first))
+        )
         {
             if (!_wasListed)
             {
