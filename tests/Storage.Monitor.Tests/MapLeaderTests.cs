@@ -403,6 +403,42 @@ public class MapLeaderTests
         Assert.Empty(core.Map.PgTemp);
     }
 
+    // Only the primary of a PG that was split begins a new interval, and asks again at once.
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(3, true)]
+    public void APgTempRequestOutlivesTheSplitOfAnotherPg(uint seed, bool isGranted)
+    {
+        var core = new CoreHarness(osds: 4);
+        core.Admin(
+            "PoolCreate",
+            new PoolCreateRequest
+            {
+                Name = "vms",
+                Size = 2,
+                PgNum = 8,
+            }
+        );
+        var group = new PgId(core.Map.FindPool("vms")!.Id, seed);
+        OsdId[] up = core.Map.Locate(group).Up;
+        var request = new PgTempRequest(up[0], group, [up[1], up[0]], core.Map.Epoch);
+        core.Admin(
+            "PoolSet",
+            new PoolSetRequest
+            {
+                Name = "vms",
+                Key = "pg_num",
+                Value = "9",
+            }
+        );
+        Assert.Equal(9, core.Map.FindPool("vms")!.PgCount);
+
+        core.Leader.HandlePgTemp(request);
+        core.Settle();
+
+        Assert.Equal(isGranted, core.Map.PgTemp.ContainsKey(group));
+    }
+
     [Fact]
     public void PgTempEndsWithItsPool()
     {

@@ -172,7 +172,7 @@ public sealed class MapState
     /// <returns>By <see cref="ClockMilliseconds"/>; null if it is not down.</returns>
     public long? DownSince(OsdId osd) => _downSince.TryGetValue(osd.Value, out long since) ? since : null;
 
-    /// <summary>Whether a PG has had the same up and acting sets since an epoch.</summary>
+    /// <summary>Whether a PG has had the same up and acting sets since an epoch, and was not split.</summary>
     /// <param name="group">The PG; it must exist.</param>
     /// <param name="since">The epoch.</param>
     /// <returns>True if so; false too where that is not known any more.</returns>
@@ -184,15 +184,16 @@ public sealed class MapState
         }
 
         PgMapping now = Map.Locate(group);
+        PoolInfo pool = Map.FindPool(group.Pool)!;
         foreach (ClusterMap past in _past)
         {
             if (
                 past.Epoch >= since
                 && (
                     !past.Contains(group)
-                    || past.FindPool(group.Pool)!.Size != Map.FindPool(group.Pool)!.Size
-                    || past.FindPool(group.Pool)!.MinSize != Map.FindPool(group.Pool)!.MinSize
-                    || past.FindPool(group.Pool)!.PgCount != Map.FindPool(group.Pool)!.PgCount
+                    || past.FindPool(group.Pool)!.Size != pool.Size
+                    || past.FindPool(group.Pool)!.MinSize != pool.MinSize
+                    || PgSplit.ChildrenOf(group.Seed, past.FindPool(group.Pool)!.PgCount, pool.PgCount).Count > 0
                     || !past.Locate(group).Up.AsSpan().SequenceEqual(now.Up)
                     || !past.Locate(group).Acting.AsSpan().SequenceEqual(now.Acting)
                 )
