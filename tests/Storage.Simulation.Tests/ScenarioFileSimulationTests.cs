@@ -28,9 +28,15 @@ public sealed class ScenarioFileSimulationTests
     public void AWriteIntoADamagedBlockIsMendedFromAnOlderCopy() =>
         Assert.Contains("osd.object_mended", Run("rotting-disks", 8020618).Coverage.Keys);
 
-    private static SimulationResult Run(string file, ulong seed)
+    // In this seed a write reaches two shards of three, one of these rots, and the client sends the write again.
+    [Fact]
+    public void AWriteThatIsInTheLogIsNotRefusedAsUndone() =>
+        Assert.Equal(1, Run("rotting-disks", 9041444, "2+1").Coverage["client.in_doubt"]);
+
+    private static SimulationResult Run(string file, ulong seed, string? code = null)
     {
         Scenario scenario = Scenario.Load(Path.Combine(AppContext.BaseDirectory, "scenarios", $"{file}.json"));
+        scenario = code is null ? scenario : ErasureScenarios.WithRedundancy(scenario, code);
         SimulationResult result = new SimulationRun(seed, scenario).Execute();
         Assert.True(result.Failure is null, result.Failure);
         return result;

@@ -53,6 +53,6 @@ public enum ResultCode
     NotSupported = -95,
 
     /// <summary>The write may or may not have been carried out (ETIMEDOUT). Its tier was removed while this client was
-    /// cut off, so nobody can tell any more. OSDs never send this.</summary>
+    /// cut off, so nobody can tell any more. Or its object became unreadable before all members had it.</summary>
     InDoubt = -110,
 }

@@ -1,5 +1,4 @@
 using Storage.Cluster;
-using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Wire;
 
@@ -97,7 +96,7 @@ internal sealed partial class PlacementGroup
         bool isDamaged = _state.Damaged.Contains(id) || _salvage.Reads.Find(id) is { MetDamage: true };
         if (!_salvage.Salvager.Urge(id) && isDamaged && _state.UnaskedHolders().Count == 0)
         {
-            _operations.Fail(id, ResultCode.IoError);
+            _operations.Fail(id);
         }
     }
 

@@ -159,7 +159,10 @@ internal sealed class Pool(IObjectClient client, string name, long id = 0)
 
             // Callers take a result for a write that was not done, and would remove the data that it may refer to.
             result.Dispose();
-            throw new S3Exception(S3Error.ServiceUnavailable, "This gateway was cut off while a tier was removed.");
+            throw new S3Exception(
+                S3Error.ServiceUnavailable,
+                "A write may or may not have been done. See: storage health --detail"
+            );
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {

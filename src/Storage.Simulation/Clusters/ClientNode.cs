@@ -204,12 +204,16 @@ internal sealed class ClientNode : SimulatedNode
         }
     }
 
-    // The history accepts any fate of such a write, so only one that has outlasted a tier's grace may end in this way.
+    // The history accepts any fate of such a write, so it may end in this way only if its object is damaged, or if it
+    // has outlasted a tier's grace.
     private void OnLeftInDoubt(HistoryEntry call)
     {
         const double ClockMargin = 0.8;
         Cluster.Coverage.Count("client.in_doubt");
-        if (Cluster.Tiers is null || Cluster.Loop.Now - call.InvokedAt < TierTime.GraceIn(Client!.Map!) * ClockMargin)
+        bool isLate =
+            Cluster.Tiers is not null
+            && Cluster.Loop.Now - call.InvokedAt >= TierTime.GraceIn(Client!.Map!) * ClockMargin;
+        if (!isLate && !Cluster.Damaged.Any(damaged => damaged.Name == call.ObjectName))
         {
             _failed(new InvalidOperationException($"{Name} was left in doubt without need: {call.ObjectName} {call}"));
         }

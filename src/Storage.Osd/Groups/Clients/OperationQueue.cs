@@ -308,14 +308,16 @@ internal sealed class OperationQueue : IOperationWaits
     public void Refuse(ClientOperation operation, ResultCode result) =>
         _host.Complete(operation, result, PgVersion.Zero, 0, default);
 
-    /// <summary>Refuses what waits for an object.</summary>
-    public void Fail(ObjectId id, ResultCode result)
+    /// <summary>Ends what waits for an object that cannot be read.</summary>
+    public void Fail(ObjectId id)
     {
         if (_forObject.Remove(id, out Queue<ClientOperation>? queue))
         {
             while (queue.TryDequeue(out ClientOperation? operation))
             {
-                Refuse(operation, result);
+                // An error tells the client that nothing was done, which is untrue of a write that is in the log.
+                bool isLogged = operation.IsWrite && _state.Log.TryFindOperation(operation.Id, out _);
+                Refuse(operation, isLogged ? ResultCode.InDoubt : ResultCode.IoError);
             }
         }
     }
