@@ -12,7 +12,11 @@ internal static class MemoryTrimmer
     /// <param name="hasLargeHeap">The C library holds a database's cache. Trimming takes longer then, and makes
     /// threads wait that allocate, so it is done only after buffers were freed.</param>
     /// <returns>Ends the trimming.</returns>
-    public static Timer Start(bool hasLargeHeap) => new(_ => Trim(hasLargeHeap), null, s_period, s_period);
+    public static Timer Start(bool hasLargeHeap)
+    {
+        BufferPool.LimitFreeHeap();
+        return new Timer(_ => Trim(hasLargeHeap), null, s_period, s_period);
+    }
 
     private static void Trim(bool hasLargeHeap)
     {

@@ -166,6 +166,16 @@ public sealed class BufferPool
     /// thread.</summary>
     public static void TrimHeap() => Libc.TrimHeap();
 
+    /// <summary>Makes the C library give back the free end of each of its arenas, which <see cref="TrimHeap"/> does
+    /// not reach. Left alone, it keeps up to 64 MiB there, in eight arenas for each core.</summary>
+    public static void LimitFreeHeap()
+    {
+        Libc.SetHeapOption(Libc.MTrimThreshold, 256 << 10);
+
+        // Setting one threshold freezes the other, at which every buffer from 128 KiB on would be mapped anew.
+        Libc.SetHeapOption(Libc.MMmapThreshold, 2 * LargestBuffer);
+    }
+
     private PageBuffer Create(int index)
     {
         int capacity = PageBuffer.PageSize << index;

@@ -31,6 +31,9 @@ internal static unsafe partial class Libc
     public const int TcpKeepCount = 6;
     public const int TcpUserTimeout = 18;
 
+    public const int MTrimThreshold = -1;
+    public const int MMmapThreshold = -3;
+
     public const int EfdCloexec = 0x80000;
     public const int EfdNonblock = 0x800;
 
@@ -41,6 +44,15 @@ internal static unsafe partial class Libc
         if (NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out nint trim))
         {
             _ = ((delegate* unmanaged<nuint, int>)trim)(0);
+        }
+    }
+
+    /// <summary>Sets an option of the C library's allocator. Nothing where it has no such call, as musl.</summary>
+    public static void SetHeapOption(int option, int value)
+    {
+        if (NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "mallopt", out nint set))
+        {
+            _ = ((delegate* unmanaged<int, int, int>)set)(option, value);
         }
     }
 
