@@ -60,11 +60,8 @@ internal sealed class Backfill
     public void AddPending(ObjectId id) => _pending.Add(id);
 
     /// <inheritdoc cref="VersionQueue.TryTake"/>
-    public bool TryTake(
-        Func<ObjectId, bool> isNameBusy,
-        Func<ObjectId, bool> isReady,
-        [NotNullWhen(true)] out ObjectId? id
-    ) => _pending.TryTake(isNameBusy, isReady, out id);
+    public bool TryTake(Func<ObjectId, bool> isReady, [NotNullWhen(true)] out ObjectId? id) =>
+        _pending.TryTake(isReady, out id);
 
     public void OnPushing() => Pushing++;
 

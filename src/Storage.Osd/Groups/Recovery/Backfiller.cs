@@ -149,7 +149,10 @@ internal sealed class Backfiller
                 int rounds = backfill.Pending;
                 rounds > 0
                     && lane.Current is null
-                    && backfill.TryTake(_operations.IsNameBusy, id => !_state.Unfound.Contains(id), out ObjectId? id);
+                    && backfill.TryTake(
+                        id => !_operations.IsNameBusy(id) && !_state.Unfound.Contains(id),
+                        out ObjectId? id
+                    );
                 rounds--
             )
             {

@@ -153,7 +153,7 @@ internal sealed class Recovery
         while (
             lane.Current is null
             && Reservation.IsGranted
-            && _queue.TryTake(_operations.IsNameBusy, static _ => true, out ObjectId? id)
+            && _queue.TryTake(oldest => !_operations.IsNameBusy(oldest), out ObjectId? id)
         )
         {
             if (!IsObsolete(id))

@@ -33,17 +33,12 @@ internal sealed class VersionQueue
     }
 
     /// <summary>Takes out the first object that can be copied now.</summary>
-    /// <param name="isNameBusy">Whether any version under an object's name is being copied.</param>
-    /// <param name="isReady">Whether an object can be copied. If not, its later versions wait too: what they would
-    /// replace on the target may hold the last sound blocks of that object.</param>
+    /// <param name="isReady">Whether an object can be copied, and no version under its name is being copied. If not,
+    /// its later versions wait too: what they would replace on the target may hold its last sound blocks.</param>
     /// <param name="id">The object.</param>
-    public bool TryTake(
-        Func<ObjectId, bool> isNameBusy,
-        Func<ObjectId, bool> isReady,
-        [NotNullWhen(true)] out ObjectId? id
-    )
+    public bool TryTake(Func<ObjectId, bool> isReady, [NotNullWhen(true)] out ObjectId? id)
     {
-        id = _names.Select(versions => versions.Min!).FirstOrDefault(oldest => !isNameBusy(oldest) && isReady(oldest));
+        id = _names.Select(versions => versions.Min!).FirstOrDefault(isReady);
         if (id is not null)
         {
             Remove(id);
