@@ -33,6 +33,15 @@ public sealed class ScenarioFileSimulationTests
     public void AWriteThatIsInTheLogIsNotRefusedAsUndone() =>
         Assert.Equal(1, Run("rotting-disks", 9041444, "2+1").Coverage["client.in_doubt"]);
 
+    // In this seed a survey mends a block of a shard and of its clone, which their OSD has never failed to read.
+    [Fact]
+    public void ABlockThatASurveyHasMendedIsSharedAgain()
+    {
+        SimulationResult result = Run("rotting-disks", 9121412, "2+1");
+
+        Assert.Equal((3, 1), (result.Coverage["osd.blocks_mended"], result.Coverage["osd.blocks_reshared"]));
+    }
+
     private static SimulationResult Run(string file, ulong seed, string? code = null)
     {
         Scenario scenario = Scenario.Load(Path.Combine(AppContext.BaseDirectory, "scenarios", $"{file}.json"));

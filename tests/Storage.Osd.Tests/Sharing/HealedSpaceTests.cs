@@ -108,6 +108,26 @@ public sealed class HealedSpaceTests
         history.AssertSound();
     }
 
+    // No member is whole, so they are mended in place.
+    [Theory]
+    [InlineData("copies")]
+    [InlineData("coded")]
+    public void Blocks_that_are_mended_on_all_members_take_no_space(string kind)
+    {
+        using SnapshotHistory history = Aged(kind);
+        long[] used = [.. history.Members.Select(history.UsedBytes)];
+        foreach ((int index, int osd) in history.Members.Index())
+        {
+            Assert.True(history.Cluster.Store(osd).FlipBit(history.Collection, Head, (5 + index) * Block));
+        }
+
+        history.AssertShows(3);
+        ScrubTests.Scrub(history.Cluster, deep: true);
+        history.Cluster.WaitClean();
+        history.Cluster.RunUntil(() => history.Members.Select(history.UsedBytes).SequenceEqual(used), "all is shared");
+        history.AssertSound();
+    }
+
     [Theory]
     [InlineData("copies")]
     [InlineData("coded")]

@@ -443,6 +443,7 @@ internal sealed class DamagedCopies(
             if (mended > 0)
             {
                 host.Reached(RarePath.BlocksMended);
+                store.Unshared.Add(id, store.Transaction); // each version that had the bad block gets its own
                 if (store.TrySubmit(isAnswered ? CommitKind.Mended : CommitKind.None, asker, version, id))
                 {
                     return; // how it stands is told once that is durable
