@@ -35,6 +35,27 @@ public sealed class RecoveryTests
         return cluster;
     }
 
+    // Operators take "clean" as the permission to pull the next disk.
+    [Theory]
+    [InlineData("3")]
+    [InlineData("2+1")]
+    public void APrimaryIsCleanOnlyOnceWhatItHasFetchedIsDurable(string redundancy)
+    {
+        var cluster = new OsdCluster(3, layout: StripeLayout.Parse(redundancy));
+        cluster.WaitClean();
+        int primary = cluster.Primary(cluster.Group);
+        cluster.Crash(primary);
+        Assert.Equal(ResultCode.Ok, cluster.Write("object", [.. Enumerable.Repeat((byte)7, 10_000)]));
+        cluster.Start(primary);
+        while (cluster.Primary(cluster.Group) != primary || cluster.StateOf(cluster.Group) != "active+clean")
+        {
+            Assert.InRange(cluster.Loop.Now.TotalSeconds, 0, 60);
+            cluster.Loop.RunFor(TimeSpan.FromMicroseconds(20));
+        }
+
+        Assert.Equal(1, cluster.Reached(primary, RarePath.ObjectPulled)); // counted when the store has confirmed it
+    }
+
     // The connection on which a slot was given back breaks before that arrives.
     [Fact]
     public void ASlotWhoseReleaseWasLostIsGivenBackOnTheNextConnection()

@@ -153,6 +153,55 @@ public sealed class SalvageTests
         Assert.Equal(end == "delete" ? Blocks : 0, Unreadable(end == "revert" ? wrong : _content).Count);
     }
 
+    // The primary that knew of the finding has lost its disk. Two wrong copies would outvote the right one.
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void ANewPrimaryLearnsWhichCopyIsBlamedBeforeItFetchesOne(int blamed)
+    {
+        BlameAndReplacePrimary(blamed);
+        _cluster.Start(_holders[0]);
+        _cluster.RunFor(30);
+
+        Assert.Equal(_holders[0], _cluster.Primary(_cluster.Group));
+        Assert.Empty(Unreadable());
+        Assert.Equal("active+clean+inconsistent", _cluster.StateOf(_cluster.Group));
+    }
+
+    [Theory]
+    [InlineData("returns")]
+    [InlineData("revert")]
+    [InlineData("delete")]
+    public void ABlamedCopyIsNotFetchedEvenIfItIsTheOnlyOne(string end)
+    {
+        string wrong = BlameAndReplacePrimary(blamed: 1);
+        _cluster.Crash(_holders[2]);
+        _cluster.Start(_holders[0]);
+        _cluster.RunFor(30);
+
+        Assert.Contains("unfound", _cluster.StateOf(_cluster.Group), StringComparison.Ordinal);
+        Assert.False(_cluster.Store(_holders[0]).TryStat(Collection, s_id, out _));
+        if (end == "returns")
+        {
+            _cluster.Start(_holders[2]);
+            _cluster.RunFor(15);
+        }
+        else
+        {
+            LoseDisks([_holders[2]], end == "revert");
+        }
+
+        if (end == "revert")
+        {
+            Assert.Equal(wrong.Split(' ')[^1], _cluster.CopyOf(_holders[0], _cluster.Group, s_id).Split(' ')[^1]);
+            Assert.Empty(Unreadable(_cluster.Read(Name)));
+        }
+        else
+        {
+            Assert.Equal(end == "delete" ? Blocks : 0, Unreadable().Count);
+        }
+    }
+
     [Theory]
     [InlineData("1")]
     [InlineData("3")]
@@ -494,6 +543,18 @@ public sealed class SalvageTests
                 .Acting.Select(osd => osd.Value)
                 .OrderBy(osd => StoredGroups.ShardOf(_cluster.Store(osd), Collection, s_id)?.Shard),
         ];
+    }
+
+    // Returns a description of the wrong copy. The primary is left stopped, with an empty disk.
+    private string BlameAndReplacePrimary(int blamed)
+    {
+        Begin("3", repairs: false);
+        ScrubTests.Harm(_cluster, _holders[blamed], Name, ScrubTests.Damage.ChangedData);
+        ScrubTests.Scrub(_cluster, deep: true);
+        _cluster.RunFor(1);
+        _cluster.Crash(_holders[0]);
+        _cluster.ReplaceDisk(_holders[0]);
+        return _cluster.CopyOf(_holders[blamed], _cluster.Group, s_id);
     }
 
     private void Write(int offset, int length)

@@ -140,6 +140,9 @@ internal sealed class GroupState
     /// them.</summary>
     public int LostInFlight { get; set; }
 
+    /// <summary>As the primary: objects that it has fetched, and would miss again after a crash.</summary>
+    public int FetchedInFlight { get; set; }
+
     /// <summary>As the primary: takes operations of clients.</summary>
     public bool CanServe => Phase == GroupPhase.Active && HasEnough && (Map.Flags & ClusterFlags.Pause) == 0;
 
@@ -240,7 +243,7 @@ internal sealed class GroupState
     {
         get
         {
-            if (Missing.Count > 0 || LostInFlight > 0)
+            if (Missing.Count > 0 || LostInFlight > 0 || FetchedInFlight > 0)
             {
                 return true;
             }

@@ -55,7 +55,11 @@ internal sealed partial class PlacementGroup
         _recovery.Continue();
     }
 
-    void IPeeringEvents.OnMemberStarted(ref WireReader rest) => _receipts.Learn(ref rest);
+    void IPeeringEvents.OnMemberStarted(OsdId member, ref WireReader rest)
+    {
+        _receipts.Learn(ref rest);
+        _findings.LearnBlame(member, ref rest);
+    }
 
     void IPeeringEvents.OnClean()
     {

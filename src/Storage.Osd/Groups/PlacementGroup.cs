@@ -177,7 +177,7 @@ internal sealed partial class PlacementGroup
             _directReads
         );
         _survivors = new Survivors(host, _state);
-        _peeringMember = new PeeringMember(host, _state, _store, _faults, _merger, _lease, _receipts);
+        _peeringMember = new PeeringMember(host, _state, _store, _faults, _merger, _lease, _receipts, _findings);
         _peering = new Peering(
             host,
             _state,

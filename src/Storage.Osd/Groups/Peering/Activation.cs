@@ -211,7 +211,7 @@ internal sealed class Activation
             peer.Info.LastUpdate == _state.Info.LastUpdate,
             "a member started the interval with another log than the primary's"
         );
-        _events.OnMemberStarted(ref reader);
+        _events.OnMemberStarted(from, ref reader);
         peer.IsActivated = true;
         TryBecomeActive();
         return true;

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Wire;
 
 namespace Storage.Osd;
@@ -22,5 +23,5 @@ internal interface IPeeringEvents
     void OnClean();
 
     /// <summary>A member has started the interval; the rest of its answer is for other duties.</summary>
-    void OnMemberStarted(ref WireReader rest);
+    void OnMemberStarted(OsdId member, ref WireReader rest);
 }

@@ -509,7 +509,8 @@ internal sealed class Peering
     // Deletions do not reach a stray. If strays always stayed until their PGs are clean, two PGs could each wait for
     // the room that the other's stray takes. A full acting set that lacks nothing is as safe as a clean one.
     private bool IsSurplus(OsdId stray) =>
-        _state is { Phase: GroupPhase.Active, HasEnough: true, MissingCopies: 0, LostInFlight: 0, Info.ScrubErrors: 0 }
+        _state is { Phase: GroupPhase.Active, HasEnough: true, Info.ScrubErrors: 0 }
+        && _state is { MissingCopies: 0, LostInFlight: 0, FetchedInFlight: 0 }
         && _state.Acting.Length >= _state.Pool.Size
         && _state.Peers.TryGetValue(stray, out PeerState? peer)
         && peer.HasInfo;

@@ -12,6 +12,7 @@ namespace Storage.Osd;
 /// <param name="merger">Takes the primary's log over.</param>
 /// <param name="lease">What was promised to primaries.</param>
 /// <param name="receipts">Go along with its messages.</param>
+/// <param name="findings">So does what scrubs have found wrong with this copy.</param>
 internal sealed class PeeringMember(
     IGroupMessages host,
     GroupState state,
@@ -19,7 +20,8 @@ internal sealed class PeeringMember(
     ObjectFaults faults,
     LogMerger merger,
     ReadLease lease,
-    ReceiptBook receipts
+    ReceiptBook receipts,
+    ScrubFindings findings
 )
 {
     private static readonly TimeSpan s_strayRetry = TimeSpan.FromSeconds(5);
@@ -229,6 +231,7 @@ internal sealed class PeeringMember(
         }
 
         receipts.Tell(body);
+        findings.TellBlame(body);
         host.Answer(primary, OsdMessageType.ActivateReply, body);
     }
 

@@ -185,14 +185,14 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             if (
                 recovery.Tried.Contains(peer.Osd)
                 || !_state.MayHoldObjects(peer)
-                || (_faults.IsBlamed(peer.Osd, id) && _faults.IsBlamed(_state.Self, id))
+                || _faults.IsBlamed(peer.Osd, id)
                 || (peer.Missing.ContainsKey(id) && _state.Layout is null)
             )
             {
                 continue;
             }
 
-            if (!source.IsSome || RankOf(peer.Osd, id) > RankOf(source, id))
+            if (!source.IsSome || (_state.IsActing(peer.Osd) && !_state.IsActing(source)))
             {
                 source = peer.Osd;
             }
@@ -217,11 +217,6 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         recovery.Source = source;
         SendPull(recovery);
     }
-
-    private int RankOf(OsdId source, ObjectId id) =>
-        _faults.IsBlamed(source, id) ? 0
-        : _state.IsActing(source) ? 2
-        : 1;
 
     private void SendPull(RecoveryOperation recovery)
     {

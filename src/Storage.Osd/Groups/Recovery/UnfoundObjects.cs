@@ -78,6 +78,11 @@ internal sealed class UnfoundObjects
 
         _ordered.UnionWith(_state.Unfound);
         _order = (_state.Interval, revert);
+        if (revert && _state.Layout is null)
+        {
+            AcceptBlamedCopies();
+        }
+
         GivenUp given = CarryOutOrder();
         text = $"pg {_state.Id}: {given.Reverted} objects are back at an older version, {given.Deleted} are gone";
         if (given.Waiting > 0)
@@ -101,6 +106,21 @@ internal sealed class UnfoundObjects
         if (_ordered.Count > 0 && _state.CanWrite && _state.UnaskedHolders().Count == 0)
         {
             CarryOutOrder();
+        }
+    }
+
+    // Where nothing else is left to go back to, a copy that a scrub has proven wrong in some place is better than none.
+    private void AcceptBlamedCopies()
+    {
+        foreach (ObjectId id in _state.Unfound.Where(id => !HasOlderVersion(id)))
+        {
+            foreach (PeerState peer in _state.Peers.Values)
+            {
+                if (peer.IsActivated && !peer.Missing.ContainsKey(id) && _faults.IsBlamed(peer.Osd, id))
+                {
+                    peer.Held[id] = _state.Missing[id];
+                }
+            }
         }
     }
 

@@ -100,12 +100,7 @@ internal sealed class ScrubFindings(
                 WireWriter body = state.Begin();
                 body.WriteInt64(state.Info.LastScrub);
                 body.WriteInt64(state.Info.LastDeepScrub);
-                body.WriteInt32(faults.Findings.Count);
-                foreach (ScrubFinding finding in faults.Findings.Values)
-                {
-                    finding.Encode(body);
-                }
-
+                Encode(body, [.. faults.Findings.Values]);
                 receipts.Tell(body);
                 host.Send(osd, OsdMessageType.ScrubState, body);
             }
@@ -129,6 +124,52 @@ internal sealed class ScrubFindings(
             receipts.Follow(ref reader);
 
             Persist();
+        }
+    }
+
+    /// <summary>A member tells which of its objects are certainly wrong. A primary that was away during the scrub, or
+    /// has a new disk, would else fetch them, and two wrong copies would outvote the right one.</summary>
+    public void TellBlame(WireWriter body)
+    {
+        if (state.Map.Level >= FormatLevel.KnownBlame)
+        {
+            Encode(body, [.. faults.Findings.Values.Where(finding => finding.Blames(state.Self))]);
+        }
+    }
+
+    /// <summary>A new primary takes what <see cref="TellBlame"/> has written.</summary>
+    public void LearnBlame(OsdId member, ref WireReader reader)
+    {
+        bool hasLearned = false;
+        for (int i = reader.Remaining > 0 ? reader.ReadCount(ScrubFinding.SmallestLength) : 0; i > 0; i--)
+        {
+            ScrubFinding told = ScrubFinding.Decode(ref reader);
+            if (state.Holds(told.Object.Hash) && told.Blames(member) && !faults.IsBlamed(member, told.Object))
+            {
+                // What it says of other copies may be out of date, and each of those tells for itself.
+                IEnumerable<BadCopy> bad = told.Bad.Where(copy => copy.Osd == member);
+                if (faults.Findings.GetValueOrDefault(told.Object) is { IsCertain: true } known)
+                {
+                    bad = bad.Concat(known.Bad.Where(copy => copy.Osd != member));
+                }
+
+                faults.SetFinding(told with { Bad = [.. bad.OrderBy(copy => copy.Osd.Value)] });
+                hasLearned = true;
+            }
+        }
+
+        if (hasLearned)
+        {
+            Persist();
+        }
+    }
+
+    private static void Encode(WireWriter body, IReadOnlyCollection<ScrubFinding> findings)
+    {
+        body.WriteInt32(findings.Count);
+        foreach (ScrubFinding finding in findings)
+        {
+            finding.Encode(body);
         }
     }
 

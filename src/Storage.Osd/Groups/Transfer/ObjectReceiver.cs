@@ -242,9 +242,17 @@ internal sealed class ObjectReceiver(
         }
         else if (last)
         {
+            state.FetchedInFlight += state.IsPrimary ? 1 : 0;
             if (fills)
             {
                 faults.OnFilled(id);
+            }
+
+            if (!state.IsPrimary && faults.TryAcquit(id))
+            {
+                // The primary would learn of the old finding again, if this OSD started before it was told.
+                store.PersistInfo();
+                store.SubmitMeta();
             }
 
             if (repairs)
@@ -441,6 +449,7 @@ internal sealed class ObjectReceiver(
 
         if (state.IsPrimary)
         {
+            state.FetchedInFlight--;
             orders.OnReceived(id);
         }
     }
@@ -555,6 +564,7 @@ internal sealed class ObjectReceiver(
         }
 
         _applying.Clear();
+        state.FetchedInFlight = 0;
     }
 
     /// <summary>The disk has a part of an object.</summary>
