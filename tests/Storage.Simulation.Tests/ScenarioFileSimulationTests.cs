@@ -42,10 +42,27 @@ public sealed class ScenarioFileSimulationTests
         Assert.Equal((3, 1), (result.Coverage["osd.blocks_mended"], result.Coverage["osd.blocks_reshared"]));
     }
 
-    private static SimulationResult Run(string file, ulong seed, string? code = null)
+    // In this seed a stray is removed while a mover's reads of a damaged object count on it, half by half.
+    [Fact]
+    public void NoReadWaitsForAStrayThatWasRemoved()
     {
-        Scenario scenario = Scenario.Load(Path.Combine(AppContext.BaseDirectory, "scenarios", $"{file}.json"));
-        scenario = code is null ? scenario : ErasureScenarios.WithRedundancy(scenario, code);
+        Scenario tiered = Load("destroyed-blocks") with { Tiers = [TierShape.Parse("2+1"), TierShape.Parse("3")] };
+        SimulationResult result = Run(tiered, 10000349);
+
+        Assert.All(["osd.gather_halved", "osd.stray_removed", "osd.object_salvaged"], path =>
+            Assert.Contains(path, result.Coverage.Keys)
+        );
+        Assert.InRange(result.Coverage["time.clean_ms"], 0, 10_000);
+    }
+
+    private static Scenario Load(string file) =>
+        Scenario.Load(Path.Combine(AppContext.BaseDirectory, "scenarios", $"{file}.json"));
+
+    private static SimulationResult Run(string file, ulong seed, string? code = null) =>
+        Run(code is null ? Load(file) : ErasureScenarios.WithRedundancy(Load(file), code), seed);
+
+    private static SimulationResult Run(Scenario scenario, ulong seed)
+    {
         SimulationResult result = new SimulationRun(seed, scenario).Execute();
         Assert.True(result.Failure is null, result.Failure);
         return result;

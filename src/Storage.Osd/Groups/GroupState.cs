@@ -14,6 +14,8 @@ internal sealed class GroupState
     /// <summary>Before any time of the loop, and far enough from the end of the range to be subtracted from.</summary>
     public static readonly TimeSpan Never = TimeSpan.FromDays(-10_000);
 
+    private static readonly TimeSpan s_strayPatience = TimeSpan.FromSeconds(60);
+
     private readonly IGroupEnvironment _host;
     private readonly ContentView? _content;
 
@@ -331,6 +333,14 @@ internal sealed class GroupState
         }
 
         return [.. holders];
+    }
+
+    /// <summary>Whether to stop waiting for blocks from another OSD. A stray that has removed its copy says nothing,
+    /// and only the primary knows that it has ordered that.</summary>
+    public bool WillNotAnswer(OsdId osd, TimeSpan waited)
+    {
+        bool isRemoved = Peers.TryGetValue(osd, out PeerState? peer) && peer is { HasInfo: true, Exists: false };
+        return osd != Self && (!Map.IsUp(osd) || (!IsTarget(osd) && (isRemoved || waited > s_strayPatience)));
     }
 
     /// <summary>Whether an OSD that can be asked may have copies of objects, in whatever version. One that is being

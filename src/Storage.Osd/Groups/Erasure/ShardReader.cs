@@ -31,7 +31,6 @@ internal sealed class ShardReader(
 ) : IReadOwner
 {
     private static readonly TimeSpan s_askAgain = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_strayPatience = TimeSpan.FromSeconds(60);
 
     private readonly ShardPools _pools = host.Pools.Shards;
     private readonly LinkedItems<ShardGather> _gathers = new();
@@ -339,9 +338,7 @@ internal sealed class ShardReader(
     {
         ShardGather gather = piece.Gather;
         OsdId osd = gather.Sources[piece.Source].Osd;
-        // A stray that has removed its copy says nothing.
-        bool isGone = !state.Map.IsUp(osd) || (!state.IsTarget(osd) && host.Now - piece.AskedAt > s_strayPatience);
-        if (osd != state.Self && isGone)
+        if (state.WillNotAnswer(osd, host.Now - piece.AskedAt))
         {
             Take(piece, ShardAnswer.Absent, 0, default);
         }

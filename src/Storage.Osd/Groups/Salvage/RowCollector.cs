@@ -14,7 +14,6 @@ namespace Storage.Osd;
 internal sealed class RowCollector(IGroupMessages host, GroupState state, ObjectFaults faults, SalvageServer server)
 {
     private static readonly TimeSpan s_askAgain = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan s_strayPatience = TimeSpan.FromSeconds(60);
 
     private readonly SortedDictionary<int, Request> _requests = [];
     private readonly Queue<Request> _answered = new();
@@ -88,11 +87,7 @@ internal sealed class RowCollector(IGroupMessages host, GroupState state, Object
     {
         foreach (Request request in _requests.Count == 0 ? [] : _requests.Values.ToArray())
         {
-            // A stray that has removed its copy says nothing.
-            bool isLate = host.Now - request.BeganAt > s_strayPatience;
-            request.Awaited.RemoveAll(osd =>
-                osd != state.Self && (!state.Map.IsUp(osd) || (isLate && !state.IsTarget(osd)))
-            );
+            request.Awaited.RemoveAll(osd => state.WillNotAnswer(osd, host.Now - request.BeganAt));
             if (host.Now - request.AskedAt >= s_askAgain)
             {
                 AskOthers(request);
