@@ -1,5 +1,5 @@
 using Google.Protobuf.WellKnownTypes;
-using Storage.Mapping;
+using Storage.MappedVolumes;
 
 namespace Storage.Csi;
 

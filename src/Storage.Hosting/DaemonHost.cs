@@ -2,7 +2,7 @@ using System.Net.Sockets;
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Hosting.Systemd;
 using Microsoft.Extensions.Logging;
-using Storage.Monitoring;
+using Storage.Observability;
 using Storage.Reactor;
 using Storage.Services;
 

@@ -17,7 +17,7 @@ public sealed partial class PackageTests(ClusterFixture cluster)
         string tool = Path.Combine(folder, "tool", "storage");
         string work = Directory.CreateDirectory(Path.Combine(folder, "work")).FullName;
         string packages = Path.Combine(folder, "made");
-        foreach (string project in new[] { "src/Storage.Cli", "src/Storage.Library" })
+        foreach (string project in new[] { "src/Storage.Cli", "packaging/nuget" })
         {
             // As cluster/build does, so that the machine code which it has made is used again.
             await InAsync(

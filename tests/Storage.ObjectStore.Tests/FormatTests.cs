@@ -3,6 +3,7 @@ using System.Text;
 using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Disk;
 using Storage.Reactor;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.ObjectStore.Tests;
@@ -54,17 +55,12 @@ public sealed class FormatTests : IDisposable
         }
     }
 
-    [Fact]
+    [FactWith("/usr/sbin/mkfs.ext4")]
     public void ARealFileSystemIsFound()
     {
         using (FileStream disk = File.Create(Block))
         {
             disk.SetLength(Size);
-        }
-
-        if (!File.Exists("/usr/sbin/mkfs.ext4"))
-        {
-            return; // the marks alone are tried above
         }
 
         using Process made = Process.Start(new ProcessStartInfo("/usr/sbin/mkfs.ext4", ["-q", "-F", Block]))!;

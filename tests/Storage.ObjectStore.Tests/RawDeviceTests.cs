@@ -5,6 +5,7 @@ using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Disk;
 using Storage.ObjectStore.Offline;
 using Storage.Reactor;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.ObjectStore.Tests;
@@ -19,16 +20,13 @@ public sealed class RawDeviceTests : IDisposable
     private readonly string _folder = Directory.CreateTempSubdirectory("raw-").FullName;
     private string? _device;
 
-    [Fact]
+    [FactWithLoopDevices]
     public void StoreOnALoopDeviceDiscardsWhatIsRemovedAndGrowsWithIt()
     {
         string file = Path.Combine(_folder, "disk");
         Resize(file, 96 << 20);
-        if (Environment.UserName != "root" || Losetup("--find", "--show", file) is not { } device)
-        {
-            return; // no loop devices for us: the tests on files cover the rest
-        }
-
+        string? device = Losetup("--find", "--show", file);
+        Assert.NotNull(device);
         _device = device;
         string store = Path.Combine(_folder, "osd");
         Directory.CreateDirectory(store);

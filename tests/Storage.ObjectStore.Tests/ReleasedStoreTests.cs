@@ -1,9 +1,9 @@
 using System.Diagnostics;
-using System.Runtime.CompilerServices;
 using Storage.Cluster;
 using Storage.ObjectStore.Device;
 using Storage.ObjectStore.Disk;
 using Storage.ObjectStore.Offline;
+using Storage.Tests.Kit.Tools;
 using Storage.Wire;
 using Xunit;
 
@@ -55,11 +55,9 @@ public sealed class ReleasedStoreTests : IDisposable
 
     private void Unpack(string release, string osd)
     {
-        string archive = Path.Combine(Source(), "..", "released", release + ".tar.xz");
+        string archive = Checkout.PathOf($"tests/released/{release}.tar.xz");
         using Process tar = Process.Start("tar", ["-C", _folder, "-xJf", archive, $"{release}/{osd}"]);
         tar.WaitForExit();
         Assert.Equal(0, tar.ExitCode);
     }
-
-    private static string Source([CallerFilePath] string source = "") => Path.GetDirectoryName(source)!;
 }

@@ -1,10 +1,10 @@
 using System.ComponentModel;
 using System.Diagnostics;
-using System.Runtime.CompilerServices;
 using System.Text.RegularExpressions;
 using Microsoft.Extensions.Logging;
 using Storage.S3.Access;
 using Storage.S3.Protocol;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -34,7 +34,10 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
     {
         string bucket = await gateway.NewBucketAsync();
         await gateway.PutAsync(bucket, "k", "content");
-        string[] known = [.. File.ReadLines(Path.Combine(Vectors(), "operations.txt")).Where(line => line[0] != '#')];
+        string[] known =
+        [
+            .. File.ReadLines(Checkout.PathOf("tests/vectors/s3/operations.txt")).Where(line => line[0] != '#'),
+        ];
         string[] served = [.. known.Where(line => Enum.IsDefined(typeof(S3Action), line.Split(' ')[0]))];
         Assert.Equal(Enum.GetNames<S3Action>().Order(), served.Select(line => line.Split(' ')[0]).Order());
 
@@ -69,14 +72,14 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
     [Fact]
     public void TheManualNamesWhatIsServed()
     {
-        string manual = File.ReadAllText(Path.Combine(Vectors(), "../../../docs/use/s3.md"));
+        string manual = File.ReadAllText(Checkout.PathOf("docs/use/s3.md"));
         Assert.All(Enum.GetNames<S3Action>(), name => Assert.Contains($"`{name}`", manual, StringComparison.Ordinal));
     }
 
     [Fact]
     public void TheManualsTableOfRequestsIsThatOfTheCode()
     {
-        string page = Path.Combine(Vectors(), "../../../docs/reference/s3-requests.md");
+        string page = Checkout.PathOf("docs/reference/s3-requests.md");
         string[] lines = File.ReadAllLines(page);
         int head = Array.FindIndex(lines, line => line.StartsWith("| operation |", StringComparison.Ordinal));
         Assert.True(head >= 0, "the table of requests has lost its head");
@@ -226,7 +229,4 @@ public sealed partial class OperationTableTests(GatewayFixture gateway) : IClass
             return []; // no Python either
         }
     }
-
-    private static string Vectors([CallerFilePath] string source = "") =>
-        Path.GetFullPath(Path.Combine(Path.GetDirectoryName(source)!, "..", "vectors", "s3"));
 }

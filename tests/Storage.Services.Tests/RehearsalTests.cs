@@ -6,7 +6,6 @@ using Storage.Monitor.Sites;
 using Storage.Monitor.Status;
 using Storage.Monitor.Trials;
 using Storage.Tests.Kit.Block;
-using Storage.Tests.Kit.Rehearsals;
 using Storage.Volumes;
 using Xunit;
 using Xunit.Abstractions;

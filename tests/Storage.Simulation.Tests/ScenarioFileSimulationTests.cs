@@ -1,4 +1,5 @@
 using Storage.Simulation.Running;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Simulation.Tests;
@@ -56,7 +57,7 @@ public sealed class ScenarioFileSimulationTests
     }
 
     private static Scenario Load(string file) =>
-        Scenario.Load(Path.Combine(AppContext.BaseDirectory, "scenarios", $"{file}.json"));
+        Scenario.Load(Checkout.PathOf($"cluster/faults/simulation/{file}.json"));
 
     private static SimulationResult Run(string file, ulong seed, string? code = null) =>
         Run(code is null ? Load(file) : ErasureScenarios.WithRedundancy(Load(file), code), seed);

@@ -1,5 +1,6 @@
 using Storage.Simulation.Faults;
 using Storage.Simulation.Running;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Simulation.Tests;
@@ -82,13 +83,7 @@ public sealed class ScenarioTests
     [Fact]
     public void TheScenarioFilesThatAreShippedCanBeRead()
     {
-        DirectoryInfo? root = new(AppContext.BaseDirectory);
-        while (root is not null && !File.Exists(Path.Combine(root.FullName, "Storage.sln")))
-        {
-            root = root.Parent;
-        }
-
-        string[] files = Directory.GetFiles(Path.Combine(root!.FullName, "cluster", "faults", "simulation"), "*.json");
+        string[] files = Directory.GetFiles(Checkout.PathOf("cluster/faults/simulation"), "*.json");
         Assert.NotEmpty(files);
         Assert.All(files, file => Scenario.Load(file));
     }

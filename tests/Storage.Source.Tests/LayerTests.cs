@@ -29,15 +29,38 @@ public sealed partial class LayerTests
         );
 
     [Fact]
-    public void ALayersTestsReferToNoLayerAboveIt() =>
-        Repository.ExpectNone(
-            from project in Projects("tests")
-            let layer = Name(project).Replace(".Tests", "", StringComparison.Ordinal)
-            where s_layers.Contains(layer)
-            from reference in References(project)
-            where s_layers.IndexOf(reference) < s_layers.IndexOf(layer)
-            select $"{Name(project)} refers to {reference}, which stands above {layer}"
-        );
+    public void TheManualItsPictureAndTheSolutionHaveTheSameGroups()
+    {
+        string[] manual =
+        [
+            .. from Match block in Group().Matches(Repository.Read("docs/internals/architecture.md"))
+            from Match layer in Layer().Matches(block.Value)
+            select $"{block.Groups["name"]} {layer.Groups["name"]}",
+        ];
+        IEnumerable<string> picture =
+            from row in XDocument.Parse(Repository.Read("docs/images/projects.svg")).Root!.Elements()
+            from text in row.Elements().Where(element => element.Name.LocalName == "text").Skip(1)
+            select $"{row.Attribute("id")!.Value} Storage.{text.Value}";
+        string solution = Repository.Read("Storage.sln");
+        Dictionary<string, string> names = SolutionEntry()
+            .Matches(solution)
+            .ToDictionary(entry => entry.Groups["id"].Value, entry => entry.Groups["name"].Value);
+        IEnumerable<string> folders =
+            from Match nesting in Nesting().Matches(solution)
+            let project = names[nesting.Groups["project"].Value]
+            where s_layers.Contains(project)
+            select $"{names[nesting.Groups["folder"].Value]} {project}";
+
+        Assert.Equal(s_layers.Count, manual.Length);
+        Assert.Equal(manual, picture);
+        Assert.Equal(manual.Order(), folders.Order());
+    }
+
+    // More would not be kept in mind. A new part becomes a folder of the project that it is always used with.
+    [Theory]
+    [InlineData("src", 30)]
+    [InlineData("tests", 12)]
+    public void TheProjectsAreFew(string folder, int most) => Assert.InRange(Projects(folder).Count(), 1, most);
 
     [Fact]
     public void OnlyTestsAndBenchmarksSeeInternals()
@@ -51,7 +74,7 @@ public sealed partial class LayerTests
         Repository.ExpectNone(
             from file in Repository.Files(".csproj", ".props", ".targets")
             from item in XDocument.Parse(Repository.Read(file)).Descendants("InternalsVisibleTo")
-            let friend = item.Attribute("Include")!.Value
+            from friend in item.Attribute("Include")!.Value.Split(';')
             where !allowed.Contains(friend)
             select $"{file} shows internals to {friend}: make public what that needs"
         );
@@ -88,4 +111,13 @@ public sealed partial class LayerTests
 
     [GeneratedRegex(@"^(├─ |└─ )?(?<name>Storage\.\w+) {2,}\S", RegexOptions.Multiline)]
     private static partial Regex Layer();
+
+    [GeneratedRegex(@"^(?<name>\w+): .*\n([├└]─ .*\n)+", RegexOptions.Multiline)]
+    private static partial Regex Group();
+
+    [GeneratedRegex(@"= ""(\d )?(?<name>[\w.]+)"", ""[^""]+"", ""(?<id>[^""]+)""")]
+    private static partial Regex SolutionEntry();
+
+    [GeneratedRegex(@"(?<project>\{[\w-]+\}) = (?<folder>\{[\w-]+\})")]
+    private static partial Regex Nesting();
 }

@@ -20,7 +20,7 @@ public sealed class PackagingTests
     {
         string rules = Repository.Read("packaging/udev/90-storage.rules");
         string glob = rules.Split("ENV{ID_PART_ENTRY_TYPE}==\"")[1].Split('"')[0];
-        string[] types = Repository.Read("src/Storage.Machine/Disks/Partition.cs").Split("new(\"")[1..];
+        string[] types = Repository.Read("src/Storage.Hosting/Machine/Disks/Partition.cs").Split("new(\"")[1..];
         Assert.Equal(3, types.Length);
         Assert.All(types, type => Assert.Matches($"^{glob}\"", type));
     }

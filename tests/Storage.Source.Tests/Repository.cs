@@ -1,4 +1,4 @@
-using System.Runtime.CompilerServices;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Source.Tests;
@@ -8,7 +8,7 @@ internal static class Repository
 {
     private static readonly string[] s_generated = ["bin", "obj", "out", "artifacts", ".git", "node_modules"];
 
-    internal static string Root { get; } = Find();
+    internal static string Root => Checkout.Root;
 
     internal static string Read(string path) => File.ReadAllText(Path.Combine(Root, path));
 
@@ -44,7 +44,4 @@ internal static class Repository
                     .Where(inner => !s_generated.Contains(Path.GetFileName(inner)))
                     .SelectMany(inner => Files(inner, endings))
             );
-
-    private static string Find([CallerFilePath] string source = "") =>
-        Path.GetFullPath(Path.Combine(Path.GetDirectoryName(source)!, "..", ".."));
 }

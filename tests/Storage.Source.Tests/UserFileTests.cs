@@ -10,9 +10,9 @@ public sealed partial class UserFileTests
     // Code whose files are the program's own, or the kernel's. No user names them, and no editor saves them.
     private static readonly string[] s_ownFiles =
     [
-        "src/Storage.Coding/",
+        "src/Storage.Base/Coding/",
         "src/Storage.Reactor/",
-        "src/Storage.Consensus/Storage/",
+        "src/Storage.Monitor/Consensus/Storage/",
         "src/Storage.ObjectStore/",
         "src/Storage.Backup/SessionList.cs",
         "src/Storage.Services/Backups/Images/ScratchFile.cs",
@@ -25,8 +25,8 @@ public sealed partial class UserFileTests
         "src/Storage.Hosting/NextProgram.cs",
         "src/Storage.Hosting/ProgramBuild.cs",
         "src/Storage.Hosting/WebPort.cs",
-        "src/Storage.Machine/",
-        "src/Storage.Mapping/Host/KernelFiles.cs",
+        "src/Storage.Hosting/Machine/",
+        "src/Storage.MappedVolumes/Host/KernelFiles.cs",
         "src/Storage.Nodes/Administration/DashboardAccess.cs",
         "src/Storage.Nodes/Enrolment.cs",
         "src/Storage.Nodes/NodeUpgrade.cs",
@@ -36,7 +36,7 @@ public sealed partial class UserFileTests
         "src/Storage.Faults/FaultInjector.cs",
         "src/Storage.Faults/Running/FaultRun.cs",
         "src/Storage.Monitor/MonitorStore.cs",
-        "src/Storage.Monitoring/Export/ExportFolder.cs",
+        "src/Storage.Observability/Export/ExportFolder.cs",
         "src/Storage.Simulation/Disks/RealDisk.cs",
     ];
 

@@ -3,9 +3,10 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
+using Storage.Tests.Kit.Block;
 using Storage.Wire;
 using Xunit;
-using static Storage.Volumes.Tests.TenantWorld;
+using static Storage.Tests.Kit.Block.TenantWorld;
 
 namespace Storage.Volumes.Tests;
 

@@ -5,7 +5,7 @@ using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Xunit;
-using static Storage.Volumes.Tests.TenantWorld;
+using static Storage.Tests.Kit.Block.TenantWorld;
 
 namespace Storage.Volumes.Tests;
 

@@ -2,7 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Monitoring;
+using Storage.Observability;
 using Storage.Rpc.Admin;
 
 namespace Storage.Cli.Admin;

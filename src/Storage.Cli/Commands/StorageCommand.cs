@@ -78,7 +78,7 @@ internal static class StorageCommand
         // A mounted disk waits for this server, so it starts without building the other commands.
         if (arguments is ["mapper", "serve", ['/', ..] folder])
         {
-            return await Mapping.Servers.MapServer.RunAsync(folder).ConfigureAwait(false);
+            return await MappedVolumes.Servers.MapServer.RunAsync(folder).ConfigureAwait(false);
         }
 
         ParseResult parsed = Parse(RbdWords.Translate(arguments));

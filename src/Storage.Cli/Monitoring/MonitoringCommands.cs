@@ -1,9 +1,9 @@
 using System.CommandLine;
 using Storage.Cli.Commands;
 using Storage.Cluster;
-using Storage.Monitoring;
 using Storage.Nodes.Administration;
 using Storage.Nodes.Results;
+using Storage.Observability;
 
 namespace Storage.Cli.Monitoring;
 

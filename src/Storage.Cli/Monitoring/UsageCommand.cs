@@ -5,7 +5,7 @@ using Spectre.Console;
 using Storage.Cli.Buckets;
 using Storage.Cli.Commands;
 using Storage.Contracts;
-using Storage.Monitoring;
+using Storage.Observability;
 
 namespace Storage.Cli.Monitoring;
 

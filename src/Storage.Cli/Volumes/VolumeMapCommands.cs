@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 using System.Text.Json;
 using Spectre.Console;
 using Storage.Cli.Commands;
-using Storage.Mapping;
-using Storage.Mapping.Servers;
+using Storage.MappedVolumes;
+using Storage.MappedVolumes.Servers;
 
 namespace Storage.Cli.Volumes;
 

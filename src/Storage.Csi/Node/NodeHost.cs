@@ -1,5 +1,5 @@
 using Microsoft.Extensions.Logging;
-using Storage.Mapping;
+using Storage.MappedVolumes;
 
 namespace Storage.Csi.Node;
 

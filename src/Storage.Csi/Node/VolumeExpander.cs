@@ -1,4 +1,4 @@
-using Storage.Mapping;
+using Storage.MappedVolumes;
 
 namespace Storage.Csi.Node;
 

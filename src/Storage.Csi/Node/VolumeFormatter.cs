@@ -1,5 +1,5 @@
 using Storage.Contracts;
-using Storage.Mapping;
+using Storage.MappedVolumes;
 
 namespace Storage.Csi.Node;
 

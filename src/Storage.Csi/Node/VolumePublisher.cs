@@ -1,4 +1,4 @@
-using Storage.Mapping;
+using Storage.MappedVolumes;
 using Mode = Storage.Csi.V1.VolumeCapability.Types.AccessMode.Types.Mode;
 
 namespace Storage.Csi.Node;

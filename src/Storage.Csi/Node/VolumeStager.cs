@@ -1,5 +1,5 @@
 using Microsoft.Extensions.Logging;
-using Storage.Mapping;
+using Storage.MappedVolumes;
 using Mode = Storage.Csi.V1.VolumeCapability.Types.AccessMode.Types.Mode;
 
 namespace Storage.Csi.Node;

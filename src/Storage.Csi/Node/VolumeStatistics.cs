@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using Storage.Mapping;
+using Storage.MappedVolumes;
 using Measurement = System.Threading.Tasks.Task<(Storage.Csi.Node.Occupancy Bytes, Storage.Csi.Node.Occupancy Inodes)>;
 using Unit = Storage.Csi.V1.VolumeUsage.Types.Unit;
 

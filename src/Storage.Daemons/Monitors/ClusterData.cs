@@ -4,7 +4,7 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Hosting;
-using Storage.Monitoring;
+using Storage.Observability;
 using Storage.S3.Users;
 using Storage.Services;
 

@@ -10,7 +10,7 @@ using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Monitor;
 using Storage.Monitor.Admin;
-using Storage.Monitoring;
+using Storage.Observability;
 using Storage.Reactor.Files;
 using Storage.Rpc.Admin;
 using Storage.Services;

@@ -1,7 +1,7 @@
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Storage.Monitor;
-using Storage.Monitoring;
+using Storage.Observability;
 using Storage.Reactor;
 using Storage.Reactor.Metrics;
 

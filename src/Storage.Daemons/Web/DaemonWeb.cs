@@ -8,7 +8,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Storage.Cluster;
 using Storage.Hosting;
 using Storage.Monitor.Admin;
-using Storage.Monitoring;
+using Storage.Observability;
 using Storage.Reactor.Metrics;
 using Storage.Security;
 

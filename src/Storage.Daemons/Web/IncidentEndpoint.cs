@@ -6,7 +6,7 @@ using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Flight;
 using Storage.Hosting.Incidents;
-using Storage.Monitoring;
+using Storage.Observability;
 
 namespace Storage.Daemons.Web;
 

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using Storage.Block;
 using Storage.Contracts;
 using Storage.Daemons.Monitors;
-using Storage.Monitoring;
+using Storage.Observability;
 using Storage.Rpc.Admin;
 using Storage.Services;
 

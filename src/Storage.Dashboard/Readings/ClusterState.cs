@@ -1,4 +1,4 @@
-using Storage.Monitoring;
+using Storage.Observability;
 using Storage.Rpc.Admin;
 
 namespace Storage.Dashboard;

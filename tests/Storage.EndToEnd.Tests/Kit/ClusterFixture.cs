@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Text.Json;
 using Amazon.Runtime;
 using Amazon.S3;
+using Storage.Tests.Kit.Tools;
 
 namespace Storage.EndToEnd.Tests.Kit;
 
@@ -14,7 +15,7 @@ public sealed class ClusterFixture : IAsyncLifetime
     private static readonly TimeSpan s_healthPatience = TimeSpan.FromSeconds(90);
     private static readonly TcpListener s_claim = ClaimPorts();
 
-    public string Root { get; } = FindRoot();
+    public string Root => Checkout.Root;
 
     public string Folder { get; } = Path.Combine(Path.GetTempPath(), $"storage-e2e-{Environment.ProcessId}");
 
@@ -215,17 +216,6 @@ public sealed class ClusterFixture : IAsyncLifetime
                 claim.Dispose();
             }
         }
-    }
-
-    private static string FindRoot()
-    {
-        string? folder = AppContext.BaseDirectory;
-        while (folder is not null && !File.Exists(Path.Combine(folder, "Storage.sln")))
-        {
-            folder = Path.GetDirectoryName(folder);
-        }
-
-        return folder ?? throw new InvalidOperationException("Storage.sln is in no folder above the tests");
     }
 }
 

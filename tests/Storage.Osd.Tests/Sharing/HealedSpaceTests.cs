@@ -8,6 +8,8 @@ namespace Storage.Osd.Tests;
 /// <summary>An OSD that is healed stores what it would have stored without the fault.</summary>
 public sealed class HealedSpaceTests
 {
+    private const int Block = SnapshotHistory.Block;
+
     [Theory]
     [InlineData("copies", 0, false)]
     [InlineData("copies", 1, false)]

@@ -160,15 +160,15 @@ public sealed class ReservationMachineTests
     {
         var unit = new ReservedUnit();
 
-        Assert.Equal(Conflict, unit.Send(Nvme, new(Replace, 0, 5) { IgnoresKey = true }));
-        Assert.Equal(Conflict, unit.Send(Nvme, new(Unregister)));
-        Assert.Equal(InvalidKey, unit.Send(Nvme, new(RegisterNew)));
-        unit.Do(Nvme, new(RegisterNew, 0, 5)).Do(Nvme, new(RegisterNew, 0, 5));
-        Assert.Equal(Conflict, unit.Send(Nvme, new(RegisterNew, 5, 6) { IgnoresKey = true }));
-        Assert.Equal(Conflict, unit.Send(Nvme, new(Replace, 4, 6)));
-        Assert.Equal(6UL, unit.Do(Nvme, new(Replace, 5, 6)).State.Find(Nvme)!.Value.Key);
-        Assert.Empty(unit.Do(Nvme, new(Unregister, 6, 9)).State.Registrations);
-        Assert.Equal(Guid.Parse("01020304-0506-0708-090a-0b0c0d0e0f10"), Nvme.HostId);
+        Assert.Equal(Conflict, unit.Send(ReservedUnit.Nvme, new(Replace, 0, 5) { IgnoresKey = true }));
+        Assert.Equal(Conflict, unit.Send(ReservedUnit.Nvme, new(Unregister)));
+        Assert.Equal(InvalidKey, unit.Send(ReservedUnit.Nvme, new(RegisterNew)));
+        unit.Do(ReservedUnit.Nvme, new(RegisterNew, 0, 5)).Do(ReservedUnit.Nvme, new(RegisterNew, 0, 5));
+        Assert.Equal(Conflict, unit.Send(ReservedUnit.Nvme, new(RegisterNew, 5, 6) { IgnoresKey = true }));
+        Assert.Equal(Conflict, unit.Send(ReservedUnit.Nvme, new(Replace, 4, 6)));
+        Assert.Equal(6UL, unit.Do(ReservedUnit.Nvme, new(Replace, 5, 6)).State.Find(ReservedUnit.Nvme)!.Value.Key);
+        Assert.Empty(unit.Do(ReservedUnit.Nvme, new(Unregister, 6, 9)).State.Registrations);
+        Assert.Equal(Guid.Parse("01020304-0506-0708-090a-0b0c0d0e0f10"), ReservedUnit.Nvme.HostId);
     }
 
     [Fact]
@@ -244,7 +244,9 @@ public sealed class ReservationMachineTests
     {
         foreach ((ReservedUnit unit, Nexus sender, ReservationCommand command, _) in Wander(seed, 100))
         {
-            foreach (Nexus other in ((Nexus[])[A, A2, B, C, Nvme]).Where(other => other.Host != sender.Host))
+            foreach (
+                Nexus other in ((Nexus[])[A, A2, B, C, ReservedUnit.Nvme]).Where(other => other.Host != sender.Host)
+            )
             {
                 bool wasRemoved = unit.Before.Find(other) is not null && unit.State.Find(other) is null;
                 Assert.Equal(wasRemoved, unit.Told(other).Contains("Preempted", StringComparison.Ordinal));

@@ -1,0 +1,109 @@
+using System.Globalization;
+using Microsoft.Extensions.Logging.Abstractions;
+using Storage.Block;
+using Storage.Client;
+using Storage.Contracts;
+using Storage.S3.Users;
+
+namespace Storage.Observability;
+
+/// <summary>What a row of a bill adds up.</summary>
+public enum BillGrouping
+{
+    /// <summary>A tenant's volumes, or a tenant's buckets.</summary>
+    Tenant,
+
+    /// <summary>One volume.</summary>
+    Volume,
+
+    /// <summary>One bucket.</summary>
+    Bucket,
+
+    /// <summary>One hour of a volume or a bucket.</summary>
+    Hour,
+}
+
+/// <summary>Adds up the hourly records of a month.</summary>
+public static class UsageBill
+{
+    /// <summary>Makes the rows of a month, with the running hour so far, ordered by hour, tenant and name.</summary>
+    /// <param name="client">Has a map, and may be used on any thread.</param>
+    /// <param name="month">Any day of the month, in UTC.</param>
+    /// <param name="by">What a row adds up.</param>
+    /// <param name="progress">Takes the share of the month that is read, from 0 to 1.</param>
+    /// <param name="cancellation">Gives up.</param>
+    public static async Task<List<BillRow>> MakeAsync(
+        IObjectClient client,
+        DateOnly month,
+        BillGrouping by,
+        Action<double> progress,
+        CancellationToken cancellation
+    )
+    {
+        var buckets = new OperatorBuckets(client, TimeProvider.System, NullLogger.Instance);
+        var volumes = new VolumeStore(client, TimeProvider.System, new Random());
+        var archive = new UsageArchive(client, buckets, token => Census.TakeAsync(volumes, buckets, token));
+        var from = new DateTimeOffset(month.Year, month.Month, 1, 0, 0, 0, default);
+        DateTimeOffset to = from.AddMonths(1);
+        var sums = new Dictionary<UsageKey, UsageRecord>();
+        long hour = 0;
+        await foreach (UsageRecord record in archive.ReadAsync(from, to, DateTimeOffset.UtcNow, cancellation))
+        {
+            if (RowOf(record.Key, by) is { } row)
+            {
+                sums[row] = sums.GetValueOrDefault(row)?.Plus(record) ?? record;
+            }
+
+            if (hour != record.Key.Hour)
+            {
+                hour = record.Key.Hour;
+                progress((UsageKey.StartOf(hour) - from) / (to - from));
+            }
+        }
+
+        return
+        [
+            .. sums.OrderBy(sum => (sum.Key.Hour, sum.Key.Owner, sum.Key.Name)).Select(sum => Describe(sum.Value, by)),
+        ];
+    }
+
+    private static UsageKey? RowOf(UsageKey key, BillGrouping by) =>
+        (by, key.Kind) switch
+        {
+            (BillGrouping.Hour, _) => key,
+            (BillGrouping.Tenant, _) => key with { Hour = 0, Name = "" },
+            (BillGrouping.Volume, UsageKey.Volume) or (BillGrouping.Bucket, UsageKey.Bucket) => key with { Hour = 0 },
+            _ => null,
+        };
+
+    private static BillRow Describe(UsageRecord record, BillGrouping by)
+    {
+        var row = new BillRow
+        {
+            Tenant = record.Key.Owner,
+            Kind = record.Key.Kind,
+            AllocatedGibHours = Math.Round(record.Allocated, 9),
+            UsedGibHours = Math.Round(record.Used, 9),
+            Reads = record.Counts.Reads,
+            Writes = record.Counts.Writes,
+            Lists = record.Counts.Lists,
+            Deletes = record.Counts.Deletes,
+            BytesIn = record.Counts.BytesIn,
+            BytesOut = record.Counts.BytesOut,
+            TierGibHours = { record.Tiers.ToDictionary(tier => tier.Key, tier => Math.Round(tier.Value, 9)) },
+        };
+        if (by == BillGrouping.Hour)
+        {
+            row.Hour = UsageKey
+                .StartOf(record.Key.Hour)
+                .ToString("yyyy-MM-dd'T'HH:00:00Z", CultureInfo.InvariantCulture);
+        }
+
+        if (by != BillGrouping.Tenant)
+        {
+            row.Name = record.Key.Name;
+        }
+
+        return row;
+    }
+}

@@ -1,0 +1,129 @@
+using System.CommandLine;
+using System.Text;
+using System.Text.RegularExpressions;
+using Storage.Cli.Admin;
+using Storage.Cli.Commands;
+using Storage.Cli.Offline;
+using Storage.Rpc.Admin;
+using Storage.Tests.Kit.Tools;
+using Xunit;
+
+namespace Storage.Cli.Tests;
+
+/// <summary>Holds the manual against the program's commands.</summary>
+public sealed partial class ManualCommandTests
+{
+    private static readonly string s_root = Checkout.Root;
+
+    [Fact]
+    public void TheReferenceIsThatOfTheProgram()
+    {
+        string path = Path.Combine(s_root, "docs/reference/commands.md");
+        string page = File.ReadAllText(path);
+        var wanted = new StringBuilder(page[..page.IndexOf("\n## ", StringComparison.Ordinal)]);
+        foreach (Command top in Visible(StorageCommand.Build()).OrderBy(top => top.Name, StringComparer.Ordinal))
+        {
+            wanted.Append("\n## ").Append(top.Name).Append("\n\n| command | what it does |\n|---|---|\n");
+            AppendRows(wanted, top, top.Name);
+        }
+
+        if (Environment.GetEnvironmentVariable("STORAGE_REWRITE_MANUAL") == "1")
+        {
+            File.WriteAllText(path, wanted.ToString());
+        }
+
+        Assert.True(
+            File.ReadAllText(path) == wanted.ToString(),
+            "docs/reference/commands.md is stale. Renew it with: STORAGE_REWRITE_MANUAL=1 dotnet test -c Release "
+                + "tests/Storage.Services.Tests --filter TheReferenceIsThatOfTheProgram"
+        );
+    }
+
+    [Fact]
+    public void TheProgramKnowsEveryCommandAndOptionOfTheExamples()
+    {
+        string[] pages = Directory.GetFiles(Path.Combine(s_root, "docs"), "*.md", SearchOption.AllDirectories);
+        var examples = (
+            from page in pages.Append($"{s_root}/README.md")
+            from Match block in ShellBlock().Matches(File.ReadAllText(page))
+            from Match line in CommandLine().Matches(block.Value.Replace("\\\n", " ", StringComparison.Ordinal))
+            select (Page: Path.GetFileName(page), Line: line.Groups["line"].Value)
+        ).ToArray();
+        string[] faults =
+        [
+            .. from example in examples
+            from fault in FaultsOf(example.Line).Take(1)
+            select $"{example.Page}: storage {example.Line}\n    {fault}",
+        ];
+
+        Assert.NotEmpty(examples);
+        Assert.True(faults.Length == 0, string.Join('\n', faults));
+    }
+
+    [Theory]
+    [InlineData("pool craete vms")]
+    [InlineData("pool create vms --tiers ssd:3")]
+    [InlineData("pool create")]
+    public void AWrongExampleIsFound(string line) => Assert.NotEmpty(FaultsOf(line));
+
+    [Fact]
+    public void HealthPointsToTheEntryOfItsCheck() =>
+        Assert.EndsWith(
+            "docs/reference/health.md#osd_down",
+            StatusCommands.EntryOf(new HealthCheck { Code = "OSD_DOWN" }),
+            StringComparison.Ordinal
+        );
+
+    // A placeholder such as UUID or $ID is no valid value, but the reader will put one in its place.
+    private static IEnumerable<string> FaultsOf(string line)
+    {
+        string[] words = [.. Word().Matches(line).Select(word => word.Value.Trim('"', '\''))];
+        IReadOnlyList<string> report = CrushOffline.Matches(words)
+            ? []
+            : UsageErrors.Find(StorageCommand.Parse(RbdWords.Translate(words)));
+        return report.SkipLast(1).Where(fault => !Placeholder().IsMatch(fault));
+    }
+
+    private static void AppendRows(StringBuilder page, Command command, string words)
+    {
+        if (command is Verb)
+        {
+            string[] usage =
+            [
+                words,
+                .. command.Arguments.Where(argument => !argument.Hidden).Select(UsageErrors.Word),
+                .. from option in command.Options
+                where !option.Hidden
+                let written = option.ValueType == typeof(bool) ? option.Name : $"{option.Name}=…"
+                select option.Required ? written : $"[{written}]",
+            ];
+            page.Append("| `").Append(Cell(string.Join(' ', usage))).Append("` | ");
+            page.Append(Cell(command.Description!)).Append(" |\n");
+        }
+
+        foreach (Command below in Visible(command))
+        {
+            AppendRows(page, below, $"{words} {below.Name}");
+        }
+    }
+
+    private static IEnumerable<Command> Visible(Command command) => command.Subcommands.Where(below => !below.Hidden);
+
+    private static string Cell(string text) => text.Replace("|", "\\|", StringComparison.Ordinal).Replace('\n', ' ');
+
+    [GeneratedRegex("```sh\n.*?```", RegexOptions.Singleline)]
+    private static partial Regex ShellBlock();
+
+    // What follows the program's name, up to a comment, a redirection or the next command.
+    [GeneratedRegex(
+        """(?:^ *|\$\(|[|&] )(?:cluster/)?storage (?<line>(?:"[^"\n]*"|'[^'\n]*'|\$\([^)\n]*\)|(?!2>)[^#|&;<>)\n])+)""",
+        RegexOptions.Multiline
+    )]
+    private static partial Regex CommandLine();
+
+    [GeneratedRegex("""(?:"[^"]*"|'[^']*'|\$\([^)]*\)|\S)+""")]
+    private static partial Regex Word();
+
+    [GeneratedRegex(@"^storage: '(\$.*|[A-Z_]+)' is no value for ")]
+    private static partial Regex Placeholder();
+}

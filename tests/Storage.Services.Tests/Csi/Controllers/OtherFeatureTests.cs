@@ -1,0 +1,138 @@
+using Grpc.Core;
+using Storage.Block;
+using Storage.Csi.V1;
+using Storage.Mirror;
+using Storage.Services;
+using Storage.Tests.Kit.Block;
+using Storage.Volumes;
+using Xunit;
+using static Storage.Csi.Tests.Controllers.TestController;
+
+namespace Storage.Csi.Tests.Controllers;
+
+/// <summary>The driver's volumes with guarantees, tiers, targets and mirrors.</summary>
+public sealed class OtherFeatureTests
+{
+    private readonly VolumeWorld _world = new();
+    private readonly TestController _csi;
+
+    public OtherFeatureTests() => _csi = new(_world.Store);
+
+    [Fact]
+    public void ADeletedVolumeGivesUpItsGuaranteeAndTheFastTier() =>
+        _world.Run(async () =>
+        {
+            await new Guarantees(_world.Store, 1).SetCapacityAsync(100);
+            bool hasEnded = false;
+            for (int steps = 0; !hasEnded; steps++)
+            {
+                // Each volume needs all that the one before was promised.
+                CreateVolumeRequest order = Order("a");
+                (order.MutableParameters["iopsGuarantee"], order.Parameters["tier"]) = ("100", "fast");
+                string volume = (await _csi.CreateAsync(order)).VolumeId;
+                await _csi.SnapshotAsync($"s{steps}", volume);
+                hasEnded = await _world.EndsWithinAsync(steps, store => new TestController(store).DeleteAsync(volume));
+                await (hasEnded ? Task.CompletedTask : _csi.DeleteAsync(volume));
+                Assert.Empty(_world.Cluster.Monitor.Map.TierWishes.Subjects);
+            }
+        });
+
+    [Fact]
+    public void ATenantDeletesAVolumeWhoseGuaranteeItMayNotLift()
+    {
+        var world = new TenantWorld();
+        var csi = new TestController(world.Acme, options => options with { Namespace = "acme" });
+        world.Run(async () =>
+        {
+            string volume = await csi.CreateAsync("a");
+            var guarantees = new Guarantees(world.Admin, 1);
+            await guarantees.SetCapacityAsync(100);
+            await guarantees.PromiseAsync(new("pool", "acme/a"), 100);
+            string snapshot = await csi.SnapshotAsync("s", volume);
+            await csi.DeleteAsync(volume);
+            Assert.Equal([snapshot], await csi.ListAsync());
+            await csi.DeleteAsync(snapshot);
+            Assert.Empty(await world.Admin.ListAsync("pool"));
+        });
+    }
+
+    [Fact]
+    public void TheFirstGuaranteesOfAPoolShareOneMeasurement() =>
+        _world.Run(async () =>
+        {
+            // The probe's writes are so slow that each of its writers makes one, and then removes its object.
+            int operations = 0;
+            var csi = new TestController(
+                _world.NewStore(
+                    before: (name, _) =>
+                    {
+                        operations += name == "volume_probe.0" ? 1 : 0;
+                        bool isOfProbe = name.StartsWith("volume_probe.", StringComparison.Ordinal);
+                        return Task.Delay(TimeSpan.FromSeconds(isOfProbe ? 5 : 0), _world.Store.Time);
+                    }
+                )
+            );
+            CreateVolumeRequest[] orders = [Order("a"), Order("b")];
+            Array.ForEach(orders, order => order.MutableParameters["iopsGuarantee"] = "1");
+            await Task.WhenAll(orders.Select(csi.CreateAsync));
+            Assert.Equal(2, operations);
+        });
+
+    [Theory]
+    [InlineData("pool/a")]
+    [InlineData("pool/a@nightly")]
+    public void AVolumeWithATargetIsNotDeleted(string exported) =>
+        _world.Run(async () =>
+        {
+            string volume = await _csi.CreateAsync("a");
+            await _csi.SnapshotAsync("s", volume);
+            await _world.Store.CreateSnapshotAsync(new("pool", "a", "nightly"));
+            await ExportAsync(exported);
+            Assert.Contains(exported, await FailsAsync(StatusCode.FailedPrecondition, _csi.DeleteAsync(volume)));
+            Assert.Equal("pool/a", (await _csi.InfoAsync(volume)).FullName);
+        });
+
+    [Fact]
+    public void ASnapshotThatCannotBeDeletedKeepsItsName() =>
+        _world.Run(async () =>
+        {
+            (string a, string b) = (await _csi.CreateAsync("a"), await _csi.CreateAsync("b"));
+            string snapshot = await _csi.SnapshotAsync("s", a);
+            await ExportAsync("id:" + snapshot);
+            await FailsAsync(StatusCode.FailedPrecondition, _csi.DeleteAsync(snapshot));
+            await FailsAsync(StatusCode.AlreadyExists, _csi.SnapshotAsync("s", b));
+        });
+
+    [Fact]
+    public void TheMirrorOfAPoolTakesNoSnapshotForAGroup() =>
+        _world.Run(async () =>
+        {
+            VolumeStore store = _world.Store;
+            var site = new MirrorSite(Guid.Empty, 3, store.Client, store.Authority, store.Time, store.Random, _ =>
+                throw new InvalidOperationException("this site has no peer")
+            );
+            var plan = new MirrorPlan(Guid.Empty, TimeSpan.FromMinutes(5), TimeSpan.FromMinutes(10));
+            (string a, string b) = (await _csi.CreateAsync("a"), await _csi.CreateAsync("b"));
+            string snapshot = await _csi.SnapshotAsync("s", a);
+            V1.VolumeGroupSnapshot group = await _csi.SnapshotGroupAsync("g", a, b);
+            await PoolMirrors.EnableAsync(site, "pool", plan, default);
+            Assert.Equal(["pool/a", "pool/b"], (await site.Mirrors.ListAsync(default)).Keys);
+
+            await _csi.SnapshotAsync("t", b);
+            await PoolMirrors.EnableAsync(site, "pool", plan, default);
+            await _csi.DeleteAsync(snapshot);
+            await _csi.DeleteAsync(group);
+        });
+
+    private async Task ExportAsync(string volume) =>
+        await _csi.Services.Targets.AddAsync(
+            new()
+            {
+                Volume = volume,
+                Protocol = "iscsi",
+                Hosts = { "iqn.2026-01.test:a" },
+            },
+            Caller.Self,
+            default
+        );
+}
