@@ -10,8 +10,6 @@ public static class LocalReads
     public static bool AreOn(ClusterMap map)
     {
         ArgumentNullException.ThrowIfNull(map);
-        string? value = map.Configuration.GetValueOrDefault("client/" + Setting)
-            ?? map.Configuration.GetValueOrDefault("global/" + Setting);
-        return map.Level >= FormatLevel.LocalReads && value != "off";
+        return map.Level >= FormatLevel.LocalReads && KnownSettings.LocalReads.In(map);
     }
 }

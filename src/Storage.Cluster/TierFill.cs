@@ -6,7 +6,7 @@ namespace Storage.Cluster;
 public readonly record struct TierFill(double NearFullRatio)
 {
     /// <summary>The marks of a cluster with the default settings: 77, 80 and 84 %.</summary>
-    public static TierFill Usual => new(0.85);
+    public static TierFill Usual => new(KnownSettings.NearFullRatio.Usual);
 
     /// <summary>Below this share a disk has free space: an object moves up without displacing a colder one.</summary>
     public double Free => NearFullRatio * 77 / 85;

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace Storage.Cluster;
 
 /// <summary>The one setting that scales all times of tiering: how fast heat decays, how long a moved object stays, and
@@ -26,12 +24,6 @@ public static class TierTime
     public static double ScaleOf(ClusterMap map)
     {
         ArgumentNullException.ThrowIfNull(map);
-        string? text = map.Configuration.GetValueOrDefault("mon/" + Setting)
-            ?? map.Configuration.GetValueOrDefault("global/" + Setting);
-        return
-            double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double scale)
-            && scale is >= LeastScale and <= MostScale
-            ? scale
-            : 1;
+        return KnownSettings.TierTimeScale.In(map);
     }
 }

@@ -126,6 +126,7 @@ public sealed class OsdProcess(
             Disks = () => smart.Disks,
             EmptyDisks = () => smart.EmptyDisks,
             Blink = length => _indicator!.Blink(length),
+            TimeZone = TimeZoneInfo.Local,
             MonitorAddresses = context.Home.MonitorsOf(file),
         };
         _thread = context.Shared?.Thread ?? new LoopThread(context.Name, context.Fail, context.Warn);

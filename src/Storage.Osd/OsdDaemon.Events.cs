@@ -18,6 +18,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
     void IMapEvents.OnMap(ClusterMap? before, bool wasUp)
     {
         _peers.FollowMap(_boot.IsProving);
+        _state.ApplySettings();
         _work.ApplySettings();
         _slots.ApplySettings();
         _logs.ApplySettings();

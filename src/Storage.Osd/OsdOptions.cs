@@ -3,7 +3,8 @@ using Storage.Messaging;
 
 namespace Storage.Osd;
 
-/// <summary>Settings of one OSD. Immutable; every default is meant for production.</summary>
+/// <summary>Settings of one OSD. Immutable; every default is meant for production. The cluster's
+/// <see cref="KnownSettings"/> replace some of them.</summary>
 public sealed record OsdOptions
 {
     /// <summary>Identifies this run of the process; must be the instance that the transport's identity carries. Drawn
@@ -81,9 +82,8 @@ public sealed record OsdOptions
     /// <summary>PGs that recover by log at once: as primary, and as many as target of others.</summary>
     public int RecoveryGroups { get; init; } = 4;
 
-    /// <summary>PGs that backfill at once: as primary, and as many as target of others. Setting
-    /// <c>osd_max_backfills</c> replaces it.</summary>
-    public int BackfillGroups { get; init; } = 2;
+    /// <summary>See <see cref="KnownSettings.MaxBackfills"/>.</summary>
+    public int BackfillGroups { get; init; } = KnownSettings.MaxBackfills.Usual;
 
     /// <summary>Data bytes in one recovery message while no client is active.</summary>
     public int RecoveryChunkBytes { get; init; } = 4 << 20;
@@ -114,16 +114,20 @@ public sealed record OsdOptions
     /// paused.</summary>
     public TimeSpan RandomTierMoves { get; init; }
 
-    /// <summary>Every PG is scrubbed once in this time: what its copies say of themselves is compared. Zero for never.
-    /// Cheap, and it finds lost and stray objects early.</summary>
-    public TimeSpan ScrubInterval { get; init; } = TimeSpan.FromDays(1);
+    /// <summary>See <see cref="KnownSettings.ScrubInterval"/>.</summary>
+    public TimeSpan ScrubInterval { get; init; } = KnownSettings.ScrubInterval.Usual;
 
-    /// <summary>Every PG is deep-scrubbed once in this time: all data is read and compared. Zero for never. A week is
-    /// well below the time in which a second copy of the same block is likely to go bad as well.</summary>
-    public TimeSpan DeepScrubInterval { get; init; } = TimeSpan.FromDays(7);
+    /// <summary>See <see cref="KnownSettings.DeepScrubInterval"/>.</summary>
+    public TimeSpan DeepScrubInterval { get; init; } = KnownSettings.DeepScrubInterval.Usual;
 
-    /// <summary>Scrubs that this OSD leads or takes part in at once. One keeps disks free for clients.</summary>
-    public int ScrubGroups { get; init; } = 1;
+    /// <summary>See <see cref="KnownSettings.MaxScrubs"/>.</summary>
+    public int ScrubGroups { get; init; } = KnownSettings.MaxScrubs.Usual;
+
+    /// <summary>When scheduled scrubs may begin.</summary>
+    public ScrubWindow ScrubWindow { get; init; }
+
+    /// <summary>The machine's time zone, in which <see cref="ScrubWindow"/> is meant.</summary>
+    public TimeZoneInfo TimeZone { get; init; } = TimeZoneInfo.Utc;
 
     /// <summary>Objects that a scrub looks at in one go; writes to them wait meanwhile.</summary>
     public int ScrubChunkObjects { get; init; } = 25;
@@ -132,24 +136,20 @@ public sealed record OsdOptions
     /// disk.</summary>
     public long ScrubChunkBytes { get; init; } = 4 << 20;
 
-    /// <summary>Pause of a scrub between two such goes.</summary>
-    public TimeSpan ScrubPause { get; init; } = TimeSpan.FromMilliseconds(10);
+    /// <summary>See <see cref="KnownSettings.ScrubPause"/>.</summary>
+    public TimeSpan ScrubPause { get; init; } = KnownSettings.ScrubPause.Usual;
 
     /// <summary>A scrub is given up when a member does not answer for so long.</summary>
     public TimeSpan ScrubTimeout { get; init; } = TimeSpan.FromSeconds(120);
 
-    /// <summary>Whether a deep scrub replaces bad copies by itself where it is certain which copy is good. It never
-    /// removes anything.</summary>
-    public bool ScrubAutoRepair { get; init; } = true;
+    /// <summary>See <see cref="KnownSettings.ScrubAutoRepair"/>.</summary>
+    public bool ScrubAutoRepair { get; init; } = KnownSettings.ScrubAutoRepair.Usual;
 
-    /// <summary>Objects that one scrub repairs by itself; more damage than that is left for an operator to look
-    /// at.</summary>
-    public int ScrubAutoRepairObjects { get; init; } = 50;
+    /// <summary>See <see cref="KnownSettings.ScrubAutoRepairObjects"/>.</summary>
+    public int ScrubAutoRepairObjects { get; init; } = KnownSettings.ScrubAutoRepairObjects.Usual;
 
-    /// <summary>Use of the disk from which it is full: writes that need new space are refused on every member of the
-    /// PG. At most 0.95 takes effect, as the rest is needed to overwrite and to delete. Setting
-    /// <c>mon_osd_full_ratio</c> of the cluster takes precedence.</summary>
-    public double FullRatio { get; init; } = 0.95;
+    /// <summary>See <see cref="KnownSettings.FullRatio"/>. At most 0.95 takes effect.</summary>
+    public double FullRatio { get; init; } = KnownSettings.FullRatio.Usual;
 
     /// <summary>The largest object.</summary>
     public long LargestObjectBytes { get; init; } = 1L << 30;
@@ -192,4 +192,24 @@ public sealed record OsdOptions
 
     /// <summary>Is told of rare events, for the flight recorder; null for nobody.</summary>
     public IOsdObserver? Observer { get; init; }
+
+    /// <summary>These options with what a map sets for an OSD in their place.</summary>
+    internal OsdOptions WithSettings(ClusterMap map, OsdId osd) =>
+        this with
+        {
+            BackfillGroups = KnownSettings.MaxBackfills.In(map, osd, BackfillGroups),
+            ScrubInterval = KnownSettings.ScrubInterval.In(map, osd, ScrubInterval),
+            DeepScrubInterval = KnownSettings.DeepScrubInterval.In(map, osd, DeepScrubInterval),
+            ScrubGroups = KnownSettings.MaxScrubs.In(map, osd, ScrubGroups),
+            ScrubPause = KnownSettings.ScrubPause.In(map, osd, ScrubPause),
+            ScrubAutoRepair = KnownSettings.ScrubAutoRepair.In(map, osd, ScrubAutoRepair),
+            ScrubAutoRepairObjects = KnownSettings.ScrubAutoRepairObjects.In(map, osd, ScrubAutoRepairObjects),
+            FullRatio = KnownSettings.FullRatio.In(map, FullRatio),
+            ScrubWindow = new ScrubWindow(
+                KnownSettings.ScrubBeginHour.In(map, osd, ScrubWindow.BeginHour),
+                KnownSettings.ScrubEndHour.In(map, osd, ScrubWindow.EndHour),
+                KnownSettings.ScrubBeginDay.In(map, osd, ScrubWindow.BeginDay),
+                KnownSettings.ScrubEndDay.In(map, osd, ScrubWindow.EndDay)
+            ),
+        };
 }

@@ -10,12 +10,14 @@ namespace Storage.Osd;
 internal sealed class OsdState(IEventLoop loop, IObjectStore store, OsdOptions options, ILogger logger, MapStore maps)
 {
     private readonly WireWriter _body = new(256);
+    private OsdOptions? _options;
 
     public IEventLoop Loop => loop;
 
     public IObjectStore Store => store;
 
-    public OsdOptions Options => options;
+    /// <summary>What is in effect, with the settings of the map.</summary>
+    public OsdOptions Options => _options ?? options;
 
     public ILogger Logger => logger;
 
@@ -60,6 +62,12 @@ internal sealed class OsdState(IEventLoop loop, IObjectStore store, OsdOptions o
 
     /// <summary>Whether it serves.</summary>
     public bool IsUp => IsRunning && IsInMap;
+
+    /// <summary>Takes the settings of the newest map into <see cref="Options"/>.</summary>
+    public void ApplySettings() => _options = options.WithSettings(Map!, Id);
+
+    /// <summary>What the newest map sets for this OSD, of a setting that has no place in its options.</summary>
+    public T ValueOf<T>(Setting<T> setting) => setting.In(Map!, Id, setting.Usual);
 
     /// <summary>Begins the body of a message.</summary>
     /// <returns>An empty writer; good until the next call.</returns>

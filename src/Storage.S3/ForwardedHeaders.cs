@@ -53,9 +53,7 @@ internal sealed class ForwardedHeaders(IObjectClient client)
         ClusterMap? map = client.Map;
         if (_known is not { } known || known.Map != map)
         {
-            string? text = map?.Configuration.GetValueOrDefault("s3/" + TrustedProxies.Setting)
-                ?? map?.Configuration.GetValueOrDefault("global/" + TrustedProxies.Setting);
-            _known = known = new Known(map, text is null ? null : TrustedProxies.Parse(text));
+            _known = known = new Known(map, KnownSettings.TrustedProxies.In(map));
         }
 
         return known.Proxies;

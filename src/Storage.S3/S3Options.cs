@@ -103,7 +103,7 @@ public sealed record S3Options
 
     /// <summary>How long lifecycle rules take a day to be, unless the cluster's setting <c>s3_lifecycle_day</c> says
     /// otherwise. Shorter ones than 24 hours are for tests.</summary>
-    public TimeSpan LifecycleDay { get; init; } = TimeSpan.FromDays(1);
+    public TimeSpan LifecycleDay { get; init; } = Cluster.KnownSettings.LifecycleDay.Usual;
 
     /// <summary>Addresses at which OpenID Connect providers may be asked for their keys, as <see cref="Webhooks"/>.
     /// Null for none.</summary>

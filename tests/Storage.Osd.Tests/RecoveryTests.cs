@@ -281,13 +281,14 @@ public sealed class RecoveryTests
     public void A_target_that_is_too_full_is_not_filled_until_it_has_room()
     {
         OsdCluster cluster = Filled(3, 240, 16 << 10, configure: ShortLog);
-        cluster.Monitor.ChangeNow(increment => increment.Configuration["mon/mon_osd_backfillfull_ratio"] = "0.0001");
+        cluster.Monitor.ChangeNow(increment => increment.Configuration["mon/mon_osd_backfillfull_ratio"] = "0.01");
         Replace(cluster, 2);
+        cluster.Disk(2).CapacityBytes /= 100;
         cluster.RunUntil(
             () => States(cluster).Any(state => state.Contains("backfill_toofull", StringComparison.Ordinal)),
             "a PG says why it waits"
         );
-        Assert.InRange(cluster.Disk(2).UsedBytes, 1, cluster.Disk(2).CapacityBytes / 10_000);
+        Assert.InRange(cluster.Disk(2).UsedBytes, 1, cluster.Disk(2).CapacityBytes / 100);
         cluster.Disk(2).CapacityBytes /= 2;
         cluster.RunUntil(
             () => Reached(cluster, 3, RarePath.ReservationRejected) > 0,

@@ -336,6 +336,50 @@ public sealed class ScrubTests
         Assert.True(starts.Count > 5, "the PGs' moments are spread");
     }
 
+    [Theory]
+    [InlineData(0, 0, 0, 0, "2026-03-04T12:00+00:00", true)]
+    [InlineData(1, 5, 0, 0, "2026-03-04T04:59+02:00", true)]
+    [InlineData(1, 5, 0, 0, "2026-03-04T05:00+02:00", false)]
+    [InlineData(22, 6, 0, 0, "2026-03-04T22:00-05:00", true)]
+    [InlineData(22, 6, 0, 0, "2026-03-04T03:00-05:00", true)]
+    [InlineData(22, 6, 0, 0, "2026-03-04T21:59-05:00", false)]
+    [InlineData(0, 0, 6, 1, "2026-03-08T12:00+00:00", true)] // a Sunday
+    [InlineData(0, 0, 6, 1, "2026-03-09T00:00+00:00", false)]
+    public void AWindowLeavesOutItsEndsAndMayWrap(
+        int from,
+        int to,
+        int firstDay,
+        int endDay,
+        string moment,
+        bool isIn
+    ) => Assert.Equal(isIn, new ScrubWindow(from, to, firstDay, endDay).Contains(DateTimeOffset.Parse(moment, null)));
+
+    [Fact]
+    public void SettingsKeepTheScheduleButNotTheOperatorWithinSomeLocalHours()
+    {
+        var zone = TimeZoneInfo.CreateCustomTimeZone("east", TimeSpan.FromHours(3), null, null);
+        var cluster = new OsdCluster(3, configure: options => options with { TimeZone = zone });
+        cluster.WaitClean();
+        int hour = TimeZoneInfo.ConvertTime(cluster.Loop.TimeProvider.GetUtcNow(), zone).Hour;
+        Set("osd_scrub_begin_hour", (hour + 2) % 24);
+        Set("osd_scrub_end_hour", (hour + 3) % 24);
+        Set("osd_scrub_min_interval", 30);
+        Set("osd_deep_scrub_interval", 60);
+        cluster.RunFor(1);
+        ScrubStatus before = Status(cluster);
+        cluster.RunFor(200);
+        Assert.Equal(before, Status(cluster));
+
+        Scrub(cluster, deep: true);
+        before = Status(cluster);
+        Set("osd_scrub_begin_hour", hour);
+        cluster.RunFor(100);
+        Assert.True(Status(cluster).LastDeepScrub > before.LastDeepScrub);
+
+        void Set(string key, int value) =>
+            cluster.Monitor.ChangeNow(increment => increment.Configuration[$"osd/{key}"] = $"{value}");
+    }
+
     [Fact]
     public void FlagsForbidTheScheduleButNotTheOperator()
     {

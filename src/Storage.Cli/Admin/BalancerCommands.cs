@@ -111,7 +111,7 @@ internal static class BalancerCommands
                         new ConfigSetRequest
                         {
                             Section = "mon",
-                            Key = "mon_balancer",
+                            Key = Cluster.KnownSettings.Balancer.Name,
                             Value = value,
                         },
                         cancellationToken: cancellation

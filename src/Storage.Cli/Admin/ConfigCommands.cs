@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Cluster;
 using Storage.Monitor.Core;
 using Storage.Nodes.Administration;
 using Storage.Nodes.Results;
@@ -143,7 +144,7 @@ internal static class ConfigCommands
             Description = "A setting's name; default all.",
             DefaultValueFactory = _ => "",
         };
-        return new Verb(
+        Verb verb = new Verb(
             "explain",
             "Meaning, unit, default and range of settings, and when each takes effect.",
             "storage config explain",
@@ -176,6 +177,7 @@ internal static class ConfigCommands
                         Unit = setting.Unit,
                         Range = setting.Range,
                         Meaning = setting.Meaning,
+                        Reason = setting.Reason,
                     }),
                 ];
                 Table table = Terminal.Table("KEY", "WHO", "~APPLIES", "DEFAULT", "~UNIT", "~RANGE", "~MEANING");
@@ -184,9 +186,18 @@ internal static class ConfigCommands
                     table.Row(row.Key, row.Who, row.Applies, row.Default, row.Unit, row.Range, row.Meaning);
                 }
 
-                run.Print(rows, console => console.Write(table));
+                run.Print(rows, console =>
+                {
+                    console.Write(table);
+                    if (rows is [var only])
+                    {
+                        console.WriteLine($"Why this default: {only.Reason}");
+                    }
+                });
                 return Task.CompletedTask;
             }
         );
+        verb.Aliases.Add("help");
+        return verb;
     }
 }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Crush;
 using Storage.Monitor.Core;
 using Storage.Monitor.Pools;

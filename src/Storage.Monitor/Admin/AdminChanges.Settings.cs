@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Monitor.Core;
 using Storage.Rpc.Admin;
 

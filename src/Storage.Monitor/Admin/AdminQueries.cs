@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Messaging;
 using Storage.Monitor.Core;
 using Storage.Monitor.Status;

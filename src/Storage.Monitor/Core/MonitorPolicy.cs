@@ -7,52 +7,41 @@ namespace Storage.Monitor.Core;
 /// precedence.</summary>
 public sealed record MonitorPolicy
 {
-    /// <summary>Time after which a down OSD is marked out; zero means never. Setting <c>mon_osd_down_out_interval</c>,
-    /// in seconds.</summary>
-    public TimeSpan DownOutInterval { get; init; } = TimeSpan.FromSeconds(600);
+    /// <summary>See <see cref="KnownSettings.DownOutInterval"/>.</summary>
+    public TimeSpan DownOutInterval { get; init; } = KnownSettings.DownOutInterval.Usual;
 
-    /// <summary>Time after which an OSD that sends nothing to the monitors is marked down though nobody reported it.
-    /// Setting
-    /// <c>mon_osd_report_timeout</c>, in seconds.</summary>
-    public TimeSpan ReportTimeout { get; init; } = TimeSpan.FromSeconds(30);
+    /// <summary>See <see cref="KnownSettings.ReportTimeout"/>.</summary>
+    public TimeSpan ReportTimeout { get; init; } = KnownSettings.ReportTimeout.Usual;
 
-    /// <summary>Time without an answer from a device after which its OSD is marked down. It is longer than the 7 s in
-    /// which a server's hard disk gives a sector up. Setting <c>mon_osd_disk_timeout</c>, in seconds.</summary>
-    public TimeSpan DiskTimeout { get; init; } = TimeSpan.FromSeconds(15);
+    /// <summary>See <see cref="KnownSettings.DiskTimeout"/>.</summary>
+    public TimeSpan DiskTimeout { get; init; } = KnownSettings.DiskTimeout.Usual;
 
-    /// <summary>Mean latency below which no device counts as slow, however fast its peers are; with zero none ever
-    /// does. Setting <c>mon_osd_slow_disk_latency</c>, in seconds.</summary>
-    public TimeSpan SlowDiskLatency { get; init; } = TimeSpan.FromMilliseconds(15);
+    /// <summary>See <see cref="KnownSettings.SlowDiskLatency"/>.</summary>
+    public TimeSpan SlowDiskLatency { get; init; } = KnownSettings.SlowDiskLatency.Usual;
 
-    /// <summary>Time after which a gateway that does not report is marked down. Setting
-    /// <c>mon_gateway_report_timeout</c>, in seconds.</summary>
-    public TimeSpan GatewayTimeout { get; init; } = TimeSpan.FromSeconds(6);
+    /// <summary>See <see cref="KnownSettings.GatewayTimeout"/>.</summary>
+    public TimeSpan GatewayTimeout { get; init; } = KnownSettings.GatewayTimeout.Usual;
 
-    /// <summary>Reporters, each in a failure domain of its own, that silence needs. Setting
-    /// <c>mon_osd_min_down_reporters</c>.</summary>
-    public int MinDownReporters { get; init; } = 2;
+    /// <summary>See <see cref="KnownSettings.MinDownReporters"/>.</summary>
+    public int MinDownReporters { get; init; } = KnownSettings.MinDownReporters.Usual;
 
-    /// <summary>Share of all OSDs that stays up whatever is reported, refused connections apart. Setting
-    /// <c>mon_osd_min_up_ratio</c>.</summary>
-    public double MinUpRatio { get; init; } = 0.3;
+    /// <summary>See <see cref="KnownSettings.MinUpRatio"/>.</summary>
+    public double MinUpRatio { get; init; } = KnownSettings.MinUpRatio.Usual;
 
-    /// <summary>Share of all OSDs, and of those below each rack, room and so on, below which none is marked out by
-    /// itself. Setting
-    /// <c>mon_osd_min_in_ratio</c>.</summary>
-    public double MinInRatio { get; init; } = 0.5;
+    /// <summary>See <see cref="KnownSettings.MinInRatio"/>.</summary>
+    public double MinInRatio { get; init; } = KnownSettings.MinInRatio.Usual;
 
-    /// <summary>Use above which an OSD is nearly full. Setting <c>mon_osd_nearfull_ratio</c>.</summary>
-    public double NearFullRatio { get; init; } = 0.85;
+    /// <summary>See <see cref="KnownSettings.NearFullRatio"/>.</summary>
+    public double NearFullRatio { get; init; } = KnownSettings.NearFullRatio.Usual;
 
-    /// <summary>Use above which an OSD takes no backfill. Setting <c>mon_osd_backfillfull_ratio</c>.</summary>
-    public double BackfillFullRatio { get; init; } = 0.90;
+    /// <summary>See <see cref="KnownSettings.BackfillFullRatio"/>.</summary>
+    public double BackfillFullRatio { get; init; } = KnownSettings.BackfillFullRatio.Usual;
 
-    /// <summary>Use above which the cluster is full. Setting <c>mon_osd_full_ratio</c>.</summary>
-    public double FullRatio { get; init; } = 0.95;
+    /// <summary>See <see cref="KnownSettings.FullRatio"/>.</summary>
+    public double FullRatio { get; init; } = KnownSettings.FullRatio.Usual;
 
-    /// <summary>Difference of monitors' wall clocks above which health warns. Setting <c>mon_clock_drift_allowed</c>,
-    /// in seconds.</summary>
-    public TimeSpan ClockDriftAllowed { get; init; } = TimeSpan.FromMilliseconds(50);
+    /// <summary>See <see cref="KnownSettings.ClockDriftAllowed"/>.</summary>
+    public TimeSpan ClockDriftAllowed { get; init; } = KnownSettings.ClockDriftAllowed.Usual;
 
     /// <summary>How many volumes a pool's <see cref="VolumeBarriers"/> keep, 1 and up. The simulator lowers it, so that
     /// its few volumes overflow the list.</summary>
@@ -60,11 +49,10 @@ public sealed record MonitorPolicy
 
     /// <summary>Settings that a new cluster begins with. Older ones go on as they were.</summary>
     public static IReadOnlyDictionary<string, string> FoundingSettings { get; } =
-        new Dictionary<string, string> { ["mon/mon_balancer"] = "on" };
+        new Dictionary<string, string> { [$"mon/{KnownSettings.Balancer.Name}"] = "on" };
 
-    /// <summary>Whether the leader evens out PGs over OSDs by itself. Setting <c>mon_balancer</c>, <c>on</c> or
-    /// <c>off</c>.</summary>
-    public bool Balances { get; init; }
+    /// <summary>See <see cref="KnownSettings.Balancer"/>.</summary>
+    public bool Balances { get; init; } = KnownSettings.Balancer.Usual;
 
     /// <summary>Time between moves of the automatic balancer.</summary>
     public TimeSpan BalanceInterval { get; init; } = TimeSpan.FromSeconds(30);
@@ -96,13 +84,11 @@ public sealed record MonitorPolicy
     /// <summary>A PG whose primary has not reported it for so long is stale.</summary>
     public TimeSpan StaleAfter { get; init; } = TimeSpan.FromSeconds(15);
 
-    /// <summary>Share of a pool's PGs that may move at once when pgp_num follows pg_num. Setting
-    /// <c>target_max_misplaced_ratio</c>.</summary>
-    public double TargetMaxMisplacedRatio { get; init; } = 0.05;
+    /// <summary>See <see cref="KnownSettings.MaxMisplacedRatio"/>.</summary>
+    public double TargetMaxMisplacedRatio { get; init; } = KnownSettings.MaxMisplacedRatio.Usual;
 
-    /// <summary>PG copies on each OSD that the autoscaler aims at when the OSDs are full. Setting
-    /// <c>mon_target_pg_per_osd</c>.</summary>
-    public int GroupsPerOsd { get; init; } = PgAutoscaler.DefaultGroupsPerOsd;
+    /// <summary>See <see cref="KnownSettings.GroupsPerOsd"/>.</summary>
+    public int GroupsPerOsd { get; init; } = KnownSettings.GroupsPerOsd.Usual;
 
     /// <summary>Time between looks of the autoscaler.</summary>
     public TimeSpan AutoscaleInterval { get; init; } = TimeSpan.FromSeconds(10);
@@ -122,21 +108,21 @@ public sealed record MonitorPolicy
 
         return this with
         {
-            DownOutInterval = Seconds(map, "mon_osd_down_out_interval", DownOutInterval),
-            ReportTimeout = Seconds(map, "mon_osd_report_timeout", ReportTimeout),
-            DiskTimeout = Seconds(map, "mon_osd_disk_timeout", DiskTimeout),
-            SlowDiskLatency = Seconds(map, "mon_osd_slow_disk_latency", SlowDiskLatency),
-            GatewayTimeout = Seconds(map, "mon_gateway_report_timeout", GatewayTimeout),
-            MinDownReporters = (int)Number(map, "mon_osd_min_down_reporters", MinDownReporters),
-            MinUpRatio = Number(map, "mon_osd_min_up_ratio", MinUpRatio),
-            MinInRatio = Number(map, "mon_osd_min_in_ratio", MinInRatio),
-            NearFullRatio = Number(map, "mon_osd_nearfull_ratio", NearFullRatio),
-            BackfillFullRatio = Number(map, "mon_osd_backfillfull_ratio", BackfillFullRatio),
-            FullRatio = Number(map, "mon_osd_full_ratio", FullRatio),
-            ClockDriftAllowed = Seconds(map, "mon_clock_drift_allowed", ClockDriftAllowed),
-            Balances = (Text(map, "mon_balancer") ?? (Balances ? "on" : "off")) == "on",
-            GroupsPerOsd = (int)Number(map, "mon_target_pg_per_osd", GroupsPerOsd),
-            TargetMaxMisplacedRatio = Number(map, "target_max_misplaced_ratio", TargetMaxMisplacedRatio),
+            DownOutInterval = KnownSettings.DownOutInterval.In(map, DownOutInterval),
+            ReportTimeout = KnownSettings.ReportTimeout.In(map, ReportTimeout),
+            DiskTimeout = KnownSettings.DiskTimeout.In(map, DiskTimeout),
+            SlowDiskLatency = KnownSettings.SlowDiskLatency.In(map, SlowDiskLatency),
+            GatewayTimeout = KnownSettings.GatewayTimeout.In(map, GatewayTimeout),
+            MinDownReporters = KnownSettings.MinDownReporters.In(map, MinDownReporters),
+            MinUpRatio = KnownSettings.MinUpRatio.In(map, MinUpRatio),
+            MinInRatio = KnownSettings.MinInRatio.In(map, MinInRatio),
+            NearFullRatio = KnownSettings.NearFullRatio.In(map, NearFullRatio),
+            BackfillFullRatio = KnownSettings.BackfillFullRatio.In(map, BackfillFullRatio),
+            FullRatio = KnownSettings.FullRatio.In(map, FullRatio),
+            ClockDriftAllowed = KnownSettings.ClockDriftAllowed.In(map, ClockDriftAllowed),
+            Balances = KnownSettings.Balancer.In(map, Balances),
+            GroupsPerOsd = KnownSettings.GroupsPerOsd.In(map, GroupsPerOsd),
+            TargetMaxMisplacedRatio = KnownSettings.MaxMisplacedRatio.In(map, TargetMaxMisplacedRatio),
         };
     }
 
@@ -144,7 +130,9 @@ public sealed record MonitorPolicy
     /// <param name="key">The setting.</param>
     /// <returns>True for the three ratios, which have to ascend.</returns>
     public static bool IsFullness(string key) =>
-        key is "mon_osd_nearfull_ratio" or "mon_osd_backfillfull_ratio" or "mon_osd_full_ratio";
+        key == KnownSettings.NearFullRatio.Name
+        || key == KnownSettings.BackfillFullRatio.Name
+        || key == KnownSettings.FullRatio.Name;
 
     /// <summary>Checks that the ratios of space ascend.</summary>
     /// <param name="configuration">The value of an entry such as <c>mon/mon_osd_full_ratio</c>, or null.</param>
@@ -152,9 +140,9 @@ public sealed record MonitorPolicy
     public string? JudgeFullness(Func<string, string?> configuration)
     {
         ArgumentNullException.ThrowIfNull(configuration);
-        double near = Ratio("mon_osd_nearfull_ratio", NearFullRatio);
-        double backfill = Ratio("mon_osd_backfillfull_ratio", BackfillFullRatio);
-        double full = Ratio("mon_osd_full_ratio", FullRatio);
+        double near = KnownSettings.NearFullRatio.In(configuration, NearFullRatio);
+        double backfill = KnownSettings.BackfillFullRatio.In(configuration, BackfillFullRatio);
+        double full = KnownSettings.FullRatio.In(configuration, FullRatio);
         return near <= backfill && backfill <= full
             ? null
             : string.Create(
@@ -162,13 +150,6 @@ public sealed record MonitorPolicy
                 $"nearfull ({near}), backfillfull ({backfill}) and full ({full}) would not ascend: to lower them "
                     + $"begin with mon_osd_nearfull_ratio, to raise them with mon_osd_full_ratio"
             );
-
-        double Ratio(string key, double otherwise) =>
-            (configuration("mon/" + key) ?? configuration("global/" + key)) is { } text
-            && KnownSettings.JudgeValue(key, text) is null
-            && double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
-                ? number
-                : otherwise;
     }
 
     internal void Validate()
@@ -186,21 +167,4 @@ public sealed record MonitorPolicy
             );
         }
     }
-
-    private static TimeSpan Seconds(ClusterMap map, string key, TimeSpan otherwise) =>
-        TimeSpan.FromSeconds(Number(map, key, otherwise.TotalSeconds));
-
-    private static double Number(ClusterMap map, string key, double otherwise)
-    {
-        string? text = Text(map, key);
-        return
-            text is not null
-            && KnownSettings.JudgeValue(key, text) is null
-            && double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double number)
-            ? number
-            : otherwise;
-    }
-
-    private static string? Text(ClusterMap map, string key) =>
-        map.Configuration.GetValueOrDefault("mon/" + key) ?? map.Configuration.GetValueOrDefault("global/" + key);
 }

@@ -37,20 +37,11 @@ public readonly record struct PoolAdvice(PoolDemand Demand, double Share, int Wa
 /// on each OSD. A function of its arguments.</summary>
 public static class PgAutoscaler
 {
-    /// <summary>PG copies on an OSD that all pools together come to when the OSDs are full.</summary>
-    public const int DefaultGroupsPerOsd = 100;
-
-    /// <summary>PG copies on an OSD beyond which no pool gets more, whatever it would want.</summary>
-    public const int MostGroupsPerOsd = 250;
-
     /// <summary>Advises on all pools.</summary>
     /// <param name="demands">The pools.</param>
-    /// <param name="groupsPerOsd">PG copies wanted on each OSD.</param>
+    /// <param name="groupsPerOsd">PG copies wanted on each OSD; null for the default.</param>
     /// <returns>One advice per pool, in the same order.</returns>
-    public static IReadOnlyList<PoolAdvice> Advise(
-        IReadOnlyList<PoolDemand> demands,
-        int groupsPerOsd = DefaultGroupsPerOsd
-    )
+    public static IReadOnlyList<PoolAdvice> Advise(IReadOnlyList<PoolDemand> demands, int? groupsPerOsd = null)
     {
         ArgumentNullException.ThrowIfNull(demands);
         double ratios = demands.Sum(demand => demand.TargetRatio);
@@ -65,16 +56,18 @@ public static class PgAutoscaler
             double used = Used(demand);
             double share =
                 demand.TargetRatio > 0 ? Math.Max(used, demand.TargetRatio / ratios * Math.Max(0, 1 - taken)) : used;
-            int wanted = NearestPowerOfTwo(share * demand.Osds * groupsPerOsd / demand.Size);
+            int wanted = NearestPowerOfTwo(
+                share * demand.Osds * (groupsPerOsd ?? KnownSettings.GroupsPerOsd.Usual) / demand.Size
+            );
             int next = demand.Groups;
             string note = "";
             if (wanted >= 2L * demand.Groups)
             {
                 next = Math.Min(wanted, 1 << Math.ILogB(demand.Groups) << 1);
                 long after = copies + ((long)(next - demand.Groups) * demand.Size);
-                if (after > (long)osds * MostGroupsPerOsd)
+                if (after > (long)osds * KnownSettings.MostGroupsPerOsd)
                 {
-                    note = $"{next} would make more than {MostGroupsPerOsd} copies per OSD: add OSDs";
+                    note = $"{next} would make more than {KnownSettings.MostGroupsPerOsd} copies per OSD: add OSDs";
                     next = demand.Groups;
                 }
                 else

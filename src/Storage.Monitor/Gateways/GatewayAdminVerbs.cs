@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Monitor.Admin;
 using Storage.Monitor.Core;
 using Storage.Rpc.Admin;

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Storage.Cluster;
 using Storage.Monitor.Core;
 
 namespace Storage.Monitor.Pools;
@@ -16,10 +17,10 @@ internal static class PoolLimits
     {
         int osds = draft.Osds.Count();
         long copies = draft.Pools.Sum(pool => (long)pool.PgCount * pool.Size) + more;
-        return osds > 0 && copies > (long)osds * PgAutoscaler.MostGroupsPerOsd
+        return osds > 0 && copies > (long)osds * KnownSettings.MostGroupsPerOsd
             ? string.Create(
                 CultureInfo.InvariantCulture,
-                $"each of {osds} OSDs would have {copies / osds} PG copies, more than {PgAutoscaler.MostGroupsPerOsd}"
+                $"each of {osds} OSDs would have {copies / osds} PG copies, more than {KnownSettings.MostGroupsPerOsd}"
             )
             : null;
     }

@@ -1,4 +1,5 @@
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Crush;
 using Storage.Monitor.Core;
 using Storage.Monitor.Pools;

@@ -31,6 +31,12 @@ internal sealed class GroupHost(
 
     public OsdOptions Options => state.Options;
 
+    public bool IsScrubTime =>
+        Options.ScrubWindow == default
+        || Options.ScrubWindow.Contains(
+            TimeZoneInfo.ConvertTime(state.Loop.TimeProvider.GetUtcNow(), Options.TimeZone)
+        );
+
     public int LogEntries => logs.Entries;
 
     public TimeSpan Now => state.Now;

@@ -1,9 +1,11 @@
+using Storage.Cluster;
+
 namespace Storage.Osd;
 
 /// <summary>How long the logs of PGs may grow. An OSD that was away is brought up to date by log for as long as the log
 /// reaches back to it, and gets only what was written; so busy PGs keep more than their least, within what all logs of
 /// this OSD may take together.</summary>
-internal sealed class LogLengths(OsdState state, OsdSettings settings, HostedGroups groups)
+internal sealed class LogLengths(OsdState state, HostedGroups groups)
 {
     private const int MostTimesLeast = 10;
     private int _mostEntries = int.MaxValue;
@@ -11,8 +13,7 @@ internal sealed class LogLengths(OsdState state, OsdSettings settings, HostedGro
     /// <summary>Entries that a PG's log keeps, now.</summary>
     public int Entries { get; private set; } = state.Options.LogEntries;
 
-    public void ApplySettings() =>
-        _mostEntries = (int)settings.Number("osd_max_pg_log_entries", int.MaxValue, 250, 10_000);
+    public void ApplySettings() => _mostEntries = KnownSettings.MaxLogEntries.In(state.Map!, state.Id, int.MaxValue);
 
     /// <summary>Finds the largest length with which all logs together stay within their bound.</summary>
     public void Tick()

@@ -23,8 +23,8 @@ public static class OsdMessageType
     /// <summary>Primary → member: here is the log from where you are; start this interval.</summary>
     public const MessageType Activate = (MessageType)0x304;
 
-    /// <summary>Answer once durable: info, what is missing, and in which version it is here; then the receipts, and what
-    /// scrubs have proven wrong here.</summary>
+    /// <summary>Answer once durable: info, what is missing, and in which version it is here; then the receipts, and
+    /// what scrubs have proven wrong here.</summary>
     public const MessageType ActivateReply = (MessageType)0x305;
 
     /// <summary>Primary → member: a log entry and the transaction it describes; or the entry alone, with the clones of

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Reactor;
 
 namespace Storage.Osd;
@@ -6,7 +7,6 @@ namespace Storage.Osd;
 internal sealed class BackgroundWork : IBackgroundTurns
 {
     private readonly OsdState _state;
-    private readonly OsdSettings _settings;
     private readonly WorkScheduler _work = new(WorkProfile.Balanced, CapacityController.Initial);
     private readonly CapacityController _capacity = new();
     private ILoopTimer? _timer;
@@ -15,10 +15,9 @@ internal sealed class BackgroundWork : IBackgroundTurns
     private bool _isDeferred;
     private bool _isYielding;
 
-    public BackgroundWork(OsdState state, OsdSettings settings)
+    public BackgroundWork(OsdState state)
     {
         _state = state;
-        _settings = settings;
         _work.MostWindow = state.Options.MostBackgroundBytes;
     }
 
@@ -71,7 +70,7 @@ internal sealed class BackgroundWork : IBackgroundTurns
         }
     }
 
-    public void ApplySettings() => _work.Profile = WorkProfile.Find(_settings.Text(WorkProfile.Setting));
+    public void ApplySettings() => _work.Profile = WorkProfile.Find(_state.ValueOf(KnownSettings.WorkProfile));
 
     // At the end of the pass: what called us is done with its own state by then, and one look serves all that came in.
     private void Defer()

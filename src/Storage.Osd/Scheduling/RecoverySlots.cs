@@ -4,7 +4,7 @@ namespace Storage.Osd;
 
 /// <summary>Few groups recover and backfill at once: as primary, and as target of other primaries. Slots are granted at
 /// the end of the pass, so that no group is called while another one, or the map, is being dealt with.</summary>
-internal sealed class RecoverySlots(OsdState state, OsdSettings settings, HostedGroups groups)
+internal sealed class RecoverySlots(OsdState state, HostedGroups groups)
 {
     private readonly SlotPool[] _own = [new(1), new(1)];
     private readonly SlotPool[] _remote = [new(1), new(1)];
@@ -30,8 +30,7 @@ internal sealed class RecoverySlots(OsdState state, OsdSettings settings, Hosted
 
     public void ApplySettings()
     {
-        int backfills = (int)settings.Number("osd_max_backfills", state.Options.BackfillGroups, 1, 1000);
-        _own[(int)SlotKind.Backfill].Slots = _remote[(int)SlotKind.Backfill].Slots = backfills;
+        _own[(int)SlotKind.Backfill].Slots = _remote[(int)SlotKind.Backfill].Slots = state.Options.BackfillGroups;
         _own[(int)SlotKind.Recovery].Slots = _remote[(int)SlotKind.Recovery].Slots = state.Options.RecoveryGroups;
         Defer();
     }

@@ -13,9 +13,6 @@ internal readonly record struct WorkShare(double Reservation, double Weight, dou
 /// weight.</summary>
 internal sealed class WorkProfile
 {
-    /// <summary>The setting that names the profile in effect.</summary>
-    public const string Setting = "osd_mclock_profile";
-
     /// <summary>Clients feel background work little: about a third more latency at the mean.</summary>
     public static readonly WorkProfile Client = new(
         "client",

@@ -17,20 +17,18 @@ namespace Storage.Osd;
 /// OSDs tell each other with every heartbeat; between two of them a primary counts what it sends. So a write that would
 /// not fit on some member is refused before any member has it.
 /// </summary>
-internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRoom database) : IDiskRoom
+internal sealed class DiskSpace(OsdState state, DatabaseRoom database) : IDiskRoom
 {
     private const int ReserveParts = 50; // of the disk: 2 %
     private const int UnderWayParts = 100;
     private const int LeastRoomParts = 200;
     private const long MostLeastRoom = 64 << 20;
-    private const double BackfillFullRatio = 0.90;
 
     private readonly Dictionary<OsdId, DiskRoom> _others = [];
     private readonly Dictionary<OsdId, (long Used, long Total)> _uses = [];
     private readonly Dictionary<OsdId, ColdestObjects> _coldest = [];
     private readonly Dictionary<OsdId, long> _clientsOnly = [];
-    private double _fullRatio = state.Options.FullRatio;
-    private double _backfillFullRatio = BackfillFullRatio;
+    private double _backfillFullRatio = KnownSettings.BackfillFullRatio.Usual;
     private bool _isFull;
     private bool _toldFull;
 
@@ -83,7 +81,10 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
         }
 
         long reserveEnd = usage.LimitBytes - (usage.TotalBytes / UnderWayParts);
-        long fullAt = Math.Min((long)(usage.TotalBytes * _fullRatio), reserveEnd - (usage.TotalBytes / ReserveParts));
+        long fullAt = Math.Min(
+            (long)(usage.TotalBytes * state.Options.FullRatio),
+            reserveEnd - (usage.TotalBytes / ReserveParts)
+        );
         long room = fullAt - usage.UsedBytes;
         LacksMetadataRoom = database.RefusesData(in usage);
         _isFull =
@@ -138,11 +139,7 @@ internal sealed class DiskSpace(OsdState state, OsdSettings settings, DatabaseRo
         _coldest[osd] = reader.Remaining > 0 ? ColdestObjects.Decode(ref reader) : ColdestObjects.None;
     }
 
-    public void ApplySettings()
-    {
-        _fullRatio = settings.Ratio("mon_osd_full_ratio", state.Options.FullRatio);
-        _backfillFullRatio = settings.Ratio("mon_osd_backfillfull_ratio", BackfillFullRatio);
-    }
+    public void ApplySettings() => _backfillFullRatio = KnownSettings.BackfillFullRatio.In(state.Map);
 
     // The bytes between the limit for background work and the clients' limit. Some are left whatever the ratios say,
     // or background work could make a disk full.

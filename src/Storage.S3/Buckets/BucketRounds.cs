@@ -1,4 +1,3 @@
-using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Storage.S3.Backend;
 
@@ -25,7 +24,6 @@ internal interface IBucketChore
 /// round.</summary>
 internal sealed partial class BucketRounds(Pool pool, S3Options options, TimeProvider time, ILogger logger)
 {
-    private const string DaySetting = "s3_lifecycle_day";
     private const int BucketsAtOnce = 4;
 
     // A bucket that takes longer goes on beside the round.
@@ -33,18 +31,7 @@ internal sealed partial class BucketRounds(Pool pool, S3Options options, TimePro
 
     private readonly WorkListSweep _sweep = new(pool, time, logger);
 
-    private TimeSpan Day => DaySetIn(pool.Client.Map) ?? options.LifecycleDay;
-
-    /// <summary>How long the cluster's setting makes a day; null if it is not set.</summary>
-    internal static TimeSpan? DaySetIn(Cluster.ClusterMap? map) =>
-        (
-            map?.Configuration.GetValueOrDefault("s3/" + DaySetting)
-            ?? map?.Configuration.GetValueOrDefault("global/" + DaySetting)
-        )
-            is { } text
-        && double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out double seconds)
-            ? TimeSpan.FromSeconds(seconds)
-            : null;
+    private TimeSpan Day => Cluster.KnownSettings.LifecycleDay.In(pool.Client.Map, options.LifecycleDay);
 
     /// <summary>Goes round until it is told to end.</summary>
     internal Task RunAsync(IBucketChore[] chores, CancellationToken cancellation) =>

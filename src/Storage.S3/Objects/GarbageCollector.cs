@@ -46,7 +46,9 @@ internal sealed partial class GarbageCollector(
     internal ConcurrentDictionary<string, string> Changed { get; init; } = new(StringComparer.Ordinal);
 
     // Where days are shortened, space has to follow them.
-    private bool Hurries => _urgency.IsUrgent || BucketRounds.DaySetIn(index.Client.Map) < options.GarbageDelay;
+    private bool Hurries =>
+        _urgency.IsUrgent
+        || Cluster.KnownSettings.LifecycleDay.In(index.Client.Map, TimeSpan.MaxValue) < options.GarbageDelay;
 
     // Data that is due before this goes.
     private DateTimeOffset Horizon =>

@@ -27,7 +27,6 @@ internal sealed class StorageClasses(Pool data)
     internal const string Standard = "STANDARD";
     internal const string IntelligentTiering = "INTELLIGENT_TIERING";
 
-    private const string Setting = "s3_storage_classes";
     private const string Header = "x-amz-storage-class";
 
     /// <summary>The class that a request wants for what it writes to a bucket.</summary>
@@ -101,13 +100,7 @@ internal sealed class StorageClasses(Pool data)
 
     /// <summary>Each class with its pool's name, as the operator has written them.</summary>
     internal static IEnumerable<string[]> Pairs(ClusterMap? map) =>
-        (
-            map?.Configuration.GetValueOrDefault("s3/" + Setting)
-            ?? map?.Configuration.GetValueOrDefault("global/" + Setting)
-            ?? ""
-        )
-            .Split(',')
-            .Select(pair => pair.Split('=', StringSplitOptions.TrimEntries));
+        KnownSettings.StorageClasses.In(map).Split(',').Select(pair => pair.Split('=', StringSplitOptions.TrimEntries));
 
     private StorageClass? FindNamed(string? name) =>
         name is null or Standard ? default(StorageClass)

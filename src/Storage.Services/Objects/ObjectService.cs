@@ -1,6 +1,7 @@
 using Grpc.Core;
 using Storage.Client;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Contracts;
 using Storage.Messaging;
 using Storage.Monitor.Core;

@@ -105,7 +105,7 @@ internal sealed class RehearsedRun
         var balancer = new ConfigSetRequest
         {
             Section = "mon",
-            Key = "mon_balancer",
+            Key = KnownSettings.Balancer.Name,
             Value = "off",
         };
         _cluster.Command("ConfigSet", balancer, ChangeReply.Parser);

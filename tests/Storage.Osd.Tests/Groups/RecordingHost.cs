@@ -36,6 +36,8 @@ internal sealed class RecordingHost(OsdId self) : IGroupMessages, IGroupSlots, I
 
     public long UnixMilliseconds => 0;
 
+    public bool IsScrubTime => true;
+
     public Epoch DiskSince => new(1);
 
     public DiskTrust DiskTrust => default;

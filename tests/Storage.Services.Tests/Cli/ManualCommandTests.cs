@@ -27,16 +27,30 @@ public sealed partial class ManualCommandTests
             AppendRows(wanted, top, top.Name);
         }
 
-        if (Environment.GetEnvironmentVariable("STORAGE_REWRITE_MANUAL") == "1")
+        ExpectPage(path, wanted);
+    }
+
+    [Fact]
+    public void TheReferenceHasTheDeclaredSettings()
+    {
+        string path = Path.Combine(s_root, "docs/reference/settings.md");
+        string page = File.ReadAllText(path);
+        var wanted = new StringBuilder(page[..page.IndexOf("\n## ", StringComparison.Ordinal)]);
+        foreach (IGrouping<bool, Cluster.Setting> kind in Cluster.KnownSettings.All.GroupBy(setting => setting.IsLive))
         {
-            File.WriteAllText(path, wanted.ToString());
+            wanted.Append(kind.Key ? "\n## Settings of the cluster" : "\n## Environment variables");
+            wanted.Append(
+                "\n\n| name | for | default | range | meaning | why this default |\n|---|---|---|---|---|---|\n"
+            );
+            foreach (Cluster.Setting one in kind)
+            {
+                string usual = one.Default.Length > 0 ? one.Default : "none";
+                string range = one.Unit.Length > 0 ? $"{one.Range} ({one.Unit})" : one.Range;
+                wanted.Append($"| `{one.Name}` | {one.Reader} | {usual} | {range} | {one.Meaning} | {one.Reason} |\n");
+            }
         }
 
-        Assert.True(
-            File.ReadAllText(path) == wanted.ToString(),
-            "docs/reference/commands.md is stale. Renew it with: STORAGE_REWRITE_MANUAL=1 dotnet test -c Release "
-                + "tests/Storage.Services.Tests --filter TheReferenceIsThatOfTheProgram"
-        );
+        ExpectPage(path, wanted);
     }
 
     [Fact]
@@ -105,6 +119,19 @@ public sealed partial class ManualCommandTests
         {
             AppendRows(page, below, $"{words} {below.Name}");
         }
+    }
+
+    private static void ExpectPage(string path, StringBuilder wanted)
+    {
+        if (Environment.GetEnvironmentVariable("STORAGE_REWRITE_MANUAL") == "1")
+        {
+            File.WriteAllText(path, wanted.ToString());
+        }
+
+        Assert.True(
+            File.ReadAllText(path) == wanted.ToString(),
+            $"{path} is stale. Renew it with: STORAGE_REWRITE_MANUAL=1 tests/run --quick Cli"
+        );
     }
 
     private static IEnumerable<Command> Visible(Command command) => command.Subcommands.Where(below => !below.Hidden);

@@ -24,6 +24,9 @@ internal interface IGroupEnvironment
     /// on it.</summary>
     long UnixMilliseconds { get; }
 
+    /// <summary>Whether the local time lies in <see cref="OsdOptions.ScrubWindow"/>.</summary>
+    bool IsScrubTime { get; }
+
     /// <summary>The epoch from which on the OSD was first up with this disk: it was in no interval that began before.
     /// None if it never was.</summary>
     Epoch DiskSince { get; }

@@ -9,10 +9,12 @@ internal sealed class ScrubSchedule(IGroupEnvironment host, GroupState state)
 {
     public bool IsDeepDue(long now) =>
         (state.Map.Flags & ClusterFlags.NoDeepScrub) == 0
+        && host.IsScrubTime
         && IsSlotPast(state.Info.LastDeepScrub, now, host.Options.DeepScrubInterval);
 
     public bool IsShallowDue(long now) =>
         (state.Map.Flags & ClusterFlags.NoScrub) == 0
+        && host.IsScrubTime
         && IsSlotPast(state.Info.LastScrub, now, host.Options.ScrubInterval);
 
     // Each PG has a moment of its own in every interval, so that PGs that were made together do not stay together.

@@ -31,7 +31,6 @@ internal sealed class TierPolicy
 
     public TierPolicy(
         OsdState state,
-        OsdSettings settings,
         HostedGroups groups,
         PendingSplits splits,
         PeerTable peers,
@@ -43,7 +42,7 @@ internal sealed class TierPolicy
     {
         _state = state;
         _groups = new LedGroups(state, groups, splits, _meter.Clock);
-        _room = new TierRoom(settings, space);
+        _room = new TierRoom(state, space);
         _moves = new MoveContext(state, work, tiers, Pump);
         var promotions = new Promotions(state, _meter, _groups);
         _demotions = new Demotions(state, work, _meter, _groups, _room) { Stepped = Pump };

@@ -4,7 +4,7 @@ namespace Storage.Osd;
 
 /// <summary>How full the disks of a PG are, against the marks of <see cref="TierFill"/>. It goes by the disks and not
 /// by the pool, so pools that share the disks share the headroom.</summary>
-internal sealed class TierRoom(OsdSettings settings, DiskSpace space)
+internal sealed class TierRoom(OsdState state, DiskSpace space)
 {
     // Other OSDs tell of their disks once a second, and other primaries move objects meanwhile too. Without counting
     // the last moves twice, all of them together would go far beyond a mark of a small disk.
@@ -16,8 +16,7 @@ internal sealed class TierRoom(OsdSettings settings, DiskSpace space)
 
     public TierFill Marks { get; private set; } = TierFill.Usual;
 
-    public void ApplySettings() =>
-        Marks = new TierFill(settings.Ratio("mon_osd_nearfull_ratio", TierFill.Usual.NearFullRatio));
+    public void ApplySettings() => Marks = new TierFill(KnownSettings.NearFullRatio.In(state.Map));
 
     /// <summary>The used share of a PG's fullest disk, if an object were added.</summary>
     public double FillWith(GroupState group, long bytes) => FillOf(group, bytes + (long)_arriving);

@@ -2,6 +2,7 @@ using System.Collections;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
+using Storage.Cluster;
 using Storage.Monitor.Core;
 using Storage.Rpc.Admin;
 

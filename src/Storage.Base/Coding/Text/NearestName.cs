@@ -1,4 +1,4 @@
-namespace Storage.Monitor.Core;
+namespace Storage.Coding;
 
 /// <summary>What somebody who mistyped a name may have meant.</summary>
 public static class NearestName
