@@ -144,5 +144,5 @@ public sealed class ClusterServices(ServiceContext context)
     public ObjectService Objects => field ??= new(context);
 
     /// <summary>Tells since when all copies of something are known to be equal; only commands use this.</summary>
-    public ProofService Proofs => field ??= new(context);
+    public ProofService Proofs => field ??= new(context, Losses);
 }

@@ -72,6 +72,19 @@ public sealed class LostDataTests(ClusterFixture shared)
         string health = (await cluster.StorageAsync("health", "--detail")).Output;
         Assert.Contains($"volume rotting: 4096 bytes at offset {At}", health, StringComparison.Ordinal);
 
+        foreach (string subject in (string[])["volume rotting", "volume volumes/rotting-clone", "bucket rotting"])
+        {
+            Tool.Result proof = await cluster.StorageAsync(["prove", .. subject.Split(' '), "--now"]);
+            Assert.Contains("data is lost", proof.Expect(1).Output, StringComparison.Ordinal);
+        }
+
+        await cluster.OkAsync("prove", "volume", "demo", "--now");
+        Assert.Contains(
+            "copies:  data is lost",
+            (await cluster.StorageAsync("status")).Output,
+            StringComparison.Ordinal
+        );
+
         await disk.WriteAsync(At, data[At..(At + Block)]);
         Assert.Equal(data, await disk.ReadAsync(0, data.Length));
         await WaitForLossesAsync(cluster, "a/key", "rotting-clone", "rotting@before");

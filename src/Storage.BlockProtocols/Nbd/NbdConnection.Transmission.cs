@@ -280,6 +280,7 @@ internal sealed partial class NbdConnection
         {
             NbdError.None => ResultCode.Ok,
             NbdError.NotSupported => ResultCode.NotSupported,
+            NbdError.NoSpace => ResultCode.NoSpace,
             _ => ResultCode.IoError,
         };
         _session!.Count(operation, request.Length, result, took);

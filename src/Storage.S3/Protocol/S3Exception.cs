@@ -357,10 +357,10 @@ public sealed record S3Error(string Code, int Status, string Message)
         "The location constraint is not this gateway's region."
     );
 
-    /// <summary>The cluster is full.</summary>
+    /// <summary>The cluster is full, or a pool is at its quota.</summary>
     public static readonly S3Error InsufficientStorage = new(
         "InsufficientStorage",
         507,
-        "The cluster is full: remove objects or add OSDs."
+        "The cluster is full, or its pool is at its quota: remove objects, or have OSDs added or the quota raised."
     );
 }

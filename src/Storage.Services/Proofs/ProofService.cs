@@ -26,7 +26,8 @@ public enum ProofSubject
 /// <summary>Tells since when all copies of something are known to be equal, or its shards to fit their parity. Only
 /// operators may call it.</summary>
 /// <param name="context">What it takes from the process.</param>
-public sealed class ProofService(ServiceContext context)
+/// <param name="losses">Names what is lost.</param>
+public sealed class ProofService(ServiceContext context, LossService losses)
 {
     private static readonly JsonParser s_parser = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
 
@@ -59,7 +60,18 @@ public sealed class ProofService(ServiceContext context)
             await proofs.RenewAsync(caller.Progress, cancellation);
         }
 
-        return Describe(await proofs.ListAsync(cancellation), await proofs.GetMapAsync(cancellation), proofs);
+        PgInfo[] pgs = await proofs.ListAsync(cancellation);
+        ProofReport report = Describe(pgs, await proofs.GetMapAsync(cancellation), proofs);
+
+        // Copies agree on bytes that were given up, so the comparison alone would call them verified.
+        if (pgs.Any(pg => pg.Lost > 0))
+        {
+            LossList all = await losses.ListAsync(new LossRequest(), caller, cancellation);
+            report.Losses.Add(all.Losses.Where(loss => pgs.Any(pg => pg.Pgid == loss.Pg) && IsOf(loss, subject, name)));
+            report.Verified &= report.Losses.Count == 0;
+        }
+
+        return report;
     }
 
     /// <summary>Asks a PG's primary for its newest receipts, oldest first.</summary>
@@ -75,6 +87,18 @@ public sealed class ProofService(ServiceContext context)
             .PgQueryAsync(new PgQueryRequest { Pgid = pg }, cancellationToken: cancellation);
         return s_parser.Parse<PgReceipts>(reply.Json).Receipts;
     }
+
+    private static bool IsOf(Loss loss, ProofSubject subject, string name) =>
+        subject switch
+        {
+            ProofSubject.Volume => loss is { Volume.Length: > 0, Removed: false }
+                && VolumeName.Parse(loss.Volume) with
+                {
+                    Snapshot = null,
+                } == VolumeName.Parse(name) with { Snapshot = null },
+            ProofSubject.Bucket => loss.Bucket == name,
+            _ => true,
+        };
 
     private static ProofReport Describe(PgInfo[] pgs, ClusterMap map, PgProofs proofs)
     {

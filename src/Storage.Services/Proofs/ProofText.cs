@@ -19,12 +19,14 @@ public static class ProofText
             TimeUnixMs = report.TimeUnixMs,
             Epoch = report.Epoch,
         };
-        yield return $"{subject}: {sum.Describe(Amount.LocalTime)}";
+        yield return report.Losses.Count > 0
+            ? $"{subject}: not verified: data is lost, which 'storage lost ls' names"
+            : $"{subject}: {sum.Describe(Amount.LocalTime)}";
         ulong withCopies = report.VerifiedPgs + (ulong)report.Unknown.Count - report.CodedPgs;
         if (withCopies > 0 || report.CodedPgs == 0)
         {
             yield return $"  {report.VerifiedPgs - report.VerifiedCodedPgs} of {withCopies} pgs were equal on "
-                + $"{(report.Verified ? report.Copies : "all")} copies";
+                + $"{(report.Unknown.Count == 0 ? report.Copies : "all")} copies";
         }
 
         if (report.CodedPgs > 0)
