@@ -17,6 +17,7 @@ public sealed partial class ContractTests(ApiFixture api) : IClassFixture<ApiFix
     {
         IEnumerable<string> declared =
             from type in typeof(Contracts.Volume).Assembly.GetTypes()
+            where type.Namespace == typeof(Contracts.Volume).Namespace // the monitors serve the admin API
             let service = type.GetProperty("Descriptor")?.GetValue(null) as ServiceDescriptor
             from method in service?.Methods ?? []
             select method.Name;
