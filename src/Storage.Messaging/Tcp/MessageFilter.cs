@@ -78,14 +78,11 @@ public sealed class MessageFilter
     /// <param name="peer">Who.</param>
     /// <param name="directions">In which directions.</param>
     /// <param name="duration">When it ends by itself.</param>
-    /// <param name="defect">What the link suffers instead of a cut; null for a cut.</param>
-    public void Cut(
-        string name,
-        PeerSelector peer,
-        CutDirections directions,
-        TimeSpan duration,
-        LinkDefect? defect = null
-    )
+    public void Cut(string name, PeerSelector peer, CutDirections directions, TimeSpan duration) =>
+        Cut(name, peer, directions, duration, defect: null);
+
+    /// <summary>The same, but the link only suffers <paramref name="defect"/> if that is not null.</summary>
+    public void Cut(string name, PeerSelector peer, CutDirections directions, TimeSpan duration, LinkDefect? defect)
     {
         RemoveRule(name);
         var cut = new MessageCut(name, peer, directions, _loop.Now + duration) { Defect = defect };
