@@ -47,14 +47,32 @@ public sealed class ScenarioFileSimulationTests
     [Fact]
     public void NoReadWaitsForAStrayThatWasRemoved()
     {
-        Scenario tiered = Load("destroyed-blocks") with { Tiers = [TierShape.Parse("2+1"), TierShape.Parse("3")] };
-        SimulationResult result = Run(tiered, 10000349);
+        SimulationResult result = RunOnTiers("destroyed-blocks", 10000349);
 
         Assert.All(["osd.gather_halved", "osd.stray_removed", "osd.object_salvaged"], path =>
             Assert.Contains(path, result.Coverage.Keys)
         );
         Assert.InRange(result.Coverage["time.clean_ms"], 0, 10_000);
     }
+
+    [Theory]
+    [InlineData(11000712)] // a listing asks the directory, where only a copy that was arriving is damaged
+    [InlineData(11000531)] // a mover meets the damage after the clients have ended
+    public void DamageBesideAMoveWaitsForTheOperatorAndStopsNobodyElse(ulong seed) =>
+        Assert.Equal(1, RunOnTiers("destroyed-blocks", seed).Coverage["damage.outrun"]);
+
+    // In this seed splits make so many PGs that their scheduled scrubs take nearly all places.
+    [Fact]
+    public void MovedDataIsComparedAlthoughItsScrubIsRefusedOften() =>
+        Assert.InRange(RunOnTiers("forgetful-disks", 11000340).Coverage["osd.scrub_refused"], 20, 500);
+
+    // In this seed a PG is woken after its pool's removal, and still has lost objects to forget.
+    [Fact]
+    public void APgThatWasRemovedWritesNothing() =>
+        Assert.Contains("osd.object_salvaged", Run("destroyed-blocks", 11000332, "2+1").Coverage.Keys);
+
+    private static SimulationResult RunOnTiers(string file, ulong seed) =>
+        Run(Load(file) with { Tiers = [TierShape.Parse("2+1"), TierShape.Parse("3")] }, seed);
 
     private static Scenario Load(string file) =>
         Scenario.Load(Checkout.PathOf($"cluster/faults/simulation/{file}.json"));

@@ -222,6 +222,7 @@ internal sealed partial class PlacementGroup
             _peering.Activation
         );
         _operations.WaitsForMover = _tierGate.Blocks;
+        _operations.LeadsPastDamage = _tierGate.LeadsPastDamage;
         _clientWrites = new ClientWrites(
             host,
             _state,
@@ -338,6 +339,11 @@ internal sealed partial class PlacementGroup
 
     private void CarryOut(ClientOperation operation)
     {
+        if (_state.IsPrimary && _tierGate.LeadsPastDamage(operation) && !_tierGate.Admits(operation))
+        {
+            return;
+        }
+
         ObjectId used = operation.IsWrite ? operation.Object : operation.Target;
         if (_state.Layout is not null && _state.IsPrimary && used.Name.Length > 0 && _faults.MarkIfGarbled(used))
         {
@@ -419,6 +425,11 @@ internal sealed partial class PlacementGroup
     /// <summary>Comes several times a second.</summary>
     public void Tick()
     {
+        if (_state.IsRemoved)
+        {
+            return; // a duty had asked to be woken, and the collection may be gone by now
+        }
+
         _recount.Tick();
         _resharing.Tick();
         _store.Removed.Tick();

@@ -288,7 +288,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
                 "objects of split PGs are not moved"
             );
             TierCheck? tiers = cluster.Tiers is null || cluster.IsDataGivenUp ? null : new(cluster, clock, _reader!);
-            tiers?.AwaitRest();
+            tiers?.AwaitRest(_lost);
             _scrub.ScrubAll(_lost);
 
             // Disks settle what was under way, then all copies are compared.

@@ -26,6 +26,10 @@ internal sealed class TierCheck(SimulatedCluster cluster, RunClock clock, Client
     public void AwaitRest() =>
         clock.Await(() => FindUnrest() is null, cluster.Loop.Now + s_patience, "moves are not settled", FindUnrest);
 
+    /// <summary>The same for the first time, when a mover may yet meet damage that needs the operator.</summary>
+    public void AwaitRest(LostData lost) =>
+        lost.Await(() => FindUnrest() is null, s_patience, "moves are not settled", FindUnrest);
+
     /// <summary>Checks the records, the counters, a listing, and what another move makes of shared blocks.</summary>
     public void Check()
     {

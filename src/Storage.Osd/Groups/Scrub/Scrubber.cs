@@ -13,6 +13,7 @@ namespace Storage.Osd;
 internal sealed class Scrubber
 {
     private const int MostPreemptions = 4;
+    private const int PatientRefusals = 5;
     private static readonly TimeSpan s_reserve = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan s_retry = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan s_refusedRetry = TimeSpan.FromSeconds(1);
@@ -31,6 +32,7 @@ internal sealed class Scrubber
     private readonly ReceiptBook _receipts;
     private TimeSpan _verifyAt = GroupState.Never;
     private int _failedVerifications;
+    private int _refusals; // since a scrub last got its places
     private ScrubWish _wish = ScrubWish.None;
     private FetchRounds? _rangeFetches;
     private ulong _lastSequence;
@@ -170,6 +172,7 @@ internal sealed class Scrubber
             scrub.Next++;
         }
 
+        _refusals = 0;
         NextRange(scrub);
     }
 
@@ -178,6 +181,12 @@ internal sealed class Scrubber
         _host.Reached(RarePath.ScrubRefused);
         Abandon();
         _retryAt -= s_retry - s_refusedRetry; // another one is being scrubbed there, which is over soon
+
+        // Members give their places to whoever asks first, so scheduled scrubs could keep moved data unverified.
+        if (++_refusals >= PatientRefusals && _receipts.WantsComparison)
+        {
+            _retryAt = _host.Now + s_refusedRetry; // without the random part
+        }
     }
 
     private void SendReserve(OsdId osd, bool want)
