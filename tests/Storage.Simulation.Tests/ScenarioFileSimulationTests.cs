@@ -66,6 +66,14 @@ public sealed class ScenarioFileSimulationTests
     public void MovedDataIsComparedAlthoughItsScrubIsRefusedOften() =>
         Assert.InRange(RunOnTiers("forgetful-disks", 11000340).Coverage["osd.scrub_refused"], 20, 500);
 
+    [Theory]
+    [InlineData(12000063)] // a member's disk goes back to the shard that it had before the interval began
+    [InlineData(12000364)] // the only member of an interval that is up has an older disk
+    public void ADiskThatHasGoneBackIsNotTheOneThatServed(ulong seed) =>
+        Assert.Contains(RunOnTiers("forgetful-disks", seed).Coverage.Keys, key =>
+            key is "fault.LostWrites" or "fault.OlderDisk"
+        );
+
     // In this seed a PG is woken after its pool's removal, and still has lost objects to forget.
     [Fact]
     public void APgThatWasRemovedWritesNothing() =>

@@ -197,7 +197,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
         $"{past.First}-{past.Last}:{string.Join(',', past.Acting)}({past.PrimaryUpFrom})";
 
     // Whom a PG waits for, and tells operators that it does, is not there, or not with the disk that was.
-    private static void CheckBlocked(PgId id, OsdNode first, GroupView primary)
+    private void CheckBlocked(PgId id, OsdNode first, GroupView primary)
     {
         if (primary.BlockedBy.Count == 0)
         {
@@ -221,7 +221,7 @@ internal sealed class PastWatch(SimulatedCluster cluster)
                     member == first.Id ? first.DiskSince
                     : first.Map!.IsUp(member) && primary.PeerOf(member) is { HasInfo: true } peer ? peer.DiskSince
                     : Epoch.None;
-                return since != Epoch.None && since <= past.First;
+                return since != Epoch.None && since <= past.First && cluster.Osds[member.Value].ForgotAt < past.First;
             }
         }
     }

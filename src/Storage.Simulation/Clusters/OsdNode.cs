@@ -162,6 +162,10 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         Cluster.Damaged.RemoveWhere(damaged => damaged.Osd == Id);
     }
 
+    /// <summary>The newest epoch when its disk last went back behind what it had confirmed; none if it never did.
+    /// </summary>
+    public Epoch ForgotAt { get; private set; }
+
     /// <summary>The machine loses power, and its disk the last writes that it has confirmed.</summary>
     /// <param name="pick">Chooses how many, and what a mount sees of that.</param>
     public void LoseWrites(int pick)
@@ -169,6 +173,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
         _real?.BreakPromises();
         Crash(power: true);
         Note("has lost confirmed writes");
+        ForgotAt = Cluster.NewestMap?.Epoch ?? ForgotAt;
         if (_real is null)
         {
             Disk.GoBackTo(Disk.Transactions - Math.Min(Disk.Transactions - 1, 1UL << (pick % 5)));
@@ -187,6 +192,7 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
     {
         Crash(power: true);
         Note("gets an older copy of its disk");
+        ForgotAt = Cluster.NewestMap?.Epoch ?? ForgotAt;
         _real?.RestoreBackup();
         if (_real is null)
         {
