@@ -74,6 +74,11 @@ public sealed class ScenarioFileSimulationTests
             key is "fault.LostWrites" or "fault.OlderDisk"
         );
 
+    // In this seed a member loses a recovered object again, just after its PG has become clean.
+    [Fact]
+    public void WhatADiskLosesAfterItsPgWasCleanIsRecoveredAgain() =>
+        Assert.Contains("fault.LostWrites", Run("forgetful-disks", 12000575).Coverage.Keys);
+
     // In this seed a PG is woken after its pool's removal, and still has lost objects to forget.
     [Fact]
     public void APgThatWasRemovedWritesNothing() =>

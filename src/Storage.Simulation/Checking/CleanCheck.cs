@@ -43,7 +43,11 @@ internal static class CleanCheck
         foreach (OsdId member in primary.Acting)
         {
             OsdNode osd = cluster.Osds[member.Value];
-            if (osd.FindGroup(primary.Id) is not { } group || group.Interval != primary.Interval)
+            if (
+                osd.FindGroup(primary.Id) is not { } group
+                || group.Interval != primary.Interval
+                || osd.HasGoneBackIn(primary.Interval)
+            )
             {
                 continue; // gone since
             }

@@ -21,10 +21,11 @@ internal sealed class ShardWatch(SimulatedCluster cluster, StripeLayout layout)
         foreach (OsdId member in primary.Acting)
         {
             OsdNode osd = cluster.Osds[member.Value];
-
-            // A disk that has gone back may know the interval, and not its start. The new life has no part in it.
-            bool isOutOfDate = osd.ForgotAt >= primary.Interval && !osd.IsUp;
-            if (!isOutOfDate && osd.FindGroup(primary.Id) is { } group && group.Interval == primary.Interval)
+            if (
+                !osd.HasGoneBackIn(primary.Interval)
+                && osd.FindGroup(primary.Id) is { } group
+                && group.Interval == primary.Interval
+            )
             {
                 if (group.Info.Shard is not { } shard || members[shard] is not null)
                 {

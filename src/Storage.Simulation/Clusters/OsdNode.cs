@@ -166,6 +166,10 @@ internal sealed class OsdNode : SimulatedNode, IDisposable
     /// </summary>
     public Epoch ForgotAt { get; private set; }
 
+    /// <summary>Whether it has started again from a disk that went back during an interval. That disk may know the
+    /// interval and lack its work, but the new life has no part in it.</summary>
+    public bool HasGoneBackIn(Epoch interval) => ForgotAt >= interval && !IsUp;
+
     /// <summary>The machine loses power, and its disk the last writes that it has confirmed.</summary>
     /// <param name="pick">Chooses how many, and what a mount sees of that.</param>
     public void LoseWrites(int pick)
