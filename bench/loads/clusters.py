@@ -1,67 +1,52 @@
 """Brings up the clusters that are measured."""
-import json
+import contextlib
 import os
 import shutil
 import subprocess
 import tempfile
 import time
 
-from . import measure
+from . import kit, measure
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 VOLUME = "bench"
 NETWORKS = ("plain", "signed", "secure")
 WARM_UP = 4  # seconds
 
 
-class Cluster:
+class Cluster(kit.Cluster):
     """A local cluster, ours to stop if we started it."""
 
-    def __init__(self, args, data=None, osds=3, root=ROOT, network=None, gateways=1, options=()):
+    def __init__(self, args, data=None, osds=3, root=kit.ROOT, network=None, gateways=1, options=()):
         """With a network, one of NETWORKS, daemons talk over TCP as between machines."""
-        self.scripts = os.path.join(root, "cluster")
-        self.binary = os.path.join(self.scripts, "storage")
         self.own = data is None
-        self.data = data or os.path.join(tempfile.mkdtemp(prefix="storage-bench-"), "cluster")
+        data = data or os.path.join(tempfile.mkdtemp(prefix="storage-bench-"), "cluster")
+        super().__init__(data, root, seconds=None)
+        self.binary = str(self.checkout / self.program)
+        self.variables = {"STORAGE_UNIX_SOCKETS": "0"} if network else {}
         self.timings = {}
         self.snapshots = 0
         if self.own:
-            words = [
-                os.path.join(self.scripts, "up"),
-                "--data",
-                self.data,
-                "--port-base",
-                str(args.port_base),
-                "--osd-size",
-                args.osd_size,
-            ]
+            words = ["--port-base", args.port_base, "--osd-size", args.osd_size]
             words += ["--single-process"] if args.single_process else []
             words += ["--gateways", str(gateways)] if gateways > 1 else []
             words += ["--osds", str(osds), *options] if osds else options
-            subprocess.run([os.path.join(self.scripts, "build")], check=True)
+            subprocess.run([self.checkout / "cluster/build"], check=True)
             start = time.time()
             try:
-                environment = dict(os.environ, STORAGE_UNIX_SOCKETS="0") if network else None
-                subprocess.run(words, check=True, stdout=subprocess.DEVNULL, env=environment)
+                self.up(*words, variables=self.variables)
                 if network in NETWORKS[1:]:
                     self.storage("cluster", "secure", "--network-mode", network, "--recovery-file", self.data + ".pem")
                     self.storage("cluster", "down")  # connections that are open would stay encrypted
-                    subprocess.run(words, check=True, stdout=subprocess.DEVNULL, env=environment)
-            except subprocess.CalledProcessError:
+                    self.up(*words, variables=self.variables)
+            except kit.Failure as failure:
                 self.stop()
-                raise SystemExit("the cluster did not come up")
+                raise SystemExit(f"the cluster did not come up: {failure}")
             self.timings["boot_s"] = time.time() - start
-        self.nbd = json.loads(self.storage("endpoints", "--json"))["nbd"]
+        self.nbd = self.endpoints["nbd"]
         self.uris = [f"{self.nbd}/{VOLUME}"]
-        self.daemons = {d["name"]: d["pid"] for d in json.loads(self.storage("daemons", "--json")) if d.get("pid")}
+        self.daemons = {d["name"]: d["pid"] for d in self.ask("daemons") if d.get("pid")}
         if len(set(self.daemons.values())) == 1:  # all of them in one process
             self.daemons = {"osd+all": next(iter(self.daemons.values()))}
-
-    def storage(self, *words):
-        done = subprocess.run([self.binary, "--data", self.data, *words], capture_output=True, text=True)
-        if done.returncode:
-            raise SystemExit(f"storage {' '.join(words)}: {done.stderr.strip() or done.stdout.strip()}")
-        return done.stdout
 
     def __enter__(self):
         return self
@@ -102,7 +87,6 @@ class Cluster:
 
     def stop(self):
         if self.own:
-            subprocess.run(
-                [os.path.join(self.scripts, "down"), "--data", self.data], check=False, stdout=subprocess.DEVNULL
-            )
+            with contextlib.suppress(kit.Failure):  # it has said why, and the folder is removed all the same
+                self.down()
             shutil.rmtree(os.path.dirname(self.data), ignore_errors=True)

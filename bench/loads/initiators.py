@@ -5,9 +5,9 @@ import re
 import subprocess
 from typing import Any, NamedTuple, Self
 
-from . import clusters, measure
+from . import clusters, kit, measure
 
-PROJECT = os.path.join(clusters.ROOT, "bench", "Storage.Nvme.Bench")
+PROJECT = os.path.join(kit.ROOT, "bench", "Storage.Nvme.Bench")
 SIZE = 256 << 20  # bytes of a volume
 BLOCK = 4096
 DEPTH = 32
@@ -57,7 +57,7 @@ def export(cluster: clusters.Cluster, protocol: str) -> Export:
     make_volume(cluster, protocol)
     option, hosts = ("--host", NVME_HOSTS) if protocol == "nvme" else ("--initiator", ISCSI_HOSTS)
     allowed = [word for host in hosts for word in (option, host)]
-    target = json.loads(cluster.storage("target", "add", protocol, f"--{protocol}", *allowed, "--json"))
+    target = cluster.ask("target", "add", protocol, f"--{protocol}", *allowed)
     portals = [path["address"] for path in target["paths"]]
     return Export(target["name"], target["url"], sorted(portals, key=lambda portal: int(portal.split(":")[1])))
 

@@ -60,7 +60,7 @@ def usage(pid):
 
 def scrape(cluster, rounds=200):
     """Seconds of the daemons' CPU for one scrape of all of them."""
-    pages = [daemon["metrics"] for daemon in json.loads(cluster.storage("daemons", "--json")) if daemon["metrics"]]
+    pages = [daemon["metrics"] for daemon in cluster.ask("daemons") if daemon["metrics"]]
     spent = []
     for _ in range(3):  # the first two start the web servers, and compile their code
         for page in pages * rounds:

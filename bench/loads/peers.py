@@ -8,10 +8,10 @@ import shutil
 import socket
 import subprocess
 import tempfile
-import time
 import uuid
 from collections.abc import Callable
 
+from . import kit
 from .systems import OSD_GIB, VOLUME_GIB, System
 
 PATIENCE = 120  # seconds
@@ -45,10 +45,7 @@ class Peer(System):
         return {daemon.pid for daemon in self.daemons}
 
     def run(self, *command: object) -> str:
-        done = subprocess.run([*map(str, command)], capture_output=True, text=True, timeout=PATIENCE)
-        if done.returncode:
-            raise SystemExit(f"{self.name}: {command[0]} failed: {(done.stderr or done.stdout).strip()[-2000:]}")
-        return done.stdout
+        return kit.run(*command, seconds=PATIENCE)
 
     def spawn(self, *command: object, **environment: str) -> None:
         with open(f"{self.folder}/log", "a") as log:
@@ -57,12 +54,18 @@ class Peer(System):
             )
 
     def wait_for(self, what: str, is_there: Callable[[], bool]) -> None:
-        end = time.monotonic() + PATIENCE
-        while not is_there():
-            if time.monotonic() > end or any(daemon.poll() is not None for daemon in self.daemons):
-                with open(f"{self.folder}/log") as log:
-                    raise SystemExit(f"{self.name}: no {what}. Its log ends:\n{log.read()[-2000:]}")
-            time.sleep(0.2)
+        def log_end() -> str:
+            with open(f"{self.folder}/log") as log:
+                return f"Its log ends:\n{log.read()[-2000:]}"
+
+        def has_come() -> bool:
+            if is_there():
+                return True
+            if any(daemon.poll() is not None for daemon in self.daemons):
+                raise SystemExit(f"{self.name}: no {what}. {log_end()}")
+            return False
+
+        kit.until(f"the {what} of {self.name}", has_come, PATIENCE, pause=0.2, explain=log_end)
 
     def wait_for_port(self, port: int) -> None:
         def listens() -> bool:

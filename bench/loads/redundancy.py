@@ -1,13 +1,13 @@
 """The loads of bench/erasure, and the pools that they run on."""
 import argparse
 import contextlib
-import json
+import functools
 import statistics
 import time
 import typing
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
-from . import clusters, measure, s3
+from . import clusters, kit, measure, s3
 
 MIB = 1 << 20
 OSDS = 6
@@ -16,6 +16,7 @@ THIN_BYTES = 4096 * MIB
 THIN_WRITES = 4096
 SETTLE_SECONDS = 60  # the longest wait for PGs to reach a state, or for the figures of space to stand still
 REPORT_SECONDS = 2.5  # every OSD reports its space within this time
+wait_for = functools.partial(kit.until, seconds=SETTLE_SECONDS)
 
 
 class Load(typing.NamedTuple):
@@ -101,14 +102,6 @@ def put(endpoints: dict[str, str], bucket: str, load: Load, seconds: float, args
     return Work(int(done["operations"]), done["iops"], done["mb_s"])
 
 
-def wait_for(what: str, condition: Callable[[], bool]) -> None:
-    end = time.monotonic() + SETTLE_SECONDS
-    while not condition():
-        if time.monotonic() > end:
-            raise SystemExit(f"waited {SETTLE_SECONDS} s in vain for {what}")
-        time.sleep(0.5)
-
-
 class Pool:
     """A pool with a filled volume, and a pool for the data of S3 objects, both with the same redundancy."""
 
@@ -121,7 +114,7 @@ class Pool:
         self.pool = "bench-coded" if coded else "bench-copies"
         self.object_pool = self.pool + "-s3"
         self.bucket = f"{self.pool}-{time.time_ns()}"
-        self.endpoints = json.loads(cluster.storage("endpoints", "--json"))
+        self.endpoints = cluster.endpoints
 
     def create(self, cleanup: contextlib.ExitStack) -> None:
         options = ["--redundancy", self.redundancy, "--pg-num", "32", "--failure-domain", "osd", "--application"]
@@ -151,11 +144,11 @@ class Pool:
 
     def used_bytes(self) -> int:
         """What the volumes' pool takes on all disks, as 'storage df' says. The OSDs' databases are not part of it."""
-        pools = json.loads(self.cluster.storage("pool", "ls", "--json"))["pools"]
+        pools = self.cluster.ask("pool", "ls")["pools"]
         return next(int(pool["used_bytes"]) for pool in pools if pool["name"] == self.pool)
 
     def groups(self) -> list[dict[str, typing.Any]]:
-        return json.loads(self.cluster.storage("pg", "ls", "--pool", self.pool, "--json"))["pgs"]
+        return self.cluster.ask("pg", "ls", "--pool", self.pool)["pgs"]
 
 
 def has_four_shards(group: dict[str, typing.Any]) -> bool:
@@ -163,10 +156,7 @@ def has_four_shards(group: dict[str, typing.Any]) -> bool:
 
 
 def wait_until_clean(cluster: clusters.Cluster) -> None:
-    def is_clean() -> bool:
-        return all("clean" in group["state"] for group in json.loads(cluster.storage("pg", "ls", "--json"))["pgs"])
-
-    wait_for("all PGs to be clean", is_clean)
+    wait_for("all PGs to be clean", cluster.is_clean)
 
 
 @contextlib.contextmanager

@@ -1,13 +1,12 @@
 """The systems that bench/run compares: our clusters and the bare disk. peers.py has the others."""
 import argparse
 import json
-import os
 import subprocess
 import tempfile
 import types
 import typing
 
-from . import clusters, measure
+from . import clusters, kit, measure
 
 OSD_GIB = 5
 VOLUME_GIB = 2
@@ -61,7 +60,7 @@ class Ours(System):
         name: str,
         port_base: int,
         layout: str,
-        root: str = clusters.ROOT,
+        root: str = str(kit.ROOT),
         network: str | None = None,
         single_process: bool = False,
     ) -> None:
@@ -83,11 +82,11 @@ class Ours(System):
             options=self.LAYOUTS[self.layout],
         )
         if self.layout == "tiers":
-            self.storage("pool", "create", "tiered", "--tier", "ssd:3", "--tier", "hdd:3", "--application", "block")
+            self.cluster.storage("pool create tiered --tier ssd:3 --tier hdd:3 --application block")
         volume = "tiered/bench" if self.layout == "tiers" else "bench"
-        self.storage("volume", "create", volume, "--size", f"{VOLUME_GIB}GiB")
+        self.cluster.storage("volume", "create", volume, "--size", f"{VOLUME_GIB}GiB")
         self.volume = ["--ioengine=nbd", f"--uri={self.cluster.nbd}/{volume}"]
-        self.bucket = json.loads(self.storage("endpoints", "--json"))
+        self.bucket = self.cluster.endpoints
 
     def stop(self) -> None:
         if self.cluster:
@@ -96,16 +95,11 @@ class Ours(System):
     def processes(self) -> set[int]:
         return set(self.cluster.daemons.values())
 
-    def storage(self, *words: str) -> str:
-        return self.cluster.storage(*words)
-
     def restart(self) -> None:
         """Stops all daemons, and returns when the cluster is healthy again."""
-        self.storage("cluster", "down")
-        environment = dict(os.environ, STORAGE_UNIX_SOCKETS="0") if self.network else None
-        command = [os.path.join(self.cluster.scripts, "up"), "--data", self.cluster.data]
-        subprocess.run(command, check=True, stdout=subprocess.DEVNULL, env=environment)
-        self.cluster.daemons = {one["name"]: one["pid"] for one in json.loads(self.storage("daemons", "--json"))}
+        self.cluster.storage("cluster", "down")
+        self.cluster.up(variables=self.cluster.variables)
+        self.cluster.daemons = {one["name"]: one["pid"] for one in self.cluster.ask("daemons")}
 
 
 class BareDisk(System):

@@ -1,7 +1,6 @@
 """The cluster and the loads of bench/tiering."""
 import argparse
 import contextlib
-import json
 import os
 import random
 import subprocess
@@ -106,7 +105,7 @@ class Setup:
         self.cluster = cluster
         self.args = args
         self.random = random.Random(args.seed)
-        self.fast_objects = int(self.json("osd", "df")["osds"][0]["total_bytes"]) // OBJECT_BYTES
+        self.fast_objects = int(self.cluster.ask("osd", "df")["osds"][0]["total_bytes"]) // OBJECT_BYTES
         self.objects = 5 * self.fast_objects
         self.size = self.objects * OBJECT_BYTES
         weights = [rank**-0.9 for rank in range(1, self.objects + 1)]
@@ -134,14 +133,12 @@ class Setup:
         """Of the best placement: the hottest objects fill the fast disks to the last byte."""
         return sum(self.shares[: self.fast_objects])
 
-    def json(self, *words: str) -> typing.Any:
-        return json.loads(self.cluster.storage(*words, "--json"))
-
     def set_time_scale(self, scale: float) -> None:
         self.cluster.storage("config", "set", "global", "tier_time_scale", f"{scale:f}")
 
     def wait_until_healthy(self) -> None:
-        wait_for("all OSDs to be up", lambda: sum(osd["up"] for osd in self.json("osd", "df")["osds"]) == 2 * DISKS)
+        ask = self.cluster.ask
+        wait_for("all OSDs to be up", lambda: sum(osd["up"] for osd in ask("osd df")["osds"]) == 2 * DISKS)
         wait_until_clean(self.cluster)
 
     def make_disks_slow(self) -> None:
@@ -162,7 +159,7 @@ class Setup:
     def counts(self, settled: bool = False) -> Counts:
         """With 'settled', after all OSDs have reported what they have done until now."""
         time.sleep(REPORT_SECONDS if settled else 0)
-        tiers = next(pool["tiers"] for pool in self.json("pool", "ls")["pools"] if pool["name"] == POOL)
+        tiers = next(pool["tiers"] for pool in self.cluster.ask("pool", "ls")["pools"] if pool["name"] == POOL)
         fields = ("requests", "request_bytes", "promoted_bytes", "demoted_bytes")
         return Counts(int(tiers[0]["requests"]), *(sum(int(tier[field]) for tier in tiers) for field in fields))
 
@@ -204,7 +201,7 @@ class Setup:
 
     def export(self) -> None:
         """Reads all of the volume as backups and mirrors do."""
-        words = [self.cluster.binary, "--data", self.cluster.data, "volume", "export", VOLUME, "-"]
+        words = self.cluster.command("volume export", VOLUME, "-")
         subprocess.run(words, check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 

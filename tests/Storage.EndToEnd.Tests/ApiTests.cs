@@ -4,7 +4,7 @@ using Storage.Tests.Kit.Tools;
 
 namespace Storage.EndToEnd.Tests;
 
-/// <summary>The gateways' API as foreign clients use it. The programs are in <c>tests/api</c>.</summary>
+/// <summary>The gateways' API as foreign clients use it. The programs are in <c>tests/system/api</c>.</summary>
 [Collection(ClusterCollection.Name)]
 public sealed class ApiTests(ClusterFixture shared)
 {
@@ -16,7 +16,7 @@ public sealed class ApiTests(ClusterFixture shared)
         (
             await Tool.RunAsync(
                 CrashOf(shared.Data),
-                Path.Combine(shared.Root, "tests/api/volume-life"),
+                Path.Combine(shared.Root, "tests/system/api/volume-life"),
                 [Text(endpoints, "api"), shared.Nbd, "own", "by-curl"]
             )
         ).Expect();
@@ -57,7 +57,7 @@ public sealed class ApiTests(ClusterFixture shared)
         (
             await Tool.RunAsync(
                 CrashOf(cluster.Data),
-                Path.Combine(shared.Root, "tests/api/volume_life.py"),
+                Path.Combine(shared.Root, "tests/system/api/volume_life.py"),
                 [api, Text(endpoints, "nbd"), "own", "volumes/acme/disk", tenant]
             )
         ).Expect();

@@ -7,7 +7,7 @@ using Storage.Tests.Kit.Tools;
 namespace Storage.EndToEnd.Tests;
 
 /// <summary>The plugin for Proxmox VE as its package has it, under a stand-in for Proxmox's library. The checks are in
-/// <c>tests/proxmox</c>; <c>tests/soak proxmox</c> runs them under the real library.</summary>
+/// <c>tests/system/proxmox</c>; <c>tests/soak proxmox</c> runs them under the real library.</summary>
 [Collection(ClusterCollection.Name)]
 public sealed class ProxmoxTests(ClusterFixture cluster)
 {
@@ -18,7 +18,7 @@ public sealed class ProxmoxTests(ClusterFixture cluster)
     [Trait("Length", "long")]
     public Task ThePluginExportsImportsAndRollsBack() => RunAsync("pve-commands", "commands");
 
-    // Runs files of tests/proxmox in a new namespace, which they have to leave empty.
+    // Runs files of tests/system/proxmox in a new namespace, which they have to leave empty.
     private async Task RunAsync(string space, params string[] files)
     {
         await cluster.WholeAsync();
@@ -46,7 +46,7 @@ public sealed class ProxmoxTests(ClusterFixture cluster)
         };
         Directory.CreateDirectory($"{folder}/bin");
         File.CreateSymbolicLink($"{folder}/bin/storage", Path.Combine(cluster.Root, "out/storage/storage"));
-        string tests = Path.Combine(cluster.Root, "tests/proxmox");
+        string tests = Path.Combine(cluster.Root, "tests/system/proxmox");
         foreach (string test in files)
         {
             string[] arguments = ["-T", $"-I{plugins}", $"-I{tests}", $"-I{tests}/stand-in", $"{tests}/{test}.t"];

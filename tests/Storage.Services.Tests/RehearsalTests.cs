@@ -13,7 +13,7 @@ using Admin = Storage.Rpc.Admin;
 
 namespace Storage.Services.Tests;
 
-/// <summary>What rehearsals say of maps. tests/rehearsals holds them against a real cluster.</summary>
+/// <summary>What rehearsals say of maps. tests/system/rehearsals holds them against a real cluster.</summary>
 public sealed class RehearsalTests(ITestOutputHelper output)
 {
     [Theory]

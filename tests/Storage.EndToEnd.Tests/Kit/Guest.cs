@@ -4,8 +4,8 @@ using System.Text;
 
 namespace Storage.EndToEnd.Tests.Kit;
 
-/// <summary>A virtual machine that works on the file system of a volume until it is told to stop; tests/guest/init is
-/// its program.</summary>
+/// <summary>A virtual machine that works on the file system of a volume until it is told to stop;
+/// tests/system/guest/init is its program.</summary>
 public sealed class Guest : IAsyncDisposable
 {
     private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(3);
@@ -49,7 +49,7 @@ public sealed class Guest : IAsyncDisposable
     public static async Task<Guest> StartAsync(ClusterFixture cluster, string volume)
     {
         string parts = Path.Combine(cluster.Root, "artifacts/guest");
-        (await Tool.RunAsync(Path.Combine(cluster.Root, "tests/guest/build"), parts)).Expect();
+        (await Tool.RunAsync(Path.Combine(cluster.Root, "tests/system/guest/build"), parts)).Expect();
         var start = new ProcessStartInfo("qemu-system-x86_64")
         {
             RedirectStandardInput = true,

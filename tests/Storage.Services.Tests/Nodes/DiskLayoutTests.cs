@@ -9,7 +9,8 @@ using Xunit;
 
 namespace Storage.Nodes.Tests;
 
-/// <summary>How OSDs lie on disks, and are found there. <c>tests/hosts</c> has the same with real devices.</summary>
+/// <summary>How OSDs lie on disks, and are found there. <c>tests/system/hosts</c> has the same with real
+/// devices.</summary>
 public sealed class DiskLayoutTests : IDisposable
 {
     private const long MiB = 1 << 20,
