@@ -1,0 +1,1 @@
+"""The table of the soaks, and the runner of 'tests/soak all'."""

@@ -1,0 +1,104 @@
+"""What a run of 'tests/soak all' has found so far, kept in a folder so that the next call can go on."""
+
+import json
+import random
+import shutil
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from .parts import Part
+
+PASSED, FAILED, COULD_NOT_RUN, NOT_RUN = "passed", "failed", "could not run", "not run"
+EXIT_FAILED, EXIT_UNFINISHED = 1, 3
+
+
+@dataclass(frozen=True)
+class Result:
+    """How a part has ended. A commit ends with '+' if the checkout had changes."""
+
+    outcome: str
+    command: str
+    commit: str = ""
+    seconds: float | None = None
+    reason: str = ""
+    log: str = ""
+    # A failure that does not come again is still a finding, so a later pass does not hide it.
+    earlier_failures: list[str] = field(default_factory=list)
+
+    @property
+    def failure_logs(self) -> list[str]:
+        return self.earlier_failures + ([self.log] if self.outcome == FAILED else [])
+
+
+class Progress:
+    """The first seed and the results in `folder`. Until a run has begun there, `seed` is None."""
+
+    def __init__(self, folder: Path) -> None:
+        self._file, self._logs = folder / "results.json", folder / "logs"
+        saved = json.loads(self._file.read_text()) if self._file.exists() else {"seed": None, "results": {}}
+        self.seed: int | None = saved["seed"]
+        self._results = {name: Result(**fields) for name, fields in saved["results"].items()}
+
+    def begin(self) -> None:
+        """Forgets all results and logs, and draws a first seed."""
+        # It lies beyond the seeds of the other tests, and the ranges that begin at it fit into 31 bits.
+        self.seed, self._results = random.randrange(10**6, 10**9), {}
+        self._save()
+        if self._logs.exists():
+            shutil.rmtree(self._logs)
+
+    def result_of(self, part: Part) -> Result:
+        """A result counts only for the command that gave it: a part may get other arguments, such as a new bug."""
+        result = self._results.get(part.name, Result(NOT_RUN, part.line))
+        is_same = result.command == part.line
+        return result if is_same else Result(NOT_RUN, part.line, earlier_failures=result.failure_logs)
+
+    def new_log(self, part: Part) -> Path:
+        """A file for the part's output that no recorded failure names."""
+        self._logs.mkdir(exist_ok=True)
+        failures = len(self.result_of(part).failure_logs)
+        return self._logs / (f"{part.name}.try{failures + 1}.log" if failures else f"{part.name}.log")
+
+    def record(self, part: Part, result: Result) -> None:
+        self._results[part.name] = result
+        self._save()
+
+    def exit_code(self, parts: Sequence[Part]) -> int:
+        outcomes = {self.result_of(part).outcome for part in parts}
+        return EXIT_FAILED if FAILED in outcomes else 0 if outcomes == {PASSED} else EXIT_UNFINISHED
+
+    def as_json(self, parts: Sequence[Part], commit: str) -> str:
+        rows = [{"name": part.name, "usual_minutes": part.minutes, **asdict(self.result_of(part))} for part in parts]
+        return json.dumps({"seed": self.seed, "commit": commit, "parts": rows}, indent=2)
+
+    def as_table(self, parts: Sequence[Part], commit: str) -> str:
+        width = max(len(part.name) for part in parts) + 2
+        lines = [f"{'PART':{width}}{'RESULT':15}{'MINUTES':>7}  NOTE"]
+        for part in parts:
+            result = self.result_of(part)
+            minutes = f"({part.minutes:g})" if result.seconds is None else f"{result.seconds / 60:.1f}"
+            notes = f"\n{'':{width + 24}}".join(_notes(result, commit))
+            lines.append(f"{part.name:{width}}{result.outcome:15}{minutes:>7}  {notes}".rstrip())
+        counts = Counter(self.result_of(part).outcome for part in parts)
+        left = sum(part.minutes for part in parts if self.result_of(part).outcome == NOT_RUN)
+        summary = ", ".join(f"{counts[outcome]} {outcome}" for outcome in (PASSED, FAILED, COULD_NOT_RUN, NOT_RUN))
+        summary += f" (about {left:.0f} minutes)" if left else ""
+        start = "No run has begun" if self.seed is None else f"First seed {self.seed}"
+        return "\n".join([*lines, "", f"{start}; the checkout is at {commit}.", summary])
+
+    def _save(self) -> None:
+        results = {name: asdict(result) for name, result in self._results.items()}
+        draft = self._file.with_suffix(".new")
+        draft.write_text(json.dumps({"seed": self.seed, "results": results}, indent=2))
+        draft.replace(self._file)
+
+
+def _notes(result: Result, commit: str) -> list[str]:
+    notes = result.reason.splitlines()
+    if result.outcome == FAILED:
+        notes += [f"log: {result.log}", f"repeat: {result.command}"]
+    if result.outcome in (PASSED, FAILED) and result.commit != commit:
+        notes.append(f"from another commit: {result.commit}")
+    return notes + [f"failed before: {log}" for log in result.earlier_failures]

@@ -1,0 +1,279 @@
+"""Declares each soak once. The usage text, the modes that tests/soak takes, and 'tests/soak all' are made from this."""
+
+from kit import ROOT
+
+from .needs import debian, device, disk, history, module, program, root, variable
+from .parts import Run, Soak
+
+BOTO3 = module("boto3", "python3-boto3")
+LOOP = device("/dev/loop-control", "loop")
+FUSE = device("/dev/fuse", "fuse")
+QEMU_IO = debian("qemu-io:qemu-utils")
+QEMU = debian("qemu-system-x86_64:qemu-system-x86", "cpio", "mke2fs:e2fsprogs")
+SMALL_GUEST = [*QEMU, *QEMU_IO, program("apt-get", "run it on Debian, whose kernel the guest boots")]
+LINUX_GUEST = [root(), *QEMU, *debian("debootstrap", "socat")]
+S3_CLIENTS = [*debian("aws:awscli", "rclone", "restic"), BOTO3]
+HOSTS = [root(), LOOP, FUSE, BOTO3, *QEMU_IO, *debian("ip:iproute2", "nft:nftables", "sfdisk:fdisk")]
+PACKAGING = debian("dpkg-deb:dpkg", "strip:binutils")
+
+
+def in_shares(pattern: str, most: int, minutes: float) -> list[Run]:
+    """Runs that share the names of these files evenly, at most `most` in each. One name takes `minutes`."""
+    names = sorted(file.stem for file in ROOT.glob(pattern))
+    count = -(-len(names) // most)
+    return [Run(round(len(share) * minutes), share) for share in (names[first::count] for first in range(count))]
+
+
+def soaks(seed: int) -> list[Soak]:
+    """All soaks, with the arguments that they get in a run whose first seed is `seed`."""
+
+    def seed_ranges(parts: int, count: int, minutes: float) -> list[Run]:
+        return [Run(minutes, [count, seed + part * count]) for part in range(parts)]
+
+    def quarters(parts: int) -> list[Run]:
+        """Runs of 15 minutes. Their seeds lie far apart, since a run may count upwards from its own."""
+        return [Run(16, [15, seed + part * 1000]) for part in range(parts)]
+
+    return [
+        Soak(
+            "standard",
+            "",
+            "Runs the simulator's standard seeds, and checks that they reach every named rare case.",
+            [Run(20)],
+        ),
+        Soak(
+            "seeds",
+            "[COUNT] [FIRST] [SCENARIO…]",
+            "Runs seeds of each scenario: by default 5000, from the clock, with all kinds of faults.",
+            seed_ranges(5, 200, minutes=15),
+        ),
+        Soak(
+            "damage",
+            "[COUNT] [FIRST]",
+            "Runs seeds of each short scenario that is dense in faults of disks, on copies, 2+1 and tiers: by default "
+            "1500, from the clock.",
+            seed_ranges(2, 750, minutes=10),
+            debian("jq"),
+        ),
+        Soak(
+            "erasure",
+            "[COUNT] [FIRST]",
+            "Runs seeds of the mix erasure: by default 50000, from 1. Then it runs 1 in 5000 of that number for each "
+            "other mix at its full length, on 2+1, 4+2 and 8+3.",
+            seed_ranges(5, 10000, minutes=15),
+        ),
+        Soak(
+            "tiering",
+            "[COUNT] [FIRST]",
+            "Runs seeds of the mix tiering: by default 20000, from 1.",
+            seed_ranges(2, 10000, minutes=13),
+        ),
+        Soak(
+            "mutations",
+            "[BUG…]",
+            "Plants the bugs of tests/mutations one at a time, and checks that the simulator finds each.",
+            in_shares("tests/mutations/*.patch", most=16, minutes=0.45),
+        ),
+        Soak(
+            "long",
+            "",
+            "Runs all C# tests with every step and with fresh seeds. $STORAGE_TEST_SEED sets the first seed.",
+            [Run(60, variables={"STORAGE_TEST_SEED": str(seed)})],
+            [*SMALL_GUEST, *S3_CLIENTS, *debian("fio", "iscsi-test-cu:libiscsi-bin"), disk(25)],
+        ),
+        Soak(
+            "models",
+            "[MINUTES] [SEED] [volumes|buckets]",
+            "Holds all features together against a model, with races and kills: by default for 60 minutes.",
+            quarters(4),
+            [disk(10)],
+        ),
+        Soak(
+            "fuzz",
+            "[MINUTES] [SEED] [PORT…]",
+            "Sends extreme sessions to nbd, nvme, s3, admin, api, web, osd and monitor, and within one process to "
+            "osd-core, osd-peers, osd-shards, osd-shard-peers, osd-mover and monitor-core: by default for 10 minutes.",
+            [Run(13, [10, seed])],
+            [disk(10)],
+        ),
+        Soak(
+            "upgrade",
+            "[1.4|1.3]",
+            "Upgrades a release daemon by daemon, and takes it back.",
+            [Run(8, [release], label=release) for release in ("1.3", "1.4")],
+            [history(), BOTO3, *QEMU_IO, *debian("nbdcopy:libnbd-bin"), disk(4)],
+        ),
+        Soak("library", "", "Checks that the library has every public member of release 1.4.", [Run(3)], [history()]),
+        Soak(
+            "upgraded-guest",
+            "[SEED]",
+            "A guest with ten snapshots works while release 1.4 is upgraded, and while a disk hangs and is replaced.",
+            [Run(5, [seed])],
+            [history(), *SMALL_GUEST, disk(4)],
+        ),
+        Soak(
+            "hanging-disk",
+            "[--fast]",
+            "A block device hangs in the kernel, and is replaced. With --fast, the journal is on another device.",
+            [Run(3, label="plain"), Run(3, ["--fast"], label="fast")],
+            [root(), LOOP, FUSE, *QEMU_IO, *debian("nbdkit", "nbdfuse:libnbd-bin", "ip:iproute2", "sfdisk:fdisk")],
+        ),
+        Soak(
+            "year",
+            "[SEED] [SECONDS]",
+            "Runs 365 days of 9 seconds with guests, snapshots, backups, buckets and new disks, in which nothing may "
+            "grow.",
+            [Run(60, [seed])],
+            [BOTO3, module("nbd", "python3-libnbd"), disk(5)],
+        ),
+        Soak(
+            "rehearsals",
+            "[PART…]",
+            "Rehearses changes, makes them on real OSDs, and compares forecast and fact.",
+            [Run(15)],
+            [*debian("fio"), disk(10)],
+        ),
+        Soak(
+            "faults",
+            "[MINUTES] [SEED]",
+            "Puts a real cluster under 'storage fault run chaos': by default for 30 minutes.",
+            quarters(2),
+            [disk(13)],
+        ),
+        Soak(
+            "incidents",
+            "[BUG…]",
+            "Planted bugs meet faults in a real cluster, and 'simulate --incident' finds them.",
+            [Run(6)],
+            [disk(4)],
+        ),
+        Soak(
+            "alerts",
+            "[SCENARIO…]",
+            "Checks that each fault raises its alerts in Prometheus, and no other.",
+            in_shares("cluster/faults/*.json", most=16, minutes=0.85),
+            [*debian("prometheus"), disk(10)],
+        ),
+        Soak(
+            "guests",
+            "[COUNT] [SEED]",
+            "Clones are written, backed up and restored while daemons are killed: by default 100.",
+            [Run(10, [100, seed])],
+            [*QEMU_IO, *debian("aws:awscli"), disk(10)],
+        ),
+        Soak(
+            "codes",
+            "[SEED]",
+            "A guest and S3 clients work on eight OSDs with 4+2, while one disk flips bits and two others die in turn.",
+            [Run(5, [seed])],
+            [*SMALL_GUEST, *S3_CLIENTS, disk(9)],
+        ),
+        Soak(
+            "moves",
+            "[ROUNDS] [SEED]",
+            "A guest's disk goes up and down the tiers while OSDs are killed, by default in 3 rounds. Then its file "
+            "system is checked.",
+            [Run(10, [3, seed])],
+            [*SMALL_GUEST, disk(8)],
+        ),
+        Soak(
+            "map",
+            "[CHECK…]",
+            "A Linux guest maps volumes by ublk, NVMe/TCP and NBD while their servers are killed, and mounts one at "
+            "boot. tests/system/mapped-volumes has the checks.",
+            [Run(10)],
+            [*LINUX_GUEST, disk(7)],
+        ),
+        Soak(
+            "targets",
+            "[ROUNDS] [SEED] [nvme|iscsi] [keys|fencing|load]",
+            "Linux's initiators work through two gateways while these and OSDs are killed: by default in 2 rounds.",
+            [Run(10, [2, seed])],
+            [*LINUX_GUEST, disk(7)],
+        ),
+        Soak(
+            "kubernetes",
+            "[STEP…]",
+            "Runs the CSI driver with a real control plane, kubelet and sidecars.",
+            [Run(15)],
+            [
+                root(),
+                LOOP,
+                *(
+                    variable(name, "tests/system/kubernetes/run --help")
+                    for name in ("KUBERNETES_BIN", "CSI_SIDECARS", "SNAPSHOT_CRDS")
+                ),
+                *debian("containerd", "runc", "busybox:busybox-static", "strip:binutils"),
+                module("yaml", "python3-yaml"),
+                disk(6),
+            ],
+        ),
+        Soak(
+            "counts",
+            "[ROUNDS]",
+            "Two NVMe/TCP hosts count by compare-and-write through two gateways, which are killed and stopped: by "
+            "default in 6 rounds.",
+            [Run(4)],
+            [disk(7)],
+        ),
+        Soak(
+            "stores",
+            "[minio] [seaweedfs] [radosgw]",
+            "Checks import, backup, restore and replication with other real S3 stores.",
+            [
+                Run(5, ["minio"], "minio", [program("minio", "install minio-server from conda-forge")]),
+                Run(5, ["seaweedfs"], "seaweedfs", [program("weed", "install seaweedfs from conda-forge")]),
+                Run(5, ["radosgw"], "radosgw", debian("radosgw", "ceph-mon", "ceph-osd")),
+            ],
+            [BOTO3, disk(10)],
+        ),
+        Soak(
+            "proxmox",
+            "[TEST…]",
+            "Runs the Proxmox plugin under Proxmox's own libraries, with guests.",
+            [Run(15)],
+            [
+                root(),
+                variable("PROXMOX_SOURCES", "tests/system/proxmox/soak"),
+                *SMALL_GUEST,
+                *debian("strace"),
+                disk(7),
+            ],
+        ),
+        Soak(
+            "hosts",
+            "[-k NAME]",
+            "Installs packages on four hosts, and tries joins, cuts, disks, upgrades, bad situations and systemd.",
+            [Run(35)],
+            [
+                *HOSTS,
+                *PACKAGING,
+                *debian("faketime", "curl", "keepalived", "lintian", "debootstrap", "systemd-nspawn:systemd-container"),
+                history(),
+                disk(15),
+            ],
+        ),
+        Soak(
+            "manual",
+            "[-k NAME]",
+            "Runs the manual's first pages as they are written, on four machines.",
+            [Run(7)],
+            [root(), LOOP, *PACKAGING, *QEMU_IO, *debian("ip:iproute2", "sfdisk:fdisk", "aws:awscli"), disk(10)],
+        ),
+        Soak(
+            "sites",
+            "[-k NAME]",
+            "Mirrored and stretched clusters lose sites and have bad links, and figures are measured. A link is cut "
+            "for $CUT_SECONDS (45).",
+            [Run(20)],
+            [*HOSTS, disk(10)],
+        ),
+        Soak(
+            "disk",
+            "[MINUTES] [SEED]",
+            "One disk store is killed and mounted again, and held against a model that takes 4 GiB of memory: by "
+            "default for 60 minutes.",
+            quarters(4),
+            [disk(9)],
+        ),
+    ]
