@@ -1,5 +1,7 @@
 """Sites far apart, and a guest whose writes depend on each other."""
+import atexit
 import fcntl
+import functools
 import heapq
 import itertools
 import json
@@ -34,7 +36,9 @@ class Links:
             bridge, tap = f"{first}b{site}" if site else first, f"{first}t{site}"
             if site:
                 run("ip", "link", "add", bridge, "up", "type", "bridge")
-                case.addCleanup(run, "ip", "link", "delete", bridge)
+                remove = atexit.register(functools.partial(run, "ip", "link", "delete", bridge))
+                case.addCleanup(atexit.unregister, remove)  # after SIGINT, unittest runs no cleanup
+                case.addCleanup(remove)
             self.taps.append(os.open("/dev/net/tun", os.O_RDWR))
             case.addCleanup(os.close, self.taps[-1])
             fcntl.ioctl(self.taps[-1], TUNSETIFF, struct.pack("16sH22x", tap.encode(), TAP_WITHOUT_HEADER))

@@ -45,7 +45,7 @@ def soaks(seed: int) -> list[Soak]:
             "seeds",
             "[COUNT] [FIRST] [SCENARIO…]",
             "Runs seeds of each scenario: by default 5000, from the clock, with all kinds of faults.",
-            seed_ranges(5, 200, minutes=15),
+            seed_ranges(10, 100, minutes=15),
         ),
         Soak(
             "damage",
@@ -266,7 +266,7 @@ def soaks(seed: int) -> list[Soak]:
             "Mirrored and stretched clusters lose sites and have bad links, and figures are measured. A link is cut "
             "for $CUT_SECONDS (45).",
             [Run(20)],
-            [*HOSTS, disk(10)],
+            [*HOSTS, device("/dev/net/tun", "tun"), *debian("fio"), disk(10)],
         ),
         Soak(
             "disk",
