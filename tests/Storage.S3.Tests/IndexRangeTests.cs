@@ -212,6 +212,33 @@ public sealed class IndexRangeTests : IAsyncLifetime
         }
     }
 
+    [Fact]
+    public async Task AWriterOnASlowClusterWaitsHalfAMinuteAtMostForTheMoveOfADeadGateway()
+    {
+        TimeSpan waited = TimeSpan.Zero;
+        for (int step = 0; waited < TimeSpan.FromSeconds(20); step++)
+        {
+            await InitializeAsync();
+            BucketRecord bucket = await _index.RecordAsync(Bucket);
+            for (int i = 0; i < 12; i++)
+            {
+                await _changes.EnterAsync(bucket, $"k{i}", 3);
+            }
+
+            Pool mortal = IndexSteps.IndexOf(new MortalClient(_world.Cluster, step, Fate.DiesAfter));
+            await Assert.ThrowsAsync<ObjectDisposedException>(() =>
+                new Resharder(mortal, _options, TimeProvider.System).CheckAsync(Bucket, default).AsTask()
+            );
+
+            var clock = new SlowCluster();
+            var slow = new WatchedClient(_world.Cluster) { Before = (_, _) => clock.TakeTime() };
+            var index = new BucketIndex(Pool.OfIndex(slow, _options, clock));
+            await new ObjectChanges(index, _options, TimeProvider.System).EnterAsync(bucket, "late", 3);
+            waited = clock.GetElapsedTime(0);
+            Assert.InRange(waited.TotalSeconds, 0, 30);
+        }
+    }
+
     private static IEnumerable<string> Sorted(IEnumerable<string> names) =>
         names.OrderBy(name => Convert.ToHexString(Encoding.UTF8.GetBytes(name)), StringComparer.Ordinal);
 
@@ -234,5 +261,17 @@ public sealed class IndexRangeTests : IAsyncLifetime
         }
 
         return await _index.RecordAsync(Bucket);
+    }
+
+    // A clock that only the cluster's operations move, each by a quarter of a second.
+    private sealed class SlowCluster : TimeProvider
+    {
+        private long _operations;
+
+        public override long TimestampFrequency => 4;
+
+        public override long GetTimestamp() => Interlocked.Read(ref _operations);
+
+        public Task TakeTime() => Task.FromResult(Interlocked.Increment(ref _operations));
     }
 }

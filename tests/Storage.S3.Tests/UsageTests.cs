@@ -1,3 +1,5 @@
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.Extensions.Logging.Abstractions;
 using Storage.Messaging;
 using Storage.S3.Metering;
@@ -40,6 +42,25 @@ public sealed class UsageTests(GatewayFixture gateway) : IClassFixture<GatewayFi
     }
 
     [Fact]
+    public async Task AClientThatHangsUpBeforeItsErrorIsWrittenLetsTheRequestEndInOrder()
+    {
+        string bucket = await gateway.NewBucketAsync();
+        using var hangUp = new CancellationTokenSource();
+        var context = new DefaultHttpContext { RequestAborted = hangUp.Token };
+        IHttpRequestFeature request = context.Features.GetRequiredFeature<IHttpRequestFeature>();
+        (request.Method, request.Path, request.RawTarget) = ("GET", $"/{bucket}/k", $"/{bucket}/k");
+        request.Headers.Host = "localhost";
+        context.Response.Body = new HangingUp(hangUp);
+
+        await gateway.Gateway.HandleAsync(context);
+
+        Assert.Equal(
+            (StatusCodes.Status403Forbidden, true),
+            (context.Response.StatusCode, hangUp.IsCancellationRequested)
+        );
+    }
+
+    [Fact]
     public async Task WhatIsStoredAddsUpOverTimeHoweverManyGatewaysCount()
     {
         string bucket = await gateway.NewBucketAsync();
@@ -68,5 +89,15 @@ public sealed class UsageTests(GatewayFixture gateway) : IClassFixture<GatewayFi
         }
 
         return sum;
+    }
+
+    // The connection of a client that leaves when the answer begins.
+    private sealed class HangingUp(CancellationTokenSource hangUp) : MemoryStream
+    {
+        public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken)
+        {
+            await hangUp.CancelAsync();
+            throw new OperationCanceledException(hangUp.Token);
+        }
     }
 }

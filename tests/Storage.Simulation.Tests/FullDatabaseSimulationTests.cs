@@ -28,6 +28,7 @@ public sealed class FullDatabaseSimulationTests
         };
         SimulationResult result = new SimulationRun(seed, scenario).Execute();
         Assert.Null(result.Failure);
+        Assert.Equal(1, result.Coverage.GetValueOrDefault("osd.stepped_aside"));
         Assert.InRange(result.Coverage["message.OsdBoot"], 10, 100); // it asks each second while it is aside
     }
 

@@ -151,6 +151,17 @@ internal sealed class DownWatch(SimulatedCluster cluster)
         }
     }
 
+    /// <summary>Counts the OSDs that were marked down for a full database between two maps, which need not follow each
+    /// other.</summary>
+    public void CountStepsAside(ClusterMap before, ClusterMap after) =>
+        cluster.Coverage.Count(
+            "osd.stepped_aside",
+            after.Osds.Count(osd => osd.DownAt > before.Epoch && IsExhausted(osd.Id))
+        );
+
+    private bool IsExhausted(OsdId osd) =>
+        _exhausted.TryGetValue((ulong)osd.Value, out TimeSpan since) && cluster.Loop.Now - since < s_silence;
+
     /// <summary>Looks at who has gone down from one map to the next.</summary>
     /// <exception cref="SimulationFailedException">There was no reason.</exception>
     public void Check(ClusterMap before, ClusterMap after)
@@ -178,7 +189,7 @@ internal sealed class DownWatch(SimulatedCluster cluster)
                 continue;
             }
 
-            if (_exhausted.TryGetValue(id, out TimeSpan exhausted) && now - exhausted < s_silence)
+            if (IsExhausted(osd.Id))
             {
                 continue;
             }

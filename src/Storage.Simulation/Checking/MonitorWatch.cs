@@ -339,6 +339,7 @@ internal sealed class MonitorWatch(SimulatedCluster cluster)
                 FlagWatch.Check(_newest, map);
             }
 
+            cluster.Downs.CountStepsAside(_newest ?? map, map);
             CheckNewest(name, map);
             _newest = map;
         }

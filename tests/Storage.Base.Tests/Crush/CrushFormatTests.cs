@@ -9,6 +9,9 @@ public class CrushFormatTests
 {
     public static TheoryData<string> Maps => [.. CrushVectors.MapNames];
 
+    // The dump of "osdmap" is that of a whole cluster map.
+    public static TheoryData<string> DumpedMaps => [.. CrushVectors.MapNames.Except(["osdmap"])];
+
     [Theory]
     [MemberData(nameof(Maps))]
     public void Binary_map_round_trips_byte_for_byte(string name) =>
@@ -31,16 +34,11 @@ public class CrushFormatTests
         );
 
     [Theory]
-    [MemberData(nameof(Maps))]
+    [MemberData(nameof(DumpedMaps))]
     public void Dump_agrees_with_what_was_decoded(string name)
     {
-        string file = Path.Combine(CrushVectors.Directory, name + ".dump.json");
         JsonElement dump = CrushVectors.Json(name + ".dump.json");
-        if (!File.Exists(file) || !dump.TryGetProperty("buckets", out JsonElement buckets))
-        {
-            return;
-        }
-
+        JsonElement buckets = dump.GetProperty("buckets");
         CrushMap map = CrushVectors.Map(name);
         Assert.Equal(buckets.GetArrayLength(), map.Buckets.Count());
         foreach (JsonElement bucket in buckets.EnumerateArray())
@@ -57,6 +55,7 @@ public class CrushFormatTests
     }
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("s07_class_host6x6")]
     [InlineData("s09_optional_uniform")]
     public void Cut_or_flipped_bytes_never_break_the_reader(string name)

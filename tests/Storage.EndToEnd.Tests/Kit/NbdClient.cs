@@ -23,21 +23,21 @@ public sealed class NbdClient : IDisposable
 
     public static async Task<NbdClient> ConnectAsync(int port, string export)
     {
-        var tcp = new TcpClient { NoDelay = true };
-        await tcp.ConnectAsync("127.0.0.1", port);
-        var client = new NbdClient(tcp);
-        byte[] greeting = await client.ReadAsync(18);
-        Assert.Equal("NBDMAGICIHAVEOPT", Encoding.ASCII.GetString(greeting, 0, 16));
-        byte[] name = Encoding.UTF8.GetBytes(export);
-        byte[] hello = new byte[4 + 16 + name.Length];
-        BinaryPrimitives.WriteUInt32BigEndian(hello, 3); // fixed newstyle, no zeroes
-        BinaryPrimitives.WriteUInt64BigEndian(hello.AsSpan(4), OptionMagic);
-        BinaryPrimitives.WriteUInt32BigEndian(hello.AsSpan(12), 1); // NBD_OPT_EXPORT_NAME
-        BinaryPrimitives.WriteUInt32BigEndian(hello.AsSpan(16), (uint)name.Length);
-        name.CopyTo(hello, 20);
-        await client._stream.WriteAsync(hello);
+        NbdClient client = await AskAsync(port, 1, Encoding.UTF8.GetBytes(export)); // NBD_OPT_EXPORT_NAME
         client.Size = BinaryPrimitives.ReadUInt64BigEndian(await client.ReadAsync(10));
         return client;
+    }
+
+    /// <summary>The words with which the server refuses an export; fails if it does not refuse.</summary>
+    public static async Task<string> RefusalAsync(int port, string export)
+    {
+        byte[] name = Encoding.UTF8.GetBytes(export);
+        byte[] go = [0, 0, 0, 0, .. name, 0, 0];
+        BinaryPrimitives.WriteInt32BigEndian(go, name.Length);
+        using NbdClient client = await AskAsync(port, 7, go); // NBD_OPT_GO, because the other has no error reply
+        byte[] reply = await client.ReadAsync(20);
+        Assert.True(BinaryPrimitives.ReadInt32BigEndian(reply.AsSpan(12)) < 0, $"{export} was not refused");
+        return Encoding.UTF8.GetString(await client.ReadAsync(BinaryPrimitives.ReadInt32BigEndian(reply.AsSpan(16))));
     }
 
     public Task WriteAsync(long offset, byte[] data) => RequestAsync(1, offset, data.Length, data);
@@ -62,6 +62,23 @@ public sealed class NbdClient : IDisposable
     }
 
     public void Dispose() => _tcp.Dispose();
+
+    private static async Task<NbdClient> AskAsync(int port, uint option, byte[] data)
+    {
+        var tcp = new TcpClient { NoDelay = true };
+        await tcp.ConnectAsync("127.0.0.1", port);
+        var client = new NbdClient(tcp);
+        byte[] greeting = await client.ReadAsync(18);
+        Assert.Equal("NBDMAGICIHAVEOPT", Encoding.ASCII.GetString(greeting, 0, 16));
+        byte[] hello = new byte[4 + 16 + data.Length];
+        BinaryPrimitives.WriteUInt32BigEndian(hello, 3); // fixed newstyle, no zeroes
+        BinaryPrimitives.WriteUInt64BigEndian(hello.AsSpan(4), OptionMagic);
+        BinaryPrimitives.WriteUInt32BigEndian(hello.AsSpan(12), option);
+        BinaryPrimitives.WriteUInt32BigEndian(hello.AsSpan(16), (uint)data.Length);
+        data.CopyTo(hello, 20);
+        await client._stream.WriteAsync(hello);
+        return client;
+    }
 
     private async Task SendAsync(ushort command, long offset, int length, byte[]? data)
     {

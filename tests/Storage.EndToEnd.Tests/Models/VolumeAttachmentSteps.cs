@@ -40,7 +40,7 @@ internal sealed class VolumeAttachmentSteps(
         await (run.OneIn(2) ? CutGuestOffAsync(name) : LetGuestLeaveAsync(name));
         if (migrates)
         {
-            await ExpectShutOutAsync(name);
+            await ExpectShutOutAsync(name, $"attached to {Elsewhere}");
             await checker.RunSomehowAsync(Harmless($"detach {name} --from {Elsewhere} --force"));
         }
 
@@ -88,16 +88,12 @@ internal sealed class VolumeAttachmentSteps(
             );
         }
 
-        await ExpectShutOutAsync(name);
+        await ExpectShutOutAsync(name, "by force");
         await checker.RunSomehowAsync(Harmless($"detach {name} --from {Here} --unfence"));
     }
 
-    private async Task ExpectShutOutAsync(string name) =>
-        Assert.Contains(
-            "cannot be opened",
-            await site.CompareAsync(name, World.Volumes[name].Head),
-            StringComparison.Ordinal
-        );
+    private async Task ExpectShutOutAsync(string name, string reason) =>
+        Assert.Contains(reason, await site.RefusalAsync(name), StringComparison.Ordinal);
 
     private void Remember(string name, VolumeImage written) =>
         checker.World = World.Change(name, volume => volume with { Head = written })!;

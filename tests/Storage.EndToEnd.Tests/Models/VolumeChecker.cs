@@ -48,7 +48,7 @@ internal sealed class VolumeChecker(ModelRun run, VolumeSite site)
         bool isRefused = (await InsistAsync(command)).ExitCode != 0;
         VolumeWorld before = World;
         VolumeWorld? once = command.Effect(before);
-        VolumeWorld? twice = isRefused || once is null ? null : command.Effect(once); // the kill came too late
+        VolumeWorld? twice = command.AddsUp && !isRefused && once is not null ? command.Effect(once) : null;
         await SettleAsync(command.Names, once, twice, isRefused && command.MayBeRefused ? before : null);
         return !ReferenceEquals(World, before) || !(isRefused && command.MayBeRefused);
     }

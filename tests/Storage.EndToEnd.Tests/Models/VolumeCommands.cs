@@ -145,7 +145,10 @@ internal sealed class VolumeCommands(ModelRun run, string folder)
                     }
                     : null;
             }
-        );
+        ) with
+        {
+            AddsUp = verb == "add",
+        };
     }
 
     private static VolumeCommand Change(string line, string name, Func<VolumeState, VolumeState?> change) =>

@@ -42,6 +42,9 @@ internal sealed class VolumeSite(ModelRun run, string root, string data, int nbd
         return NbdClient.ConnectAsync(nbdPort, export);
     }
 
+    /// <summary>The gateway's reason for refusing a guest; fails if it admits the guest.</summary>
+    public Task<string> RefusalAsync(string export) => NbdClient.RefusalAsync(nbdPort, export);
+
     /// <summary>Puts a passphrase where the gateway looks for that of a volume.</summary>
     public void GiveKey(string volume, string passphraseFile)
     {

@@ -76,5 +76,8 @@ internal sealed record VolumeCommand(string Line, string[] Names, Func<VolumeWor
     /// <summary>The model does not know whether the command is allowed. A refusal must change nothing.</summary>
     public bool MayBeRefused { get; init; }
 
+    /// <summary>Running it again does its work again. So it takes effect twice if its kill comes too late.</summary>
+    public bool AddsUp { get; init; }
+
     public string Verb => string.Join(' ', Line.Split(' ').TakeWhile(word => word.All(char.IsAsciiLetterLower)));
 }
