@@ -24,6 +24,7 @@ public sealed class ApiTests(ClusterFixture shared)
     }
 
     [FactWith("curl", "qemu-io", "/usr/bin/python3")]
+    [Trait("Length", "long")]
     public async Task ATenantDoesTheSameWithGrpcOverTlsAndReachesNothingElse()
     {
         await using OwnCluster cluster = await OwnCluster.UpAsync(shared, "api", 50, "--mons", "1", "--osds", "3");

@@ -83,6 +83,7 @@ public sealed class BackupTests(ClusterFixture cluster)
     }
 
     [FactWith("qemu-io")]
+    [Trait("Length", "long")]
     public async Task AGroupsVolumesAreBackedUpAtOneTimeAndThenOnlyWhatChanged()
     {
         await cluster.WholeAsync();

@@ -78,6 +78,7 @@ public sealed class CrashTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task AFlippedBitOnDiskIsNeverReturnedAndHealthShowsIt()
     {
         await cluster.WholeAsync();

@@ -11,6 +11,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class DaemonTests(ClusterFixture cluster)
 {
     [Fact]
+    [Trait("Length", "long")]
     public async Task OneOsdIsAClusterAndWhoeverIsNotLetInEndsWithTheReason()
     {
         // One copy of everything is what was asked for: no reason to wait or to fail.

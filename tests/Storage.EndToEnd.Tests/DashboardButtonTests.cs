@@ -141,6 +141,7 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task WithoutAQuorumPagesShowTheLastKnownStateAndWhoIsMissing()
     {
         await LogInAsync();

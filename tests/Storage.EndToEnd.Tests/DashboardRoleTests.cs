@@ -8,6 +8,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class DashboardRoleTests(ClusterFixture cluster)
 {
     [Fact]
+    [Trait("Length", "long")]
     public async Task AnOperatorManagesVolumesAndCannotMakeAnAdministrator()
     {
         await cluster.WholeAsync();

@@ -45,6 +45,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
     ];
 
     [FactWith("chromium")]
+    [Trait("Length", "long")]
     public async Task AnOperatorMakesTheTour()
     {
         await using Browser browser = await OpenAsync();

@@ -22,6 +22,7 @@ public sealed class FaultTests(ClusterFixture cluster) : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task APausedDaemonGoesOnByItself()
     {
         await cluster.WholeAsync();
@@ -118,6 +119,7 @@ public sealed class FaultTests(ClusterFixture cluster) : IAsyncLifetime
     /// <summary>The short pass: an OSD is killed, one is cut off, bits flip and a gateway dies, under clients of both
     /// gateways.</summary>
     [Fact]
+    [Trait("Length", "long")]
     public async Task NothingIsLostUnderAShortScenarioAndItsHistorySaysSoAgain()
     {
         await cluster.WholeAsync();

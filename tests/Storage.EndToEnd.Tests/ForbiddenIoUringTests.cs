@@ -7,6 +7,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class ForbiddenIoUringTests(ClusterFixture cluster)
 {
     [Fact]
+    [Trait("Length", "long")]
     public async Task DaemonsSwitchToEpollByThemselvesAndLoseNothingWhenTheyAreKilled()
     {
         await using OwnCluster own = OwnCluster.At(cluster, "epoll", cluster.PortBase + 70);

@@ -7,6 +7,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class GatewayHealthTests(ClusterFixture cluster)
 {
     [Fact]
+    [Trait("Length", "long")]
     public async Task AKilledGatewayIsInHealthUntilItIsForgottenAndAStoppedOneNever()
     {
         await cluster.WholeAsync();

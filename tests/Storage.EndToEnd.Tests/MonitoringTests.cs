@@ -116,6 +116,7 @@ public sealed partial class MonitoringTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task ProveSaysWhatIsNotKnownAndFindsDamageBehindTheCache()
     {
         await using OwnCluster own = await OwnCluster.UpAsync(cluster, "proved", 40, "--mons", "1");
@@ -149,6 +150,7 @@ public sealed partial class MonitoringTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task ASlowWriteNamesItsDiskAndIsTracedToIt()
     {
         await cluster.WholeAsync();

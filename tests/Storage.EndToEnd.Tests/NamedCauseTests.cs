@@ -7,6 +7,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class NamedCauseTests(ClusterFixture shared)
 {
     [Fact]
+    [Trait("Length", "long")]
     public async Task TheGatewaysLogNamesTheVolumeThatHasMetItsPoolsQuota()
     {
         await using OwnCluster cluster = await OwnCluster.UpAsync(shared, "quota", 50, "--mons", "1");
@@ -30,6 +31,7 @@ public sealed class NamedCauseTests(ClusterFixture shared)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task ACommandSaysThatItWaitsForAPoolAndEndsWhenThatServesAgain()
     {
         await using OwnCluster cluster = await OwnCluster.UpAsync(shared, "waiting", 50, "--mons", "1");

@@ -97,6 +97,7 @@ public sealed class NbdTests(ClusterFixture cluster)
     }
 
     [FactWith("nbdfuse", "mkfs.ext4")]
+    [Trait("Length", "long")]
     public async Task AVolumeIsMountedAsAFileSystem()
     {
         string folder = cluster.TempFile("mounted");
@@ -150,6 +151,7 @@ public sealed class NbdTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task AGatewayThatComesBackFromTheDeadCannotWriteToAVolumeThatAnotherOneTookOver()
     {
         await cluster.WholeAsync();

@@ -10,6 +10,7 @@ public sealed class OperatorTests(ClusterFixture cluster)
     private const string Sure = "--yes-i-really-mean-it";
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task EveryTableParsesAsJson()
     {
         await cluster.WholeAsync();
@@ -63,6 +64,7 @@ public sealed class OperatorTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task WhatLosesDataIsRefusedWithWhatItWouldLose()
     {
         await cluster.WholeAsync();
@@ -146,6 +148,7 @@ public sealed class OperatorTests(ClusterFixture cluster)
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task ADeadOsdIsDeclaredLostOnlyOnPurposeAndAMonitorGoesOnlyWhileAMajorityStays()
     {
         await cluster.WholeAsync();

@@ -12,6 +12,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class ProxmoxTests(ClusterFixture cluster)
 {
     [FactWith("perl", "dpkg-deb", "qemu-img", "qemu-io")]
+    [Trait("Length", "long")]
     public Task ThePackagesPluginServesDisksToSeveralNodes() => RunAsync("pve", "disks", "nodes", "polls");
 
     [FactWith("perl", "dpkg-deb", "qemu-img")]

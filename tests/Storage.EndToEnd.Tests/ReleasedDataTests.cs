@@ -17,11 +17,16 @@ public sealed class ReleasedDataTests(ClusterFixture cluster)
     private const int GrownSize = 20 << 20;
     private const int Piece = 1 << 20;
 
+    [FactWith("aws", "nbdcopy", "python:boto3")]
+    public Task ThatOfTheLastReleaseOpensWholeAndTakesWrites() => OpensWholeAndTakesWritesAsync(5);
+
     [TheoryWith("aws", "nbdcopy", "python:boto3")]
+    [Trait("Length", "long")]
     [InlineData(1)]
     [InlineData(4)]
-    [InlineData(5)]
-    public async Task OpensWholeAndTakesWrites(int level)
+    public Task ThatOfOlderReleasesOpensWholeAndTakesWrites(int level) => OpensWholeAndTakesWritesAsync(level);
+
+    private async Task OpensWholeAndTakesWritesAsync(int level)
     {
         string release = $"v{level}";
         string packed = Path.Combine(cluster.Root, "tests/released", release);

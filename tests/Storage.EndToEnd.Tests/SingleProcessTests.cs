@@ -7,6 +7,7 @@ namespace Storage.EndToEnd.Tests;
 public sealed class SingleProcessTests(ClusterFixture cluster)
 {
     [Fact]
+    [Trait("Length", "long")]
     public async Task OneProcessIsAllDaemonsAndLosesNothingWhenItIsKilled()
     {
         await using OwnCluster own = await OwnCluster.UpAsync(cluster, "single", 40, "--single-process");

@@ -3,6 +3,7 @@ using Storage.ObjectStore;
 using Storage.ObjectStore.Disk;
 using Storage.ObjectStore.Memory;
 using Storage.Tests.Kit.ObjectStore;
+using Storage.Tests.Kit.Tools;
 using Storage.Wire;
 using Xunit;
 
@@ -14,6 +15,7 @@ public sealed class CrashTests
     private static readonly ObjectId O = new("object", 42);
 
     [Theory]
+    [Sweep]
     [Trait("Length", "long")]
     [InlineData(13, WriteBackPlace.InPlace, PoolCompression.None)]
     [InlineData(17, WriteBackPlace.Adaptive, PoolCompression.Lz4)]
@@ -37,6 +39,7 @@ public sealed class CrashTests
         );
 
     [Theory]
+    [Sweep]
     [InlineData(11, WriteBackPlace.Adaptive, PoolCompression.None)]
     [InlineData(12, WriteBackPlace.InPlace, PoolCompression.None)]
     [InlineData(14, WriteBackPlace.NewSpace, PoolCompression.None)]
@@ -149,7 +152,7 @@ public sealed class CrashTests
         List<DeviceOperation> writes = kit.Device!.Log.ToList();
         disk.Abandon();
         kit.Settle();
-        for (int point = 0; point <= writes.Count; point++)
+        for (int point = 0; point <= writes.Count; point += Effort.Stride(7))
         {
             start.CopyTo(kit.Image, 0);
             DeviceOperation.Crash(kit.Image, writes, point, random);

@@ -13,6 +13,7 @@ public sealed class RemountTests
     private static readonly ObjectId s_object = new("object", 42);
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(1, WriteBackPlace.InPlace, false)]
     [InlineData(2, WriteBackPlace.NewSpace, false)]
     [InlineData(3, WriteBackPlace.Adaptive, true)]

@@ -5,6 +5,7 @@ using Storage.ObjectStore;
 using Storage.ObjectStore.Memory;
 using Storage.Osd;
 using Storage.Tests.Kit.Osd;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Osd.Tests;
@@ -128,9 +129,10 @@ public sealed class ChangesTests
 
     // What a range of a log entry says has to hold for everything that clients can do to an object's data.
     [Fact]
+    [Sweep]
     public void CopiesAreTheSameWhateverWasDoneToAnObject()
     {
-        for (int seed = 1; seed <= 40; seed++)
+        foreach (int seed in Effort.Seeds(8, 40))
         {
             var random = new Random(seed);
             var cluster = new OsdCluster(3, seed: seed, configure: options =>

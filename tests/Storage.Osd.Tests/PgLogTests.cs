@@ -46,9 +46,10 @@ public sealed class PgLogTests
     }
 
     [Fact]
+    [Sweep]
     public void A_log_is_what_a_list_of_entries_would_be()
     {
-        for (int seed = 0; seed < 10; seed++)
+        foreach (int seed in Effort.Seeds(3, 40, first: 0))
         {
             Compare(new Random(seed), 600);
         }

@@ -5,6 +5,7 @@ using Storage.Messaging;
 using Storage.ObjectStore;
 using Storage.ObjectStore.Memory;
 using Storage.Tests.Kit.Osd;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Osd.Tests;
@@ -302,22 +303,17 @@ public sealed class PlacementGroupTests
         Assert.Equal(ResultCode.Blocklisted, cluster.Write("a", Bytes("two")));
     }
 
-    [Theory]
-    [InlineData(1, 6)]
-    public void NoAcknowledgedWriteIsLostUnderRandomCrashesAndPoolChanges(int firstSeed, int seeds) =>
-        RunSeeds(firstSeed, seeds, changePool: true);
+    [Fact]
+    [Sweep]
+    public void NoAcknowledgedWriteIsLostUnderRandomCrashesAndPoolChanges() => RunSeeds(changePool: true);
 
-    [Theory]
-    [InlineData(1, 6)]
-    public void NoAcknowledgedWriteIsLostUnderRandomCrashes(int firstSeed, int seeds) =>
-        RunSeeds(firstSeed, seeds, changePool: false);
+    [Fact]
+    [Sweep]
+    public void NoAcknowledgedWriteIsLostUnderRandomCrashes() => RunSeeds(changePool: false);
 
-    private static void RunSeeds(int firstSeed, int seeds, bool changePool)
+    private static void RunSeeds(bool changePool)
     {
-        // More seeds for a longer run: OSD_SEEDS=200.
-        seeds = int.TryParse(Environment.GetEnvironmentVariable("OSD_SEEDS"), out int wanted) ? wanted : seeds;
-        firstSeed = int.TryParse(Environment.GetEnvironmentVariable("OSD_SEED"), out int first) ? first : firstSeed;
-        for (int seed = firstSeed; seed < firstSeed + seeds; seed++)
+        foreach (int seed in Effort.Seeds(1, 6))
         {
             try
             {

@@ -12,6 +12,7 @@ using Storage.S3.Settings;
 using Storage.S3.Tests.Kit;
 using Storage.S3.Users;
 using Storage.Tests.Kit.Client;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -20,15 +21,15 @@ namespace Storage.S3.Tests;
 /// are random, so a seed repeats the requests and roughly their order.</summary>
 public sealed class BucketRaceTests
 {
-    private const int Seeds = 150;
     private static readonly string[] s_names = ["one", "two"];
 
     [Theory]
+    [Sweep]
     [InlineData(0)]
     [InlineData(15)]
     public void NoAcknowledgedObjectIsLostWhateverTheOrder(int latePercent)
     {
-        for (int seed = 1; seed <= Seeds; seed++)
+        foreach (int seed in Effort.Seeds(20, 400))
         {
             try
             {

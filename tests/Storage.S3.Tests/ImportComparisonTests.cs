@@ -401,6 +401,7 @@ public sealed class ImportComparisonTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task AnImportThatIsKilledAfterAnyWriteIsFinishedByTheSameCommand()
     {
         await using var store = new FakeStore(s_history) { PageSize = 3 };

@@ -7,6 +7,7 @@ using Storage.S3.Protocol;
 using Storage.S3.Tests.Kit;
 using Storage.S3.Users;
 using Storage.Tests.Kit.Client;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -24,12 +25,14 @@ public sealed class IndexRaceTests
     };
 
     [Theory]
+    [Sweep]
     [InlineData(0)]
     [InlineData(5)]
     public void NoObjectIsLostAndTheCountersSayWhatTheIndexHolds(int latePercent)
     {
         int split = 0;
-        for (int seed = 0; seed < 40; seed++)
+        int[] seeds = Effort.Seeds(8, 40, first: 0);
+        foreach (int seed in seeds)
         {
             try
             {
@@ -41,7 +44,7 @@ public sealed class IndexRaceTests
             }
         }
 
-        Assert.InRange(split, 5, 40);
+        Assert.InRange(split, seeds.Length / 8, seeds.Length);
     }
 
     // Every other bucket begins without counters. Returns how many ranges the index has in the end.

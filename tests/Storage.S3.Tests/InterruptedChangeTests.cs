@@ -3,6 +3,7 @@ using Amazon.S3;
 using Amazon.S3.Model;
 using Storage.S3.Protocol;
 using Storage.S3.Tests.Kit;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -202,18 +203,21 @@ public sealed class InterruptedChangeTests
     public static TheoryData<string> Names => [.. s_changes.Keys];
 
     [Theory]
+    [Sweep]
     [MemberData(nameof(Names))]
     public async Task AnyStepMayBeTheLast(string name)
     {
         Change change = s_changes[name];
-        foreach (Fate fate in (Fate[])[Fate.DiesBefore, Fate.DiesAfter, Fate.GivenUp])
+        foreach (
+            Fate fate in Effort.IsFull ? [Fate.DiesBefore, Fate.DiesAfter, Fate.GivenUp] : (Fate[])[Fate.DiesAfter]
+        )
         {
             foreach (int smallObjectBytes in s_smallObjectBytes)
             {
                 int step = 0;
                 while (await RunAsync(change, step, fate, smallObjectBytes))
                 {
-                    step++;
+                    step += Effort.Stride(2);
                 }
 
                 Assert.True(step > 0, "the change writes nothing");

@@ -47,6 +47,7 @@ public sealed class OtherStoreLinkTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task ReplicationOutlastsABadLink()
     {
         await new S3Admin(_here.Cluster, _here.Options, TimeProvider.System).SetRemoteAsync(

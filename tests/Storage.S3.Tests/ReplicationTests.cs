@@ -6,6 +6,7 @@ using Storage.S3.Backend;
 using Storage.S3.Buckets;
 using Storage.S3.Tests.Kit;
 using Storage.S3.Users;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 using RemoteStore = Storage.S3.Replication.RemoteStore;
 
@@ -140,11 +141,12 @@ public sealed class ReplicationTests : IAsyncLifetime
     }
 
     [Fact]
+    [Sweep]
     public async Task WhatWaitsArrivesThoughTheIndexGrowsAndItsGatewayDiesAtAnyStep()
     {
         // With fast timers a slow answer of the other store would count as lost, and its version would arrive twice.
         var clock = new TestClock(default, 1000, timerSpeed: 1);
-        for (int step = 0; ; step += 3)
+        for (int step = 0; ; step += Effort.Stride(5))
         {
             string source = await NewBucketAsync(_gateway);
             string target = await NewBucketAsync(_other);

@@ -10,6 +10,7 @@ using Storage.S3.Settings;
 using Storage.S3.Tests.Kit;
 using Storage.S3.Users;
 using Storage.Tests.Kit.Client;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.S3.Tests;
@@ -18,15 +19,15 @@ namespace Storage.S3.Tests;
 /// what was acknowledged is there, in order, and nothing else is.</summary>
 public sealed class VersionRaceTests
 {
-    private const int Seeds = 150;
     private static readonly string[] s_keys = ["a", "a/b"];
 
     [Theory]
+    [Sweep]
     [InlineData(0)]
     [InlineData(10)]
     public void ChangesOfAKeyHappenOneAfterTheOther(int latePercent)
     {
-        for (int seed = 0; seed < Seeds; seed++)
+        foreach (int seed in Effort.Seeds(30, 150, first: 0))
         {
             try
             {

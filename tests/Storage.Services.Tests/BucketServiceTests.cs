@@ -86,6 +86,7 @@ public sealed class BucketServiceTests
     }
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("", 1)]
     [InlineData("a\0/\n", 1)]
     [InlineData("\u20ac", 255)]

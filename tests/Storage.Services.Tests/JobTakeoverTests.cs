@@ -1,6 +1,9 @@
 using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Messaging;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
 
@@ -12,6 +15,7 @@ public sealed class JobTakeoverTests
     private readonly JobWorld _world = new();
 
     [Fact]
+    [Sweep]
     public void AGatewayFinishesACopyWhoseCommandWasKilledAfterAnyStep() =>
         _world.Run(async () =>
         {
@@ -19,7 +23,8 @@ public sealed class JobTakeoverTests
             await _world.Store.CreateSnapshotAsync(Name("disk@one"));
             await _world.FillAsync("disk", 2);
             int resumed = 0;
-            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps++)
+            int stride = Effort.Stride(7);
+            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += stride)
             {
                 if (await _world.DrainAsync() is [{ State: JobStates.Succeeded }])
                 {
@@ -37,15 +42,37 @@ public sealed class JobTakeoverTests
                 await _world.Volumes.RemoveAsync("fast/copy");
             }
 
-            Assert.True(resumed > 30, $"{resumed}");
+            Assert.True(resumed > 30 / stride, $"{resumed}");
         });
 
     [Fact]
+    public void ACopyThatIsCutOffBetweenItsHeaderAndItsNameLeavesNoHeader() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync("disk", 1);
+            for (int steps = 0; !await HasHeaderAsync(); steps++)
+            {
+                await _world.DrainAsync();
+                Assert.False(await _world.EndsWithinAsync(steps, Copy));
+            }
+
+            Assert.Null(await _world.FindAsync("fast/copy"));
+            Assert.Equal(JobStates.Failed, Assert.Single(await _world.DrainAsync()).State);
+            Assert.False(await HasHeaderAsync());
+
+            ValueTask<bool> HasHeaderAsync() =>
+                _world
+                    .Store.Client.EnumerateObjectsAsync(_world.Store.Client.Map!.FindPool("fast")!.Id)
+                    .AnyAsync(id => id.Name.StartsWith(VolumeObjects.HeaderPrefix, StringComparison.Ordinal));
+        });
+
+    [Fact]
+    [Sweep]
     public void ACopyIsNotMadeAgainUnderANameThatHasPassedToAnotherVolume() =>
         _world.Run(async () =>
         {
             await _world.CreateAsync("disk", 1);
-            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += 5)
+            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += Effort.Stride(7))
             {
                 if (await _world.FindAsync("fast/copy") is not null)
                 {
@@ -61,12 +88,13 @@ public sealed class JobTakeoverTests
         });
 
     [Fact]
+    [Sweep]
     public void ACopyBeginsAgainIfTheSnapshotThatItWasReadingIsGone() =>
         _world.Run(async () =>
         {
             await _world.CreateAsync("disk", 1);
             int dropped = 0;
-            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += 4)
+            for (int steps = 0; !await _world.EndsWithinAsync(steps, Copy); steps += Effort.Stride(4))
             {
                 // The middle object is a hole from now on, so a copy that kept its old data would show it.
                 string? frozen = (await _world.Volumes.SnapshotsAsync("disk")).SingleOrDefault();
@@ -96,7 +124,7 @@ public sealed class JobTakeoverTests
                 }
             }
 
-            Assert.True(dropped > 2, $"{dropped}");
+            Assert.True(dropped > (Effort.IsFull ? 10 : 2), $"{dropped}");
         });
 
     [Theory]
@@ -134,6 +162,7 @@ public sealed class JobTakeoverTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void ARepeatedRollbackCommandTakesOverAndRollsBackAgain() =>
         _world.Run(async () =>
         {
@@ -188,12 +217,13 @@ public sealed class JobTakeoverTests
         });
 
     [Theory]
+    [Sweep]
     [InlineData(false)]
     [InlineData(true)]
     public void AMoveThatWasKilledAfterAnyStepLeavesAVolumeThatGuestsCanUse(bool isCancelled) =>
         _world.Run(async () =>
         {
-            for (int steps = 0; ; steps++)
+            for (int steps = 0; ; steps += Effort.Stride(5))
             {
                 string name = $"disk{steps}";
                 await _world.CreateAsync(name, 4);

@@ -8,6 +8,7 @@ namespace Storage.Simulation.Tests;
 public sealed class AmnesiaSimulationTests
 {
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("amnesia")]
     [InlineData("shard-amnesia")]
     [InlineData("devices")]

@@ -1,5 +1,6 @@
 using Storage.Simulation.Faults;
 using Storage.Simulation.Running;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Simulation.Tests;
@@ -34,6 +35,7 @@ public sealed class ClusterSimulationTests
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public void ASeedWithS3GatewaysRepeatsItself() =>
         Assert.Equal(
             new SimulationRun(1, Scenario.Load("s3")).Execute().TraceHash,
@@ -61,58 +63,47 @@ public sealed class ClusterSimulationTests
     }
 
     [Theory]
-    [InlineData("calm", 2)]
-    [InlineData("network", 2)]
-    [InlineData("crashes", 2)]
-    [InlineData("power", 2)]
-    [InlineData("rebalance", 2)]
-    [InlineData("disks", 2)]
-    [InlineData("clocks", 2)]
-    [InlineData("full", 2)]
-    [InlineData("beyond", 2)]
-    [InlineData("monitors", 2)]
-    [InlineData("clones", 2)]
-    [InlineData("groups", 2)]
-    [InlineData("jobs", 2)]
-    [InlineData("sites", 2)]
+    [Sweep]
+    [InlineData("calm", 4)]
+    [InlineData("network", 10)]
+    [InlineData("crashes", 10)]
+    [InlineData("power", 10)]
+    [InlineData("rebalance", 10)]
+    [InlineData("disks", 12)]
+    [InlineData("clocks", 6)]
+    [InlineData("full", 6)]
+    [InlineData("beyond", 8)]
+    [InlineData("monitors", 10)]
+    [InlineData("clones", 4)]
+    [InlineData("groups", 4)]
+    [InlineData("jobs", 20)]
+    [InlineData("sites", 4)]
     [InlineData("mirrors", 2)]
-    [InlineData("s3", 2)]
-    [InlineData("default", 60)]
-    public void NothingIsLostAndEverythingConverges(string name, ulong seeds)
-    {
-        Scenario scenario = Scenario.Load(name);
-        using var output = new StringWriter();
-        int exit = SimulationRunner.Run(
-            new SimulationRequest
-            {
-                FirstSeed = 1,
-                LastSeed = seeds,
-                Jobs = 2,
-                Scenario = scenario,
-                RequiredCoverage = name == "default" ? StandardRuns.RequiredOfFewSeeds : null,
-            },
-            output
-        );
-        Assert.True(exit == 0, output.ToString());
-    }
+    [InlineData("s3", 8)]
+    public void NothingIsLostAndEverythingConverges(string name, int seeds) =>
+        SeedSweep.Run(Scenario.Load(name), 1, seeds);
 
+    [Fact]
+    [Sweep]
+    public void AllFaultsTogetherLoseNothingAndReachTheRarePaths() =>
+        SeedSweep.Run(Scenario.Load("default"), 4, 60, StandardRuns.RequiredOfFewSeeds);
+
+    // A seed takes the same course only in the same build, so it cannot keep a bug away. The test that is named beside
+    // each of these forces what the seed met by chance.
     [Theory]
-    [InlineData("s3", 700102)] // a client hangs up before its error is written
-    [InlineData("s3", 700287)] // a gateway dies while it moves an index, and the cluster is slow
-    [InlineData("beacons", 700273)] // the leading monitor returns from a loss of power
-    [InlineData("tiering", 702457)] // a write's answer is lost just before its tier is empty
-    [InlineData("read-only", 9013800)] // a reader is entered in the header while one of its reads is verified
-    public void RareCoincidencesDoNoHarm(string scenario, ulong seed) =>
+    [Trait("Length", "long")]
+    [InlineData("s3", 700102)] // UsageTests.AClientThatHangsUp…
+    [InlineData("s3", 700287)] // IndexRangeTests.AWriterOnASlowCluster…
+    [InlineData("beacons", 700273)] // MonitorClusterTests.AMonitorThatReturnsFromALossOfPowerIsRea…
+    [InlineData("tiering", 702457)] // TierDrainTests.TheGraceBeginsAnew…
+    [InlineData("read-only", 9013800)] // CommandWatchTests.AReadIsVerified…
+    [InlineData("jobs", 5347)] // JobTakeoverTests.ACopyThatIsCutOffBetween…
+    [InlineData("jobs", 8599)]
+    public void SeedsThatFoundABugPass(string scenario, ulong seed) =>
         Assert.Null(new SimulationRun(seed, Scenario.Load(scenario)).Execute().Failure);
 
-    // In these seeds a copy's submitter is cut off between the copy's header and its name.
     [Theory]
-    [InlineData(5347)]
-    [InlineData(8599)]
-    public void ACopyThatNeverBeganLeavesNoHeader(ulong seed) =>
-        Assert.Null(new SimulationRun(seed, Scenario.Load("jobs")).Execute().Failure);
-
-    [Theory]
+    [Trait("Length", "long")]
     [InlineData(0)]
     [InlineData(1)]
     [InlineData(2)]

@@ -1,5 +1,6 @@
 using Storage.Cluster;
 using Storage.Simulation.Running;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Simulation.Tests;
@@ -8,15 +9,12 @@ namespace Storage.Simulation.Tests;
 public sealed class ErasureSimulationTests
 {
     [Fact]
-    public void ShardsStayConsistentUnderFaultsWithEveryCode()
-    {
-        using var output = new StringWriter();
-        var request = new SimulationRequest
-        {
-            LastSeed = 80,
-            Jobs = 2,
-            Scenario = Scenario.Load("erasure"),
-            RequiredCoverage =
+    [Sweep]
+    public void ShardsStayConsistentUnderFaultsWithEveryCode() =>
+        SeedSweep.Run(
+            Scenario.Load("erasure"),
+            8,
+            80,
             [
                 "code.2+1",
                 "code.4+2",
@@ -32,10 +30,8 @@ public sealed class ErasureSimulationTests
                 "osd.shard_late",
                 "osd.waited_for_old_blocks",
                 "osd.write_undone",
-            ],
-        };
-        Assert.True(SimulationRunner.Run(request, output) == 0, output.ToString());
-    }
+            ]
+        );
 
     [Fact]
     public void ADrawnRunReplaysFromItsFile()

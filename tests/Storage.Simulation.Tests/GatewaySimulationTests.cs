@@ -20,6 +20,7 @@ public sealed class GatewaySimulationTests
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public void GuestsThatConnectWhileThePoolTakesNoWritesReadWhatTheModelAllows()
     {
         using var output = new StringWriter();

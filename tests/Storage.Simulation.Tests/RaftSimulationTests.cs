@@ -1,4 +1,5 @@
 using Storage.Simulation.Running;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Simulation.Tests;
@@ -21,20 +22,6 @@ public sealed class RaftSimulationTests
     }
 
     [Fact]
-    public void SettingsAreLinearizableUnderFaults()
-    {
-        using var output = new StringWriter();
-        int exit = SimulationRunner.Run(
-            new SimulationRequest
-            {
-                FirstSeed = 1,
-                LastSeed = 60,
-                Jobs = 2,
-                Scenario = s_scenario,
-            },
-            output
-        );
-        Assert.True(exit == 0, output.ToString());
-        Assert.Contains("mon.leader_change", output.ToString(), StringComparison.Ordinal);
-    }
+    [Sweep]
+    public void SettingsAreLinearizableUnderFaults() => SeedSweep.Run(s_scenario, 5, 150, ["mon.leader_change"]);
 }

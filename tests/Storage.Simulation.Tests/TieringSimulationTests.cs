@@ -1,4 +1,5 @@
 using Storage.Simulation.Running;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Simulation.Tests;
@@ -7,15 +8,12 @@ namespace Storage.Simulation.Tests;
 public sealed class TieringSimulationTests
 {
     [Fact]
-    public void EachObjectEndsInOneTierWhateverInterruptsItsMoves()
-    {
-        using var output = new StringWriter();
-        var request = new SimulationRequest
-        {
-            LastSeed = 20,
-            Jobs = 2,
-            Scenario = Scenario.Load("tiering"),
-            RequiredCoverage =
+    [Sweep]
+    public void EachObjectEndsInOneTierWhateverInterruptsItsMoves() =>
+        SeedSweep.Run(
+            Scenario.Load("tiering"),
+            3,
+            20,
             [
                 "ambush.MoveStep",
                 "check.sharing_Moved",
@@ -24,10 +22,8 @@ public sealed class TieringSimulationTests
                 "osd.place_entered",
                 "osd.stub_removed",
                 "tier.directory_handed_over",
-            ],
-        };
-        Assert.True(SimulationRunner.Run(request, output) == 0, output.ToString());
-    }
+            ]
+        );
 
     [Fact]
     public void ADrawnRunReplaysFromItsFile()

@@ -2,6 +2,7 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
 
@@ -15,12 +16,13 @@ public sealed class MovedVolumeTests
     private VolumeStore Store => _world.Store;
 
     [Fact]
+    [Sweep]
     public void AGroupNeverTakesASnapshotWithoutItsMovedVolumeWhereverTheMoveIsKilled() =>
         _world.Run(async () =>
         {
             await _world.CreateAsync("data", 1);
             bool ended = false;
-            for (int steps = 0; !ended; steps += 2)
+            for (int steps = 0; !ended; steps += Effort.Stride(3))
             {
                 await _world.CreateAsync("log", 2);
                 await Store.Groups.CreateGroupAsync(Name("slow/db"), [Name("data"), Name("log")]);

@@ -4,6 +4,7 @@ using Storage.Client;
 using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 using static Storage.Tests.Kit.Block.TenantWorld;
 
@@ -293,6 +294,7 @@ public sealed class TenantTests
         });
 
     [Theory]
+    [Sweep]
     [InlineData("rename")]
     [InlineData("restore")]
     [InlineData("move")]
@@ -300,7 +302,7 @@ public sealed class TenantTests
         _world.Run(async () =>
         {
             bool ended = false;
-            for (int steps = 0; !ended; steps += 3)
+            for (int steps = 0; !ended; steps += Effort.Stride(3))
             {
                 VolumeInfo disk = await CreateAsync(Acme, "acme/disk", steps + 1);
                 VolumeName target = how == "move" ? VolumeName.Parse("fast/disk") : Name("rival/disk");

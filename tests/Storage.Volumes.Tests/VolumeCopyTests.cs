@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
 
@@ -13,6 +14,7 @@ public sealed class VolumeCopyTests
     private VolumeStore Store => _world.Store;
 
     [Theory]
+    [Sweep]
     [InlineData(false)]
     [InlineData(true)]
     public void AKilledCopyIsWholeOrCannotBeOpenedAndLeavesNoSnapshotOnceRepeatedOrRemoved(bool withSnapshots) =>
@@ -21,7 +23,7 @@ public sealed class VolumeCopyTests
             await _world.CreateAsync("disk", 1);
             await Store.CreateSnapshotAsync(Name("disk@s"));
             await _world.WriteAsync("disk", 2);
-            for (int steps = 0; !await _world.EndsWithinAsync(steps, CopyAsync); steps++)
+            for (int steps = 0; !await _world.EndsWithinAsync(steps, CopyAsync); steps += Effort.Stride(5))
             {
                 bool isWhole = !await IsRefusedAsync(_world.ReadAsync("fast/copy"));
                 if (isWhole || steps % 2 == 0 || (await Store.ListAsync("fast")).Count == 0)

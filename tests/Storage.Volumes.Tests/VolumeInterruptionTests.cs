@@ -213,6 +213,7 @@ public sealed class VolumeInterruptionTests
         );
 
     [Fact]
+    [Trait("Length", "long")]
     public void ARollbackOfAGroupThatWasInterruptedCanBeRepeated() =>
         StopEverywhere(
             async store => await store.Groups.RollBackGroupAsync(s_group),

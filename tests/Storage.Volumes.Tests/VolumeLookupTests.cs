@@ -2,6 +2,7 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
 
@@ -78,11 +79,12 @@ public sealed class VolumeLookupTests
         });
 
     [Fact]
+    [Sweep]
     public void AVolumeIsFoundWhereverItsMoveIsKilled() =>
         _world.Run(async () =>
         {
             bool ended = false;
-            for (int steps = 0; !ended; steps += 2)
+            for (int steps = 0; !ended; steps += Effort.Stride(3))
             {
                 (VolumeName from, VolumeName to) = (Name($"disk{steps}"), Name($"fast/disk{steps}"));
                 Guid uuid = (await Store.CreateAsync(from, 4096)).Uuid;

@@ -4,6 +4,7 @@ using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Storage.Tests.Kit.Osd;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Volumes.Tests;
@@ -44,12 +45,14 @@ public sealed class VolumeMoveTests
     /// <summary>Stopped after each step: a guest that comes then finds all that it wrote, wherever the volume is, and
     /// so it does when the move was repeated.</summary>
     [Fact]
+    [Sweep]
     public void AMoveThatWasInterruptedAnywhereCanBeRepeatedAndLosesNothing() =>
         Run(async () =>
         {
             bool ended = false;
             int ledOn = 0;
-            for (int steps = 0; !ended; steps++)
+            int stride = Effort.Stride(3);
+            for (int steps = 0; !ended; steps += stride)
             {
                 VolumeStore store = NewStore();
                 await store.CreateAsync(s_disk, Size, VolumeInfo.SmallestObjectOrder);
@@ -95,7 +98,7 @@ public sealed class VolumeMoveTests
                 await store.RemoveAsync(s_moved);
             }
 
-            Assert.True(ledOn > 10, $"only {ledOn} times a guest could write in between");
+            Assert.True(ledOn > 10 / stride, $"only {ledOn} times a guest could write in between");
         });
 
     [Fact]

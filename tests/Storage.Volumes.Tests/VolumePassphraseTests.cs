@@ -73,6 +73,7 @@ public sealed class VolumePassphraseTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void ARotationThatIsKilledAnywhereLeavesTheOldPassphraseOrTheNewOne() =>
         _world.Run(async () =>
         {
@@ -170,6 +171,7 @@ public sealed class VolumePassphraseTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void AnEncryptedVolumeWhoseCreationWasKilledIsMadeByTheSameCommandAgain() =>
         _world.Run(async () =>
         {

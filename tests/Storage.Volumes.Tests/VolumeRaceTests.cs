@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 using static Storage.Tests.Kit.Block.VolumeWorld;
 
@@ -70,6 +71,7 @@ public sealed class VolumeRaceTests
         });
 
     [Fact]
+    [Sweep]
     public void TwoRollbacksOfAGroupNeverLeaveItsVolumesOpenAtDifferentSnapshots() =>
         _world.Run(async () =>
         {
@@ -79,7 +81,7 @@ public sealed class VolumeRaceTests
             await _world.WriteAsync("log", 2);
             await Store.Groups.CreateGroupSnapshotAsync(Name("db@two"));
             bool wasSuspended = true;
-            for (int step = 0; wasSuspended; step += 3)
+            for (int step = 0; wasSuspended; step += Effort.Stride(3))
             {
                 (wasSuspended, Task first) = await _world.SuspendAsync(
                     step,

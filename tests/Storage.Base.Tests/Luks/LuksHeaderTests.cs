@@ -25,6 +25,7 @@ public sealed class LuksHeaderTests : IDisposable
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     [Fact]
+    [Trait("Length", "long")]
     public void EachPassphraseOpensItsSlot()
     {
         byte[] area = new byte[LuksHeader.LongestArea];
@@ -75,6 +76,7 @@ public sealed class LuksHeaderTests : IDisposable
     }
 
     [FactWith("cryptsetup")]
+    [Trait("Length", "long")]
     public void WhatCryptsetupMadeIsOpened()
     {
         string image = WriteFile("image", new byte[LuksHeader.LongestArea + (1 << 20)]);

@@ -7,6 +7,7 @@ namespace Storage.Fuzz.Tests;
 
 /// <summary>Seeded sessions on each listening port of a real cluster. After each one every daemon must run, stay under
 /// its cap on memory and have logged no failure, and a bystander must get the right bytes.</summary>
+[Trait("Length", "long")]
 public sealed class PortTests(FuzzedCluster cluster, ITestOutputHelper output) : IClassFixture<FuzzedCluster>
 {
     [Fact]

@@ -69,7 +69,7 @@ public sealed class ClusterFixture : IAsyncLifetime
     {
         string[] first = File.Exists(Path.Combine(Data, "cluster.json"))
             ? []
-            : ["--port-base", $"{PortBase}", "--osd-size", "3GiB"];
+            : ["--port-base", $"{PortBase}", "--osd-size", "2GiB"];
         (await Tool.RunAsync(Path.Combine(Root, "cluster/up"), ["--data", Data, .. first])).Expect();
     }
 

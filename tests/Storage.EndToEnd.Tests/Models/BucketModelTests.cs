@@ -32,6 +32,7 @@ public sealed class BucketModelTests(ClusterFixture cluster, ITestOutputHelper o
     private AmazonS3Client Gateway => _model.AnyGateway;
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task BucketsHoldWhatTheModelSaysThroughRacesAndKills()
     {
         await cluster.WholeAsync();

@@ -174,6 +174,7 @@ public sealed class FileRaftStorageTests : IDisposable
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public void Any_flipped_bit_in_synced_records_is_refused_and_nothing_is_changed()
     {
         Write(

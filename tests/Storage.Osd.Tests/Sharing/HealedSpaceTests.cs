@@ -131,6 +131,7 @@ public sealed class HealedSpaceTests
     }
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("copies")]
     [InlineData("coded")]
     [InlineData("disk")]

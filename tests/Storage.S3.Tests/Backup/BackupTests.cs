@@ -114,6 +114,7 @@ public sealed class BackupTests
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task APassphraseIsNeededAndNothingCanBeChangedWithoutIt()
     {
         byte[] passphrase = [.. "secret"u8];

@@ -1,4 +1,5 @@
 using Storage.Backup;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Backup.Tests;
@@ -64,9 +65,10 @@ public sealed class GarbageCollectorTests
     /// <summary>Writers, removals and several collections at once, some of them cut off: whatever is in the list can be
     /// restored at any time.</summary>
     [Fact]
+    [Sweep]
     public async Task ItNeverTakesWhatABackupUses()
     {
-        for (int seed = 0; seed < 12; seed++)
+        foreach (int seed in Effort.Seeds(2, 12, first: 0))
         {
             var bucket = new MemoryBucket(seed);
             using Repository repository = await BackupKit.OpenAsync(bucket);

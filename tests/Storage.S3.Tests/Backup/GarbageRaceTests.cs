@@ -1,3 +1,4 @@
+using Storage.Tests.Kit.Tools;
 using Xunit;
 
 namespace Storage.Backup.Tests;
@@ -131,10 +132,11 @@ public sealed class GarbageRaceTests : IAsyncLifetime
     }
 
     [Fact]
+    [Sweep]
     public async Task ABackupThatIsTakenForDeadCountsExactlyIfItSucceedsWhateverTheOrder()
     {
         var counts = new HashSet<int>();
-        for (int seed = 0; seed < Seeds; seed++)
+        foreach (int seed in Effort.Seeds(30, Seeds, first: 0))
         {
             var random = new Random(seed);
             List<SteppedProcess> processes = [Collect(s_impatient), Collect(s_impatient), _running];
@@ -186,10 +188,11 @@ public sealed class GarbageRaceTests : IAsyncLifetime
     }
 
     [Fact]
+    [Sweep]
     public async Task EveryListedBackupCanBeRestoredWhateverTheOrder()
     {
         var failed = new List<int>();
-        for (int seed = 0; seed < Seeds; seed++)
+        foreach (int seed in Effort.Seeds(30, Seeds, first: 0))
         {
             var random = new Random(seed);
             List<SteppedProcess> processes = [Collect(), Collect(), Collect(), RemoveFirstBackup(), BackUp("b")];

@@ -41,6 +41,7 @@ public sealed class BackupScheduleTests : IDisposable
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void AJobThatHasWaitedDoesNotTakeABackupFromTheFutureForItsOwn() =>
         _backups.Run(async () =>
         {

@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Tools;
 using Storage.Volumes;
 using Xunit;
 
@@ -11,13 +12,14 @@ public sealed class ResumedImportTests
     private readonly VolumeWorld _world = new();
 
     [Theory]
+    [Sweep]
     [InlineData("first", true)]
     [InlineData("second", false)]
     public void AfterAKillAtAnyStepOnlyTheSameSourceGoesOnInTheMiddle(string next, bool goesOn) =>
         _world.Run(async () =>
         {
             var starts = new HashSet<long>();
-            for (int steps = 0; ; steps++)
+            for (int steps = 0; ; steps += Effort.Stride(3))
             {
                 VolumeName name = VolumeWorld.Name($"disk{steps}");
                 var first = new Source("first");

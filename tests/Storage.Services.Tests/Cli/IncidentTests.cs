@@ -86,6 +86,7 @@ public sealed class IncidentTests
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public void ASeedPlaysTheIncidentsFault()
     {
         SimulationResult result = new SimulationRun(1, IncidentScenario.Of(Killed(), _ => { })).Execute();

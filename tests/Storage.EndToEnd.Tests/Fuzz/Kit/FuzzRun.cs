@@ -11,14 +11,16 @@ internal interface IFuzzer
     Task RunAsync(Session session);
 }
 
-/// <summary>Runs sessions with ascending seeds from <c>FUZZ_SEED</c> (1) for <c>FUZZ_SECONDS</c> (1), and at least
-/// one. It goes on after a finding, and fails at the end with one example of each kind.</summary>
+/// <summary>Runs sessions with ascending seeds from <c>FUZZ_SEED</c> (1): for <c>FUZZ_SECONDS</c> and at least one, or
+/// else a fixed number, so that a faster machine meets no other seeds. It goes on after a finding, and fails at the end
+/// with one example of each kind.</summary>
 internal sealed class FuzzRun(string port, ITestOutputHelper output)
 {
     private const int MostFindings = 30;
+    private const int FixedSessions = 4;
     private static readonly TimeSpan s_longestSession = TimeSpan.FromMinutes(2);
 
-    private readonly int _firstSeed = (int)Setting("FUZZ_SEED", 1);
+    private readonly int _firstSeed = (int)(Setting("FUZZ_SEED") ?? 1);
     private readonly Dictionary<string, string> _findings = [];
     private readonly SortedDictionary<string, long> _outcomes = new(StringComparer.Ordinal);
 
@@ -27,7 +29,7 @@ internal sealed class FuzzRun(string port, ITestOutputHelper output)
     /// Returns false if the cluster cannot go on.</param>
     public async Task RunAsync(IFuzzer fuzzer, Func<Session, Task<bool>>? inspect = null)
     {
-        var duration = TimeSpan.FromSeconds(Setting("FUZZ_SECONDS", 1));
+        double? seconds = Setting("FUZZ_SECONDS");
         var clock = Stopwatch.StartNew();
         int sessions = 0;
         bool goesOn;
@@ -37,7 +39,8 @@ internal sealed class FuzzRun(string port, ITestOutputHelper output)
             goesOn = await RunOneAsync(fuzzer, session);
             goesOn &= inspect is null || await inspect(session);
             Collect(session);
-        } while (goesOn && clock.Elapsed < duration && _findings.Count < MostFindings);
+            goesOn &= seconds is null ? sessions < FixedSessions : clock.Elapsed.TotalSeconds < seconds;
+        } while (goesOn && _findings.Count < MostFindings);
 
         output.WriteLine(
             $"{port}: {sessions} sessions from seed {_firstSeed} in {clock.Elapsed.TotalSeconds:F0} s, "
@@ -49,8 +52,8 @@ internal sealed class FuzzRun(string port, ITestOutputHelper output)
         Assert.True(sessions < 10 || _outcomes.ContainsKey(Session.Served), $"{port}: nothing was served");
     }
 
-    private static double Setting(string name, double usual) =>
-        Environment.GetEnvironmentVariable(name) is { } text ? double.Parse(text, CultureInfo.InvariantCulture) : usual;
+    private static double? Setting(string name) =>
+        Environment.GetEnvironmentVariable(name) is { } text ? double.Parse(text, CultureInfo.InvariantCulture) : null;
 
     private static async Task<bool> RunOneAsync(IFuzzer fuzzer, Session session)
     {

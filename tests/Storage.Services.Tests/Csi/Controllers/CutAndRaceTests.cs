@@ -1,6 +1,7 @@
 using Grpc.Core;
 using Storage.Csi.V1;
 using Storage.Tests.Kit.Block;
+using Storage.Tests.Kit.Tools;
 using Xunit;
 using static Storage.Csi.Tests.Controllers.TestController;
 
@@ -15,6 +16,7 @@ public sealed class CutAndRaceTests
     public CutAndRaceTests() => _csi = new(_world.Store);
 
     [Theory]
+    [Sweep]
     [InlineData("create")]
     [InlineData("restore")]
     [InlineData("clone")]
@@ -28,7 +30,7 @@ public sealed class CutAndRaceTests
         _world.Run(async () =>
         {
             bool hasEnded = false;
-            for (int steps = 0; !hasEnded; steps++)
+            for (int steps = 0; !hasEnded; steps += Effort.Stride(4))
             {
                 string volume = await _csi.CreateAsync("a");
                 await _csi.WriteAsync(volume, 7);

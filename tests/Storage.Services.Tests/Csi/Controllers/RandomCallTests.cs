@@ -65,6 +65,7 @@ public sealed class RandomCallTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void NoRequestIsAFaultOfTheDriver() =>
         _world.Run(async () =>
         {

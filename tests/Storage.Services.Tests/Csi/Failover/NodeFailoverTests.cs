@@ -212,6 +212,7 @@ public sealed class NodeFailoverTests : IAsyncLifetime
     }
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(true)]
     [InlineData(false)]
     public async Task ANodeThatReturnsAtAnyStepKeepsNoPodWhoseDiskIsFenced(bool cuts)
@@ -232,6 +233,7 @@ public sealed class NodeFailoverTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task TwoControllersMayWorkOnOneNode()
     {
         for (int step = 0; await RunUntilAsync(step, cuts: false, () => _scene.AttemptAsync().Wait()); step++)
