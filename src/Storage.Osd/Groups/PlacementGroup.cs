@@ -222,7 +222,6 @@ internal sealed partial class PlacementGroup
             _peering.Activation
         );
         _operations.WaitsForMover = _tierGate.Blocks;
-        _operations.LeadsPastDamage = _tierGate.LeadsPastDamage;
         _clientWrites = new ClientWrites(
             host,
             _state,
@@ -339,7 +338,7 @@ internal sealed partial class PlacementGroup
 
     private void CarryOut(ClientOperation operation)
     {
-        if (_state.IsPrimary && _tierGate.LeadsPastDamage(operation) && !_tierGate.Admits(operation))
+        if (_state.IsPrimary && _salvage.Reads.LeadsPastDamage(operation) && !_tierGate.Admits(operation))
         {
             return;
         }

@@ -64,9 +64,6 @@ internal sealed class OperationQueue : IOperationWaits
     /// <summary>Tells whether operations on an object wait for a mover.</summary>
     public Func<ObjectId, bool>? WaitsForMover { get; set; }
 
-    /// <summary>See <see cref="TierGate.LeadsPastDamage"/>.</summary>
-    public Func<ClientOperation, bool>? LeadsPastDamage { get; set; }
-
     /// <summary>Operations that wait for the group.</summary>
     public int ForActive => _forActive.Count;
 
@@ -189,7 +186,7 @@ internal sealed class OperationQueue : IOperationWaits
             ready = !_state.Missing.ContainsKey(wanted);
         }
 
-        if (!ready && !_salvage.TryAdmit(operation) && LeadsPastDamage?.Invoke(operation) != true)
+        if (!ready && !_salvage.TryAdmit(operation) && !_salvage.LeadsPastDamage(operation))
         {
             WaitFor(operation, wanted);
             return;

@@ -21,7 +21,7 @@ internal sealed class SalvageParts
         Collector = new RowCollector(host, state, faults, Server);
         var writer = new SalvageWriter(host, state, store, faults, recoveries, gate, entries);
         Salvager = new Salvager(host, state, Collector, writer, recoveries.Mender.Copies, snapshots, findings, events);
-        Reads = new SalvageReads(state, Salvager, Collector, snapshots);
+        Reads = new SalvageReads(host, state, Salvager, Collector, snapshots);
         Report = new LossReport(host, state, store.Losses, Salvager);
     }
 

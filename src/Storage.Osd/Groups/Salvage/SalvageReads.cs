@@ -8,11 +8,13 @@ namespace Storage.Osd;
 
 /// <summary>Serves clients the sound bytes of an unfound object, while the others wait for an OSD or an operator. The
 /// primary may have nothing of the object, so all answers come from its <see cref="DamageSurvey"/>.</summary>
+/// <param name="host">For the store.</param>
 /// <param name="state">The group's.</param>
 /// <param name="salvager">Has the surveys.</param>
 /// <param name="collector">Asks the OSDs.</param>
 /// <param name="snapshots">Knows the clones of objects that are not missing.</param>
 internal sealed class SalvageReads(
+    IGroupEnvironment host,
     GroupState state,
     Salvager salvager,
     RowCollector collector,
@@ -50,6 +52,22 @@ internal sealed class SalvageReads(
 
         operation.Target = target;
         return true;
+    }
+
+    /// <summary>Whether a client only needs the directory's pointer of an object that is damaged here. The damage is in
+    /// a copy that was still arriving, and must not keep anybody from the sound one in the other tier.</summary>
+    public bool LeadsPastDamage(ClientOperation operation)
+    {
+        ObjectId id = operation.Object;
+        return state.Damaged.Count > 0
+            && state is { Pool.Tiering.HasSeveral: true, IsDirectory: true }
+            && operation is { IsMover: false, Generation: 0 }
+            && (operation.Flags & OperationFlags.Astray) == 0
+            && state.Damaged.Contains(id)
+            && state.Missing.GetValueOrDefault(id) == StoredGroups.VersionOf(host.Store, state.Collection, id)
+            && snapshots.RecordOf(id) is { IsArriving: true } record
+            && state.Pool.Tiering.IndexOf(record.Forward.Pool) >= 0
+            && !(operation.IsWrite && state.Log.TryFindOperation(operation.Id, out _));
     }
 
     /// <summary>Answers a step of an admitted operation that reads no data.</summary>

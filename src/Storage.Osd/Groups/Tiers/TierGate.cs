@@ -37,22 +37,6 @@ internal sealed class TierGate(
     /// <summary>Whether clients wait for a mover at this object.</summary>
     public bool Blocks(ObjectId id) => _withMover.Contains(id) || _heldUntil.ContainsKey(id);
 
-    /// <summary>Whether a client only needs the directory's pointer of an object that is damaged here. The damage is in
-    /// a copy that was still arriving, and must not keep anybody from the sound one in the other tier.</summary>
-    public bool LeadsPastDamage(ClientOperation operation)
-    {
-        ObjectId id = operation.Object;
-        return state.Damaged.Count > 0
-            && state is { Pool.Tiering.HasSeveral: true, IsDirectory: true }
-            && operation is { IsMover: false, Generation: 0 }
-            && (operation.Flags & OperationFlags.Astray) == 0
-            && state.Damaged.Contains(id)
-            && state.Missing.GetValueOrDefault(id) == StoredGroups.VersionOf(host.Store, state.Collection, id)
-            && snapshots.RecordOf(id) is { IsArriving: true } record
-            && Tiering.IndexOf(record.Forward.Pool) >= 0
-            && !(operation.IsWrite && state.Log.TryFindOperation(operation.Id, out _));
-    }
-
     /// <summary>Whether the primary is to carry an operation out now. If not, it is answered or waits.</summary>
     public bool Admits(ClientOperation operation)
     {
