@@ -51,6 +51,9 @@ internal sealed class GroupState
     /// <summary>How objects are cut into shards; null where members keep whole copies.</summary>
     public StripeLayout? Layout { get; }
 
+    /// <summary>How many members it takes to read an object: k of a code, and 1 of whole copies.</summary>
+    public int DataShards => Layout?.DataShards ?? 1;
+
     /// <summary>The store as clients know its objects, for sizes, holes and shared blocks. In an erasure-coded PG the
     /// store itself shows one shard. Not to be kept beyond the present event.</summary>
     public IObjectStore Content => _content ?? _host.Store;

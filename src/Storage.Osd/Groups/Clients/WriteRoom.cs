@@ -22,8 +22,7 @@ internal sealed class WriteRoom(IPlacementGroupHost host, GroupState state)
     /// <summary>Whether all members have room for so many more bytes of objects, below the limit for clients or that
     /// for background work.</summary>
     public bool Takes(long bytes, bool isBackground) =>
-        (isBackground ? LeastBackgroundRoom() : LeastRoom().Growth)
-        > Math.Max(0, bytes) / (state.Layout?.DataShards ?? 1);
+        (isBackground ? LeastBackgroundRoom() : LeastRoom().Growth) > Math.Max(0, bytes) / state.DataShards;
 
     /// <summary>A write that would not fit on some member goes to none.</summary>
     public bool IsEnough(ClientOperation operation, Transaction transaction, in WriteEvaluation evaluation, bool clones)

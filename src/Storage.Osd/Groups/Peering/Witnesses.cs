@@ -74,7 +74,7 @@ internal sealed class Witnesses(IGroupEnvironment host, GroupState state)
         }
 
         (OsdId best, Credit highest) = witnesses.MaxBy(witness => witness.Credit);
-        bool mayHaveMore = absent.Count > 0 && longer + absent.Count >= (state.Layout?.DataShards ?? 1);
+        bool mayHaveMore = absent.Count > 0 && longer + absent.Count >= state.DataShards;
         string writes = $"writes of interval {interval.First}..{interval.Last}";
         return highest switch
         {

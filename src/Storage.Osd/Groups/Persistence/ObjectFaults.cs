@@ -129,7 +129,7 @@ internal sealed class ObjectFaults(IGroupEnvironment host, GroupState state, Gro
         int sound = state.Acting.Count(osd =>
             finding.Bad.All(bad => bad.Osd != osd) && !state.Peers[osd].Missing.ContainsKey(id)
         );
-        if (sound >= (state.Layout?.DataShards ?? 1) && TryAcquit(id))
+        if (sound >= state.DataShards && TryAcquit(id))
         {
             Mark([new ScrubMark(id, need, IsDamaged: false)]);
         }

@@ -16,6 +16,7 @@ namespace Storage.Osd;
 /// <param name="store">For objects' versions.</param>
 /// <param name="faults">Knows which copies cannot be read.</param>
 /// <param name="reads">Reads the objects' data.</param>
+/// <param name="rules">Tells who leads the mending.</param>
 /// <param name="receiver">May have parts of an object that is whole again.</param>
 /// <param name="answers">Takes the answers where this OSD is the primary.</param>
 internal sealed class DamagedCopies(
@@ -24,6 +25,7 @@ internal sealed class DamagedCopies(
     GroupStore store,
     ObjectFaults faults,
     StoreReads reads,
+    TransferRules rules,
     ObjectReceiver receiver,
     IMendingAnswers answers
 )
@@ -415,7 +417,7 @@ internal sealed class DamagedCopies(
     )
     {
         // Shards are mended in the course of a survey, and the next survey sees what has come of it.
-        bool isAnswered = state.Layout is null;
+        bool isAnswered = rules.UsesMender;
         if (store.VersionOf(id) == version)
         {
             int mended = 0;

@@ -30,6 +30,7 @@ internal sealed class Mender : IMendingAnswers
         ObjectFaults faults,
         ObjectChanges changes,
         StoreReads reads,
+        TransferRules rules,
         ObjectReceiver receiver,
         IMendingOrders orders
     )
@@ -39,7 +40,7 @@ internal sealed class Mender : IMendingAnswers
         _faults = faults;
         _changes = changes;
         _orders = orders;
-        Copies = new DamagedCopies(host, state, store, faults, reads, receiver, this);
+        Copies = new DamagedCopies(host, state, store, faults, reads, rules, receiver, this);
     }
 
     /// <summary>Begins, if there is anything to try.</summary>

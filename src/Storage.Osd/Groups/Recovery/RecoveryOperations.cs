@@ -40,10 +40,14 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
         var changes = new ObjectChanges(state);
         _versions = new StoredVersions(host, state, faults);
         Refused = new RefusedCopies(host, state);
-        Sender = new ObjectSender(host, state, store, faults, changes, reads, this);
-        Receiver = new ObjectReceiver(host, state, store, faults, this);
-        Mender = new Mender(host, state, store, faults, changes, reads, Receiver, this);
+        Rules = TransferRules.For(host, state, store, reads);
+        Sender = new ObjectSender(host, state, store, faults, changes, Rules, this);
+        Receiver = new ObjectReceiver(host, state, store, faults, Rules, this);
+        Mender = new Mender(host, state, store, faults, changes, reads, Rules, Receiver, this);
     }
+
+    /// <summary>How this PG's copies or shards are transferred.</summary>
+    public TransferRules Rules { get; }
 
     /// <summary>Sends objects; on members too, where the primary fetches them.</summary>
     public ObjectSender Sender { get; }
@@ -101,9 +105,9 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             return;
         }
 
-        if (_state.Layout is not null && _state.Unfound.Contains(id))
+        if (!Rules.MayRecover(id))
         {
-            return; // this OSD's own shard may be at hand, which does not help
+            return;
         }
 
         if (lane is null && Refused.ExceedsReserve(id))
@@ -186,7 +190,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
                 recovery.Tried.Contains(peer.Osd)
                 || !_state.MayHoldObjects(peer)
                 || _faults.IsBlamed(peer.Osd, id)
-                || (peer.Missing.ContainsKey(id) && _state.Layout is null)
+                || !Rules.MayPullFrom(peer, id)
             )
             {
                 continue;
@@ -200,8 +204,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
 
         if (!source.IsSome)
         {
-            // A gather has already looked for each row of a shard by itself.
-            if (_state.Layout is null && Mender.TryStart(recovery))
+            if (Rules.UsesMender && Mender.TryStart(recovery))
             {
                 return;
             }
@@ -227,11 +230,7 @@ internal sealed class RecoveryOperations : ISendingOrders, IPullOrders, IMending
             (byte)((recovery.IsUrgent ? PullFlags.Urgent : 0) | (recovery.IsLeftOver ? PullFlags.LeftOver : 0))
         );
         body.WriteVersion(_faults.BaseVersionOf(recovery.Object));
-        if (_store.Erasure is { } erasure)
-        {
-            ShardOrder.ToRebuild(_state.Info.Shard, recovery.Object, erasure.Reader).Encode(body);
-        }
-
+        Rules.EncodePull(recovery.Object, body);
         if (recovery.RefusedBases < 2)
         {
             HeldVersion.EncodeList(body, _versions.ListBases(recovery.Object, clonesOnly: recovery.RefusedBases > 0));

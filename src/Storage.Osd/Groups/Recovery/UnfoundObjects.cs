@@ -25,6 +25,7 @@ internal sealed class UnfoundObjects
     private readonly IRecoveryEvents _events;
     private readonly Salvager _salvager;
     private readonly LossMarks _marks;
+    private readonly RevertRules _rules;
 
     // The last order, as far as it has not been carried out. It ends with its interval.
     private readonly HashSet<ObjectId> _ordered = [];
@@ -55,6 +56,7 @@ internal sealed class UnfoundObjects
         _recovery = recovery;
         _salvager = salvager;
         _marks = new LossMarks(host, state);
+        _rules = RevertRules.For(host, state, faults);
         _gate = gate;
         _writer = writer;
         _events = events;
@@ -78,9 +80,9 @@ internal sealed class UnfoundObjects
 
         _ordered.UnionWith(_state.Unfound);
         _order = (_state.Interval, revert);
-        if (revert && _state.Layout is null)
+        if (revert)
         {
-            AcceptBlamedCopies();
+            _rules.OnOrdered();
         }
 
         GivenUp given = CarryOutOrder();
@@ -106,21 +108,6 @@ internal sealed class UnfoundObjects
         if (_ordered.Count > 0 && _state.CanWrite && _state.UnaskedHolders().Count == 0)
         {
             CarryOutOrder();
-        }
-    }
-
-    // Where nothing else is left to go back to, a copy that a scrub has proven wrong in some place is better than none.
-    private void AcceptBlamedCopies()
-    {
-        foreach (ObjectId id in _state.Unfound.Where(id => !HasOlderVersion(id)))
-        {
-            foreach (PeerState peer in _state.Peers.Values)
-            {
-                if (peer.IsActivated && !peer.Missing.ContainsKey(id) && _faults.IsBlamed(peer.Osd, id))
-                {
-                    peer.Held[id] = _state.Missing[id];
-                }
-            }
         }
     }
 
@@ -165,7 +152,7 @@ internal sealed class UnfoundObjects
             return _salvager.Urge(id);
         }
 
-        bool goesBack = _order.Reverts && HasOlderVersion(id);
+        bool goesBack = _order.Reverts && _rules.HasOlderVersion(id);
         bool isSalvaged =
             survey.CanBeWritten
             && (survey is { HasEnoughHolders: true, HasSoundData: true } || (!goesBack && _marks.AreKeptFor(id)));
@@ -177,71 +164,18 @@ internal sealed class UnfoundObjects
         return isSalvaged;
     }
 
-    private bool HasOlderVersion(ObjectId id) =>
-        _state.Layout is not null
-            ? DecodableVersionOf(id) != PgVersion.Zero
-            : _faults.BaseVersionOf(id) != PgVersion.Zero || _state.Peers.Values.Any(peer => peer.Held.ContainsKey(id));
-
     // What goes back goes back to the newest version that any member has whole, which need not be the primary.
     private void FetchLeftOvers(ObjectId[] objects)
     {
         foreach (ObjectId id in objects)
         {
-            if (_state.Layout is not null)
-            {
-                FetchOlderShard(id);
-                continue;
-            }
-
-            (OsdId source, PgVersion best) = (OsdId.None, _faults.BaseVersionOf(id));
-            foreach (PeerState peer in _state.Peers.Values)
-            {
-                if (peer.IsActivated && peer.Held.GetValueOrDefault(id, PgVersion.Zero) is var held && held > best)
-                {
-                    (source, best) = (peer.Osd, held);
-                }
-            }
-
-            if (source.IsSome && !_operations.Operations.ContainsKey(id))
+            if (_rules.FindLeftOver(id) is { } older && !_operations.Operations.ContainsKey(id))
             {
                 _host.Reached(RarePath.LeftOverFetched);
-                _operations.FetchLeftOver(id, best, source);
+                _operations.FetchLeftOver(id, older.Version, older.Source);
             }
         }
     }
-
-    private void FetchOlderShard(ObjectId id)
-    {
-        PgVersion older = DecodableVersionOf(id);
-        if (older != PgVersion.Zero && older != _faults.BaseVersionOf(id) && !_operations.Operations.ContainsKey(id))
-        {
-            _host.Reached(RarePath.LeftOverFetched);
-            _operations.FetchLeftOver(id, older, HoldersOf(id, older).First().Osd);
-        }
-    }
-
-    // The newest older version of a live object of which members have k shards; Zero if there is none. It is left
-    // where a PG went on with k members, kept a write that only these had, and then lost one of them.
-    private PgVersion DecodableVersionOf(ObjectId id)
-    {
-        PgVersion best = PgVersion.Zero;
-        foreach (PeerState peer in _state.Peers.Values)
-        {
-            PgVersion held = peer.Held.GetValueOrDefault(id, PgVersion.Zero);
-            IEnumerable<int> shards = HoldersOf(id, held)
-                .Select(holder => holder.Info.Shard)
-                .Concat(_faults.BaseVersionOf(id) == held ? [_state.Info.Shard] : []);
-            bool isOlder = id.Snapshot == ObjectId.NoSnapshot && held < _state.Missing[id];
-            best = isOlder && held > best && shards.Distinct().Count() >= _state.Layout!.DataShards ? held : best;
-        }
-
-        return best;
-    }
-
-    private IEnumerable<PeerState> HoldersOf(ObjectId id, PgVersion version) =>
-        _state.Peers.Values.Where(peer =>
-            peer.IsActivated && peer.Held.TryGetValue(id, out PgVersion held) && held == version
-        );
 
     // Whether what this OSD has of an unfound object can become its next version. A copy that was still arriving from
     // another tier may be half written, and so is nothing that the object ever was.
@@ -250,7 +184,7 @@ internal sealed class UnfoundObjects
         && !_store.HasGarbledMap(id)
         && (_order.Reverts || !_faults.IsBlamed(_state.Self, id))
         && !_snapshots.Peek(id).Record.IsArriving
-        && (_state.Layout is null || DecodableVersionOf(id) == _store.VersionOf(id));
+        && _rules.CanSpread(id, _store.VersionOf(id));
 
     private struct GivenUp
     {
@@ -293,9 +227,9 @@ internal sealed class UnfoundObjects
             write.Transaction.Remove(_state.Collection, head);
             write.Transaction.Touch(_state.Collection, head);
         }
-        else if (stays && _state.Layout is { } layout && set.Sequence > _snapshots.Peek(head).Sequence)
+        else if (stays && set.Sequence > _snapshots.Peek(head).Sequence)
         {
-            Retag(head, write, layout, set.Sequence);
+            _rules.KeepBesideNewerClones(head, write, set.Sequence);
         }
 
         if (stands)
@@ -312,9 +246,6 @@ internal sealed class UnfoundObjects
             write.Transaction.Remove(_state.Collection, head);
         }
 
-        // Whole copies get the entry alone: what they hold of the objects may be anything, and counts as missing or
-        // goes. Shards get the steps, which only remove objects and change metadata, unless they lack the version
-        // that the object goes back to.
         PgVersion prior = isLost ? _state.Missing[head] : _store.VersionOf(head);
         write.Entry = new PgLogEntry(
             version,
@@ -328,11 +259,8 @@ internal sealed class UnfoundObjects
         {
             IsLost = true,
         };
-        IEnumerable<PeerState> lacking =
-            _state.Layout is null ? _state.Peers.Values
-            : isLost && stays ? _state.Peers.Values.Except(HoldersOf(head, _store.VersionOf(head)))
-            : [];
-        OsdId[] entryOnly = [.. lacking.Select(peer => peer.Osd)];
+        PgVersion? older = isLost && stays ? _store.VersionOf(head) : null;
+        OsdId[] entryOnly = [.. _rules.ListEntryOnly(head, older).Select(peer => peer.Osd)];
         write.EntryOnly.AddRange(entryOnly);
 
         ObjectId[] lost = [.. _state.Unfound.Where(id => StoredIds.IsOf(head, id)).Order()];
@@ -386,16 +314,6 @@ internal sealed class UnfoundObjects
         }
 
         _events.OnReady(head);
-    }
-
-    // A lost write overwrote a block and kept its tag. A later one made a clone, which survives. The object goes back
-    // to before both, and so has other bytes than that clone under the same tag. Recovery would build the one from the
-    // other, and a list of changes would leave the block out.
-    private void Retag(ObjectId head, InFlightWrite write, StripeLayout layout, ulong sequence)
-    {
-        write.Shards ??= new ShardSteps();
-        write.Shards.Begin(_state.Collection, head, new int[layout.Shards]);
-        write.Shards.SetMap(BlockMap.Of(_host.Store, _state.Collection, head).WithTag(BlockMap.TagAfter(sequence)));
     }
 
     // What is left of the object, and of its clones, has to be here before it can be told what it will be.

@@ -81,7 +81,7 @@ internal sealed class Reservation(
             copies += (osd == state.Self ? state.Missing.Count : state.Peers[osd].Missing.Count) == 0 ? 1 : 0;
         }
 
-        int lossesToDestroy = copies - (state.Layout?.DataShards ?? 1) + 1;
+        int lossesToDestroy = copies - state.DataShards + 1;
         return !state.HasEnough || state.Acting.Length < state.Pool.MinSize ? 255
             : copies < state.Pool.Size ? 250 - (10 * Math.Clamp(lossesToDestroy, 0, 20))
             : 10;

@@ -20,7 +20,17 @@ internal sealed class SalvageParts
         Server = new SalvageServer(host, state, store, diskReads);
         Collector = new RowCollector(host, state, faults, Server);
         var writer = new SalvageWriter(host, state, store, faults, recoveries, gate, entries);
-        Salvager = new Salvager(host, state, Collector, writer, recoveries.Mender.Copies, snapshots, findings, events);
+        Salvager = new Salvager(
+            host,
+            state,
+            Collector,
+            writer,
+            recoveries.Mender.Copies,
+            recoveries.Rules,
+            snapshots,
+            findings,
+            events
+        );
         Reads = new SalvageReads(host, state, Salvager, Collector, snapshots);
         Report = new LossReport(host, state, store.Losses, Salvager);
     }

@@ -14,6 +14,7 @@ namespace Storage.Osd;
 /// <param name="collector">Asks the OSDs.</param>
 /// <param name="writer">Gives bytes up.</param>
 /// <param name="copies">Puts blocks back into damaged shards.</param>
+/// <param name="rules">Tells whether the <see cref="Mender"/> has tried that already.</param>
 /// <param name="snapshots">Knows which objects are still arriving from another tier.</param>
 /// <param name="findings">What scrubs have found.</param>
 /// <param name="events">Hears what has become of an object.</param>
@@ -23,6 +24,7 @@ internal sealed class Salvager(
     RowCollector collector,
     SalvageWriter writer,
     DamagedCopies copies,
+    TransferRules rules,
     SnapshotClones snapshots,
     ScrubFindings findings,
     IRecoveryEvents events
@@ -256,7 +258,7 @@ internal sealed class Salvager(
         {
             survey.Add(solved, answers);
             _members.ForEach(member => member.Add(solved, answers));
-            if (state.Layout is not null && survey.MetDamage) // whole copies have been through the Mender
+            if (!rules.UsesMender && survey.MetDamage)
             {
                 using SolvedRows guessed = survey.Guess(rows, answers);
                 foreach (HeldRows held in answers.Where(held => held.Version == survey.Version))

@@ -7,7 +7,8 @@ namespace Storage.Osd;
 /// objects.</summary>
 /// <param name="host">For the store.</param>
 /// <param name="state">The group's.</param>
-internal sealed class ScrubJudge(IGroupEnvironment host, GroupState state)
+/// <param name="rules">Compares copies or shards.</param>
+internal sealed class ScrubJudge(IGroupEnvironment host, GroupState state, ScrubRules rules)
 {
     /// <summary>Finds what is wrong in the range, which ends where the shortest map does.</summary>
     public List<ScrubFinding> Compare(Scrub scrub)
@@ -57,16 +58,12 @@ internal sealed class ScrubJudge(IGroupEnvironment host, GroupState state)
             copies,
             expected,
             scrub.Wish.Repair ? scrub.Wish.Trusted : OsdId.None,
-            state.Layout is { } layout
-                ? new ShardComparison(layout, copies, [.. scrub.Maps.Keys.Select(ShardOf)], state.Self, scrub.Deep)
-                : new ReplicaComparison(copies, state.Self, scrub.Deep)
+            rules.BeginComparison(copies, scrub.Deep)
         );
         CountObjects(scrub, findings);
         CheckSnapshots(scrub, scrub.Maps[state.Self], findings);
         return findings;
     }
-
-    private int ShardOf(OsdId osd) => osd == state.Self ? state.Info.Shard : state.Peers[osd].Info.Shard;
 
     private static void CountObjects(Scrub scrub, List<ScrubFinding> findings)
     {

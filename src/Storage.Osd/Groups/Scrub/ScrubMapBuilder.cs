@@ -1,11 +1,7 @@
-using System.Buffers.Binary;
-using System.Text;
 using Storage.Cluster;
-using Storage.Coding;
 using Storage.ObjectStore;
 using Storage.Osd.Protocol;
 using Storage.Reactor;
-using Storage.Wire;
 
 namespace Storage.Osd;
 
@@ -14,21 +10,18 @@ namespace Storage.Osd;
 /// </summary>
 /// <param name="host">Gives turns.</param>
 /// <param name="state">The group's.</param>
+/// <param name="rules">Digests copies or shards.</param>
 /// <param name="reads">Reads the objects' data.</param>
 /// <param name="built">Called with the number of the request and its map.</param>
 internal sealed class ScrubMapBuilder(
     IPlacementGroupHost host,
     GroupState state,
+    ScrubRules rules,
     StoreReads reads,
     Action<ulong, ScrubMap> built
 )
 {
-    private const int ReadBytes = 512 << 10;
-    private const int HoleBytes = 4 << 20;
     private const int OmapEntries = 1024;
-    private const int MostDamagedBlocks = 16; // of one shard; a failing disk may take seconds for each
-
-    private static readonly byte[] s_zeroes = new byte[64 << 10];
 
     private ScrubBuild? _build;
     private ScrubTurn? _turn;
@@ -62,24 +55,11 @@ internal sealed class ScrubMapBuilder(
         public readonly List<ScrubEntry> Entries = new(objects.Count);
         public int Next;
 
-        // The object under way.
-        public bool InObject;
-        public ScrubEntry Entry;
+        // The object under way; the scan is null between two objects.
+        public ObjectScan? Scan;
         public byte[]? OmapFrom;
-        public long Offset;
-        public long StoredBytes; // of a shard, less than the entry's size
         public int NextExtent;
-
-        // A shard is read block by block up to this offset, to find the rows that made a longer read fail.
-        public long SearchEnd;
-        public UInt128 DamagedRows;
-        public int DamagedBlocks;
-
-        public int PieceBytes => Offset < SearchEnd ? StripeLayout.BlockBytes : ReadBytes;
-
         public readonly List<DataExtent> Extents = [];
-
-        public ObjectId Object => Entry.Object;
 
         public FetchRounds Fetches => field ??= new FetchRounds(() => builder.OnFetched(this));
 
@@ -194,7 +174,7 @@ internal sealed class ScrubMapBuilder(
         bool worked = false;
         while (true)
         {
-            if (!build.InObject)
+            if (build.Scan is not { } scan)
             {
                 if (build.Next == build.Objects.Count)
                 {
@@ -209,10 +189,7 @@ internal sealed class ScrubMapBuilder(
 
                 BeginObject(build, build.Objects[build.Next++]);
             }
-            else if (
-                build.OmapFrom is not null
-                || (build.Deep && build.Offset < build.StoredBytes && build.Entry.IsReadable)
-            )
+            else if (build.OmapFrom is not null || (build.Deep && scan.WantsData))
             {
                 if (worked)
                 {
@@ -228,25 +205,17 @@ internal sealed class ScrubMapBuilder(
                         return false;
                     }
 
-                    DigestOmap(build);
+                    DigestOmap(build, scan);
                 }
-                else if (!DigestData(build))
+                else if (!DigestData(build, scan))
                 {
                     return false;
                 }
             }
             else
             {
-                build.Entries.Add(
-                    build.DamagedRows == 0
-                        ? build.Entry
-                        : build.Entry with
-                        {
-                            Flags = build.Entry.Flags | ScrubEntryFlags.ReadError,
-                            ReadableRows = ~build.DamagedRows,
-                        }
-                );
-                build.InObject = false;
+                build.Entries.Add(scan.Finish());
+                build.Scan = null;
             }
         }
     }
@@ -262,7 +231,7 @@ internal sealed class ScrubMapBuilder(
         );
 
     private void FetchOmap(ScrubBuild build, FetchWait wait) =>
-        host.Store.Fetcher.FetchOmap(state.Collection, build.Object, build.OmapFrom, OmapEntries + 1, wait);
+        host.Store.Fetcher.FetchOmap(state.Collection, build.Scan!.Object, build.OmapFrom, OmapEntries + 1, wait);
 
     private void OnFetched(ScrubBuild build)
     {
@@ -293,177 +262,68 @@ internal sealed class ScrubMapBuilder(
             return;
         }
 
-        build.StoredBytes = size;
-        size = state.Layout is null ? size : 0; // a shard's block map tells
-        uint attributes = 0;
-        PgVersion version = PgVersion.Zero;
-        var flags = ScrubEntryFlags.NoVersion;
+        build.Scan = rules.BeginScan(id, size);
         foreach ((string name, ReadOnlyMemory<byte> value) in host.Store.GetAttributes(state.Collection, id))
         {
-            if (name == GroupStore.VersionAttribute)
-            {
-                flags &= TryReadVersion(value.Span, out version) ? ~ScrubEntryFlags.NoVersion : ~ScrubEntryFlags.None;
-                continue;
-            }
-
-            if (name == SnapSet.Attribute && id.Snapshot == ObjectId.NoSnapshot && SaysTombstone(value))
-            {
-                flags |= ScrubEntryFlags.Tombstone;
-            }
-
-            attributes = Crc32C.Compute(Encoding.UTF8.GetBytes(name), attributes);
-            attributes = DigestLengths(attributes, name.Length, value.Length);
-            ReadOnlySpan<byte> shared = value.Span;
-            if (name == BlockMap.Attribute && state.Layout is not null)
-            {
-                flags |= IsOwnMap(shared, out size) ? 0 : ScrubEntryFlags.WrongShard;
-                shared = shared[Math.Min(shared.Length, BlockMap.ShardAt + 1)..];
-            }
-
-            attributes = Crc32C.Compute(shared, attributes);
+            build.Scan.AddAttribute(name, value);
         }
 
-        // A read has found this shard damaged, and it has not been rebuilt yet. It is no witness for the others.
-        flags |= state.Layout is not null && state.Missing.ContainsKey(id) ? ScrubEntryFlags.ReadError : 0;
-
-        build.Entry = new ScrubEntry(id, version, size, attributes, 0, 0, flags);
-        build.InObject = true;
-        build.Offset = 0;
         build.NextExtent = 0;
-        (build.SearchEnd, build.DamagedRows, build.DamagedBlocks) = (0, 0, 0);
         build.OmapFrom = build.Deep ? [] : null;
         if (build.Deep)
         {
-            host.Store.ListExtents(state.Collection, id, 0, build.StoredBytes, build.Extents);
+            host.Store.ListExtents(state.Collection, id, 0, size, build.Extents);
         }
     }
 
-    private bool IsOwnMap(ReadOnlySpan<byte> packed, out long size)
-    {
-        try
-        {
-            var map = new BlockMap(packed);
-            size = map.Size;
-            return map.Shard == state.Info.Shard;
-        }
-        catch (MalformedDataException)
-        {
-            size = 0;
-            return false;
-        }
-    }
-
-    private static bool SaysTombstone(ReadOnlyMemory<byte> packed)
-    {
-        try
-        {
-            return SnapSet.Peek(packed).IsTombstone;
-        }
-        catch (MalformedDataException)
-        {
-            return false; // the comparison tells
-        }
-    }
-
-    private static bool TryReadVersion(ReadOnlySpan<byte> value, out PgVersion version)
-    {
-        version = PgVersion.Zero;
-        if (value.Length != 13 || value[0] != 1)
-        {
-            return false;
-        }
-
-        var reader = new WireReader(value[1..]);
-        version = reader.ReadPgVersion();
-        return version != PgVersion.Zero;
-    }
-
-    private static uint DigestLengths(uint digest, int first, int second)
-    {
-        Span<byte> lengths = stackalloc byte[8];
-        BinaryPrimitives.WriteInt32LittleEndian(lengths, first);
-        BinaryPrimitives.WriteInt32LittleEndian(lengths[4..], second);
-        return Crc32C.Compute(lengths, digest);
-    }
-
-    private void DigestOmap(ScrubBuild build)
+    private void DigestOmap(ScrubBuild build, ObjectScan scan)
     {
         var entries = new List<KeyValuePair<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>>>();
-        bool more = host.Store.ListOmap(state.Collection, build.Object, build.OmapFrom, OmapEntries, entries);
-        uint digest = build.Entry.Omap;
+        bool more = host.Store.ListOmap(state.Collection, scan.Object, build.OmapFrom, OmapEntries, entries);
         foreach ((ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) in entries)
         {
-            digest = DigestLengths(digest, key.Length, value.Length);
-            digest = Crc32C.Compute(key.Span, digest);
-            digest = Crc32C.Compute(value.Span, digest);
+            scan.AddOmapEntry(key.Span, value.Span);
         }
 
-        build.Entry = build.Entry with { Omap = digest };
         build.OmapFrom = more ? [.. entries[^1].Key.Span, 0] : null;
     }
 
     // Returns false if a read goes on.
-    private bool DigestData(ScrubBuild build)
+    private bool DigestData(ScrubBuild build, ObjectScan scan)
     {
         while (
             build.NextExtent < build.Extents.Count
-            && build.Offset >= build.Extents[build.NextExtent].Offset + build.Extents[build.NextExtent].Length
+            && scan.Offset >= build.Extents[build.NextExtent].Offset + build.Extents[build.NextExtent].Length
         )
         {
             build.NextExtent++;
         }
 
         long dataAt =
-            build.NextExtent < build.Extents.Count ? build.Extents[build.NextExtent].Offset : build.StoredBytes;
-        if (state.Layout is not null && build.Offset < dataAt)
+            build.NextExtent < build.Extents.Count ? build.Extents[build.NextExtent].Offset : scan.StoredBytes;
+        if (scan.Offset < dataAt)
         {
-            build.Offset = dataAt; // holes add nothing to a shard's digest
-            return true;
-        }
-
-        if (build.Offset < dataAt)
-        {
-            long left = Math.Min(dataAt - build.Offset, HoleBytes);
-            build.Offset += left;
-            uint digest = build.Entry.Data;
-            for (; left > 0; left -= s_zeroes.Length)
-            {
-                digest = Crc32C.Compute(s_zeroes.AsSpan(0, (int)Math.Min(left, s_zeroes.Length)), digest);
-            }
-
-            build.Entry = build.Entry with { Data = digest };
+            scan.AddHole(dataAt);
             return true;
         }
 
         DataExtent extent = build.Extents[build.NextExtent];
         int length = (int)
-            Math.Min(build.PieceBytes, Math.Min(extent.Offset + extent.Length, build.StoredBytes) - build.Offset);
-        reads.Start(build, 0, build.Object, build.Offset, length);
+            Math.Min(scan.PieceBytes, Math.Min(extent.Offset + extent.Length, scan.StoredBytes) - scan.Offset);
+        reads.Start(build, 0, scan.Object, scan.Offset, length);
         return false;
     }
 
     private void OnRead(ScrubBuild build, ReadStatus status, BufferSegment data)
     {
+        ObjectScan scan = build.Scan!;
         if (status == ReadStatus.Ok && data.Length > 0)
         {
-            build.Entry = state.Layout is null
-                ? build.Entry with
-                {
-                    Data = Crc32C.Compute(data.Span, build.Entry.Data),
-                }
-                : build.Entry with
-                {
-                    ShardData = build.Entry.ShardData ^ ShardDigest.Of(build.Offset, data.Span),
-                };
-            build.Offset += data.Length;
-        }
-        else if (state.Layout is not null)
-        {
-            NoteDamage(build);
+            scan.AddData(data.Span);
         }
         else
         {
-            build.Entry = build.Entry with { Data = 0, Flags = build.Entry.Flags | ScrubEntryFlags.ReadError };
+            scan.AddReadError();
         }
 
         int length = data.Length;
@@ -471,25 +331,7 @@ internal sealed class ScrubMapBuilder(
         if (!state.IsRemoved && ReferenceEquals(_build, build))
         {
             host.Counters.ScrubbedBytes += length;
-            QueueNextTurn(build, (int)Math.Min(build.PieceBytes, Math.Max(0, build.StoredBytes - build.Offset)));
-        }
-    }
-
-    // Shards that are damaged in different rows can be rebuilt from each other, so it matters where the damage is.
-    private static void NoteDamage(ScrubBuild build)
-    {
-        if (build.Offset >= build.SearchEnd)
-        {
-            build.SearchEnd = build.Offset + ReadBytes;
-        }
-        else if (++build.DamagedBlocks <= MostDamagedBlocks)
-        {
-            build.DamagedRows |= UInt128.One << (int)(build.Offset / StripeLayout.BlockBytes % ScrubEntry.RowBits);
-            build.Offset += StripeLayout.BlockBytes;
-        }
-        else
-        {
-            (build.DamagedRows, build.Offset) = (UInt128.MaxValue, build.StoredBytes);
+            QueueNextTurn(build, (int)Math.Min(scan.PieceBytes, Math.Max(0, scan.StoredBytes - scan.Offset)));
         }
     }
 
@@ -498,7 +340,7 @@ internal sealed class ScrubMapBuilder(
         _build = null;
         built(
             build.Sequence,
-            new ScrubMap(build.Entries, build.End) { HasShardDigests = build.Deep && state.Layout is not null }
+            new ScrubMap(build.Entries, build.End) { HasShardDigests = build.Deep && rules.HasShardDigests }
         );
     }
 }

@@ -80,7 +80,7 @@ internal sealed class ScrubMember(
         }
 
         _heardAt = host.Now;
-        _builder ??= new ScrubMapBuilder(host, state, reads, SendMap);
+        _builder ??= new ScrubMapBuilder(host, state, ScrubRules.For(state), reads, SendMap);
         _builder.Start(sequence, deep, after, end, urgent);
     }
 

@@ -27,6 +27,7 @@ internal sealed class Scrubber
     private readonly IScrubEvents _events;
     private readonly IEntryWriter _writer;
     private readonly ScrubSchedule _schedule;
+    private readonly ScrubRules _rules;
     private readonly ScrubJudge _judge;
     private readonly ScrubMapBuilder _builder;
     private readonly ReceiptBook _receipts;
@@ -61,8 +62,9 @@ internal sealed class Scrubber
         _events = events;
         _writer = writer;
         _schedule = new ScrubSchedule(host, state);
-        _judge = new ScrubJudge(host, state);
-        _builder = new ScrubMapBuilder(host, state, reads, (sequence, map) => OnMap(state.Self, sequence, map));
+        _rules = ScrubRules.For(state);
+        _judge = new ScrubJudge(host, state, _rules);
+        _builder = new ScrubMapBuilder(host, state, _rules, reads, (sequence, map) => OnMap(state.Self, sequence, map));
     }
 
     /// <summary>The scrub that this OSD leads, if one is under way.</summary>
@@ -579,7 +581,7 @@ internal sealed class Scrubber
             bool mends =
                 !one.IsCertain
                 && one.Bad.All(static bad => bad.Errors == ScrubErrors.ReadError)
-                && (_state.Map.Level >= FormatLevel.LostRanges || (_state.Layout is null && scrub.Wish.Repair));
+                && (_state.Map.Level >= FormatLevel.LostRanges || (_rules.MendsWithoutSalvage && scrub.Wish.Repair));
             ScrubFinding finding = mends ? one with { Version = _store.VersionOf(one.Object) } : one;
             if (!(finding.IsCertain || mends) || !MayRepair(scrub, finding))
             {

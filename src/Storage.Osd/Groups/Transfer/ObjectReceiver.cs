@@ -15,12 +15,14 @@ namespace Storage.Osd;
 /// <param name="state">The group's.</param>
 /// <param name="store">Keeps what arrives.</param>
 /// <param name="faults">Knows what is missing here.</param>
+/// <param name="rules">For copies or for shards.</param>
 /// <param name="orders">As the primary: what was asked for.</param>
 internal sealed class ObjectReceiver(
     IPlacementGroupHost host,
     GroupState state,
     GroupStore store,
     ObjectFaults faults,
+    TransferRules rules,
     IPullOrders orders
 )
 {
@@ -155,9 +157,8 @@ internal sealed class ObjectReceiver(
                 return true;
             }
 
-            if (state.Layout is not null && version > state.Info.LastUpdate)
+            if (rules.RefusesUnexpectedPush(version))
             {
-                // The repair of a damaged shard has overtaken a write that this full disk could not take yet.
                 RefusePiece(from, version, piece);
             }
 

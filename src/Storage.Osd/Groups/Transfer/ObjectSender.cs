@@ -16,7 +16,7 @@ namespace Storage.Osd;
 /// <param name="store">For objects' versions.</param>
 /// <param name="faults">Knows which copies cannot be read.</param>
 /// <param name="changes">Tells what a target lacks of an object that it has in an older version.</param>
-/// <param name="reads">Reads whole copies.</param>
+/// <param name="rules">Knows where the data of copies or of shards comes from.</param>
 /// <param name="orders">Learns what became of an object that was not asked for by its target.</param>
 internal sealed class ObjectSender(
     IPlacementGroupHost host,
@@ -24,7 +24,7 @@ internal sealed class ObjectSender(
     GroupStore store,
     ObjectFaults faults,
     ObjectChanges changes,
-    StoreReads reads,
+    TransferRules rules,
     ISendingOrders orders
 )
 {
@@ -49,10 +49,7 @@ internal sealed class ObjectSender(
     private long DistinctBytes =>
         state.Pool.SnapshotSequence == 0
             ? state.Info.Bytes
-            : Math.Min(
-                state.Info.Bytes,
-                host.Store.GetUse(state.Collection).DataBytes * (state.Layout?.DataShards ?? 1)
-            );
+            : Math.Min(state.Info.Bytes, host.Store.GetUse(state.Collection).DataBytes * state.DataShards);
 
     private sealed class Sending(
         ObjectSender sender,
@@ -133,32 +130,24 @@ internal sealed class ObjectSender(
         PgVersion version = reader.ReadPgVersion();
         byte flags = reader.ReadByte();
         PgVersion older = reader.ReadPgVersion();
-        ShardOrder order = state.Layout is { } layout ? ShardOrder.Decode(ref reader, layout) : default;
+        ITransferSource source = rules.SourceOfPull(id, ref reader);
         List<HeldVersion> held = HeldVersion.DecodeList(ref reader);
         if (from != state.Primary)
         {
             return;
         }
 
-        // A shard is gathered from whoever can read its rows; from here it takes only the metadata.
-        bool isWhole =
-            state.Layout is not null
-            || ((flags & PullFlags.LeftOver) != 0 ? !state.Damaged.Contains(id) : !state.Missing.ContainsKey(id));
+        bool canAnswer = rules.CanAnswerPull(id, isLeftOver: (flags & PullFlags.LeftOver) != 0);
 
         // An object of an earlier copy may be removed between two pieces, and would arrive cut short.
-        if (!isWhole || state.HasLeftovers || store.VersionOf(id) != version)
+        if (!canAnswer || state.HasLeftovers || store.VersionOf(id) != version)
         {
             // Perhaps the refusal that told of the damage was lost.
-            SendRefusal(
-                from,
-                id,
-                version,
-                state.Damaged.Contains(id) && (state.Layout is null || store.HasGarbledMap(id))
-            );
+            SendRefusal(from, id, version, rules.RefusesAsDamaged(id));
             return;
         }
 
-        Sending sending = Begin(from, SourceOf(id, order), version, answers: true);
+        Sending sending = Begin(from, source, version, answers: true);
         sending.Held = older == PgVersion.Zero ? held : [.. held, new HeldVersion(id.Snapshot, older)];
         sending.IsUrgent = (flags & PullFlags.Urgent) != 0;
         SendNext(sending);
@@ -197,18 +186,12 @@ internal sealed class ObjectSender(
             return;
         }
 
-        ShardOrder order = state.Layout is null ? default : new ShardOrder(state.Peers[target].Info.Shard, null);
-        Sending sending = Begin(target, SourceOf(id, order), version, answers: false);
+        Sending sending = Begin(target, rules.SourceOfPush(id, target), version, answers: false);
         sending.IsUrgent = isUrgent;
         sending.Class = workClass;
         sending.Lane = lane;
         ReadPiece(sending);
     }
-
-    private ITransferSource SourceOf(ObjectId id, ShardOrder order) =>
-        store.Erasure is { } erasure
-            ? new ShardTransfer(host, state, erasure.Reader, id, order)
-            : new CopyTransfer(host, state.Collection, reads, id);
 
     private Sending Begin(OsdId target, ITransferSource source, PgVersion version, bool answers)
     {

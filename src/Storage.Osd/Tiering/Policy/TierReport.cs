@@ -103,7 +103,7 @@ internal sealed class TierReport(
             if (group.IsPrimary)
             {
                 long bytes = state.Store.GetUse(group.State.Collection).DataBytes;
-                meter.Of(group.Id.Pool).StoredBytes += bytes * (group.State.Layout?.DataShards ?? 1);
+                meter.Of(group.Id.Pool).StoredBytes += bytes * group.State.DataShards;
             }
         }
     }
