@@ -21,10 +21,7 @@ public sealed partial class OsdDaemon : IMonitorEvents, IMapEvents, IPeerEvents
         _state.ApplySettings();
         _work.ApplySettings();
         _slots.ApplySettings();
-        _logs.ApplySettings();
-        _space.ApplySettings();
         _storeSettings.Apply();
-        _tiers.Policy.ApplySettings();
         _mover.Start();
         if (IsUp)
         {

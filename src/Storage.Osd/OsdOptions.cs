@@ -193,7 +193,32 @@ public sealed record OsdOptions
     /// <summary>Is told of rare events, for the flight recorder; null for nobody.</summary>
     public IOsdObserver? Observer { get; init; }
 
-    /// <summary>These options with what a map sets for an OSD in their place.</summary>
+    // ---- Only the cluster's settings change these.
+
+    /// <summary>See <see cref="KnownSettings.BackfillFullRatio"/>.</summary>
+    internal double BackfillFullRatio { get; private init; } = KnownSettings.BackfillFullRatio.Usual;
+
+    /// <summary>See <see cref="KnownSettings.NearFullRatio"/>.</summary>
+    internal double NearFullRatio { get; private init; } = KnownSettings.NearFullRatio.Usual;
+
+    /// <summary>See <see cref="KnownSettings.MaxLogEntries"/>. Unless it is set, only <see cref="LogEntries"/> and
+    /// <see cref="LogEntriesInAll"/> bound a log.</summary>
+    internal int MostLogEntries { get; private init; } = int.MaxValue;
+
+    /// <summary>See <see cref="KnownSettings.MemoryTarget"/>.</summary>
+    internal long MemoryTargetBytes { get; private init; } = KnownSettings.MemoryTarget.Usual;
+
+    /// <summary>See <see cref="KnownSettings.ReadCacheLimit"/>.</summary>
+    internal long ReadCacheLimitBytes { get; private init; } = KnownSettings.ReadCacheLimit.Usual;
+
+    /// <summary>See <see cref="KnownSettings.TierTimeScale"/>.</summary>
+    internal double TierTimeScale { get; private init; } = KnownSettings.TierTimeScale.Usual;
+
+    /// <summary>See <see cref="KnownSettings.WorkProfile"/>.</summary>
+    internal string WorkProfileName { get; private init; } = KnownSettings.WorkProfile.Usual;
+
+    /// <summary>These options with what a map sets for an OSD in their place. An OSD reads the cluster's settings
+    /// nowhere else.</summary>
     internal OsdOptions WithSettings(ClusterMap map, OsdId osd) =>
         this with
         {
@@ -205,6 +230,13 @@ public sealed record OsdOptions
             ScrubAutoRepair = KnownSettings.ScrubAutoRepair.In(map, osd, ScrubAutoRepair),
             ScrubAutoRepairObjects = KnownSettings.ScrubAutoRepairObjects.In(map, osd, ScrubAutoRepairObjects),
             FullRatio = KnownSettings.FullRatio.In(map, FullRatio),
+            BackfillFullRatio = KnownSettings.BackfillFullRatio.In(map, BackfillFullRatio),
+            NearFullRatio = KnownSettings.NearFullRatio.In(map, NearFullRatio),
+            MostLogEntries = KnownSettings.MaxLogEntries.In(map, osd, MostLogEntries),
+            MemoryTargetBytes = KnownSettings.MemoryTarget.In(map, osd, MemoryTargetBytes),
+            ReadCacheLimitBytes = KnownSettings.ReadCacheLimit.In(map, osd, ReadCacheLimitBytes),
+            TierTimeScale = KnownSettings.TierTimeScale.In(map, TierTimeScale),
+            WorkProfileName = KnownSettings.WorkProfile.In(map, osd, WorkProfileName),
             ScrubWindow = new ScrubWindow(
                 KnownSettings.ScrubBeginHour.In(map, osd, ScrubWindow.BeginHour),
                 KnownSettings.ScrubEndHour.In(map, osd, ScrubWindow.EndHour),

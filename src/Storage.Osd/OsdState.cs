@@ -11,6 +11,7 @@ internal sealed class OsdState(IEventLoop loop, IObjectStore store, OsdOptions o
 {
     private readonly WireWriter _body = new(256);
     private OsdOptions? _options;
+    private IReadOnlyDictionary<string, string>? _configuration; // that the options were made from
 
     public IEventLoop Loop => loop;
 
@@ -64,10 +65,14 @@ internal sealed class OsdState(IEventLoop loop, IObjectStore store, OsdOptions o
     public bool IsUp => IsRunning && IsInMap;
 
     /// <summary>Takes the settings of the newest map into <see cref="Options"/>.</summary>
-    public void ApplySettings() => _options = options.WithSettings(Map!, Id);
-
-    /// <summary>What the newest map sets for this OSD, of a setting that has no place in its options.</summary>
-    public T ValueOf<T>(Setting<T> setting) => setting.In(Map!, Id, setting.Usual);
+    public void ApplySettings()
+    {
+        // An epoch that sets nothing shares the configuration of the one before.
+        if (!ReferenceEquals(_configuration, Map!.Configuration))
+        {
+            (_options, _configuration) = (options.WithSettings(Map, Id), Map.Configuration);
+        }
+    }
 
     /// <summary>Begins the body of a message.</summary>
     /// <returns>An empty writer; good until the next call.</returns>

@@ -1,5 +1,3 @@
-using Storage.Cluster;
-
 namespace Storage.Osd;
 
 /// <summary>How long the logs of PGs may grow. An OSD that was away is brought up to date by log for as long as the log
@@ -8,12 +6,9 @@ namespace Storage.Osd;
 internal sealed class LogLengths(OsdState state, HostedGroups groups)
 {
     private const int MostTimesLeast = 10;
-    private int _mostEntries = int.MaxValue;
 
     /// <summary>Entries that a PG's log keeps, now.</summary>
     public int Entries { get; private set; } = state.Options.LogEntries;
-
-    public void ApplySettings() => _mostEntries = KnownSettings.MaxLogEntries.In(state.Map!, state.Id, int.MaxValue);
 
     /// <summary>Finds the largest length with which all logs together stay within their bound.</summary>
     public void Tick()
@@ -32,6 +27,6 @@ internal sealed class LogLengths(OsdState state, HostedGroups groups)
             (low, high) = all <= state.Options.LogEntriesInAll ? (middle, high) : (low, middle - 1);
         }
 
-        Entries = Math.Min(low, _mostEntries);
+        Entries = Math.Min(low, state.Options.MostLogEntries);
     }
 }

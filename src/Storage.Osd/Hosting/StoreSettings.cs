@@ -11,7 +11,7 @@ internal sealed class StoreSettings(OsdState state)
 
     public void Apply()
     {
-        long target = state.ValueOf(KnownSettings.MemoryTarget);
+        long target = state.Options.MemoryTargetBytes;
         if (state.Store is IMemoryTarget memory && target != _memoryTarget)
         {
             memory.MemoryTargetBytes = _memoryTarget = target;
@@ -19,7 +19,7 @@ internal sealed class StoreSettings(OsdState state)
 
         if (state.Store is IReadCachingStore caching)
         {
-            caching.LimitReadCache(state.ValueOf(KnownSettings.ReadCacheLimit));
+            caching.LimitReadCache(state.Options.ReadCacheLimitBytes);
         }
 
         if (state.Store is ICompressingStore compressing)

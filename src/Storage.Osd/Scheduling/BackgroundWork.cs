@@ -70,7 +70,7 @@ internal sealed class BackgroundWork : IBackgroundTurns
         }
     }
 
-    public void ApplySettings() => _work.Profile = WorkProfile.Find(_state.ValueOf(KnownSettings.WorkProfile));
+    public void ApplySettings() => _work.Profile = WorkProfile.Find(_state.Options.WorkProfileName);
 
     // At the end of the pass: what called us is done with its own state by then, and one look serves all that came in.
     private void Defer()

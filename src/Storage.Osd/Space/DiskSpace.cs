@@ -28,7 +28,6 @@ internal sealed class DiskSpace(OsdState state, DatabaseRoom database) : IDiskRo
     private readonly Dictionary<OsdId, (long Used, long Total)> _uses = [];
     private readonly Dictionary<OsdId, ColdestObjects> _coldest = [];
     private readonly Dictionary<OsdId, long> _clientsOnly = [];
-    private double _backfillFullRatio = KnownSettings.BackfillFullRatio.Usual;
     private bool _isFull;
     private bool _toldFull;
 
@@ -139,14 +138,15 @@ internal sealed class DiskSpace(OsdState state, DatabaseRoom database) : IDiskRo
         _coldest[osd] = reader.Remaining > 0 ? ColdestObjects.Decode(ref reader) : ColdestObjects.None;
     }
 
-    public void ApplySettings() => _backfillFullRatio = KnownSettings.BackfillFullRatio.In(state.Map);
-
     // The bytes between the limit for background work and the clients' limit. Some are left whatever the ratios say,
     // or background work could make a disk full.
     private long ClientsOnly((long Used, long Total) use, long growth) =>
         use.Total is <= 0 or long.MaxValue
             ? 0
-            : Math.Max(use.Used + growth - (long)(use.Total * _backfillFullRatio), use.Total / LeastRoomParts);
+            : Math.Max(
+                use.Used + growth - (long)(use.Total * state.Options.BackfillFullRatio),
+                use.Total / LeastRoomParts
+            );
 
     private (long Used, long Total) OwnUse()
     {

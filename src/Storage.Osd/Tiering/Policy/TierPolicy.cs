@@ -26,7 +26,6 @@ internal sealed class TierPolicy
     private readonly RandomMoves _randomMoves;
     private readonly MoveLane[] _lanes;
     private readonly TierReport _report;
-    private double _scale = 1;
     private TimeSpan? _tickedAt;
 
     public TierPolicy(
@@ -162,19 +161,12 @@ internal sealed class TierPolicy
     /// <inheritdoc cref="GroupSweep.TryEndDisputes"/>
     public bool TryEndDisputes(PgId group) => _groups.Find(group)?.Sweep.TryEndDisputes() ?? false;
 
-    /// <summary>A new map has come.</summary>
-    public void ApplySettings()
-    {
-        _scale = TierTime.ScaleOf(_state.Map!);
-        _room.ApplySettings();
-    }
-
     /// <summary>Comes several times a second.</summary>
     public void Tick()
     {
         TimeSpan elapsed = _state.Now - (_tickedAt ?? _state.Now);
         _tickedAt = _state.Now;
-        _meter.Advance(elapsed, _scale);
+        _meter.Advance(elapsed, _state.Options.TierTimeScale);
         _room.Tick(elapsed);
         _moves.Tick(elapsed);
         _groups.Refresh();

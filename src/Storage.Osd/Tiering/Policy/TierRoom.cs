@@ -14,9 +14,7 @@ internal sealed class TierRoom(OsdState state, DiskSpace space)
     private double _arriving;
     private double _leaving;
 
-    public TierFill Marks { get; private set; } = TierFill.Usual;
-
-    public void ApplySettings() => Marks = new TierFill(KnownSettings.NearFullRatio.In(state.Map));
+    public TierFill Marks => new(state.Options.NearFullRatio);
 
     /// <summary>The used share of a PG's fullest disk, if an object were added.</summary>
     public double FillWith(GroupState group, long bytes) => FillOf(group, bytes + (long)_arriving);
@@ -51,7 +49,7 @@ internal sealed class TierRoom(OsdState state, DiskSpace space)
         double fullest = 0;
         foreach (OsdId osd in group.Acting)
         {
-            fullest = Math.Max(fullest, space.FillOf(osd, added / (group.Layout?.DataShards ?? 1)));
+            fullest = Math.Max(fullest, space.FillOf(osd, added / group.DataShards));
         }
 
         return fullest;
