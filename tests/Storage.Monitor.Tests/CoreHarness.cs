@@ -74,7 +74,8 @@ internal sealed class CoreHarness
     {
         Leader = new MapLeader(State, _policy, "mon.a");
         _verbs = new AdminVerbs();
-        new AdminChanges(
+        MapVerbs.AddTo(
+            _verbs,
             Leader,
             () => Now,
             () =>
@@ -84,7 +85,7 @@ internal sealed class CoreHarness
                     IsRemovingMonitor = IsRemovingMonitor,
                 },
             new Random(1)
-        ).AddTo(_verbs);
+        );
         new IdentityVerbs(Leader).AddTo(_verbs);
         new AuthorityVerbs(Leader, () => Mirrors).AddTo(_verbs);
         new DaemonVerbs(Leader).AddTo(_verbs);

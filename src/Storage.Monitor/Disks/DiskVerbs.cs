@@ -74,7 +74,7 @@ internal sealed class DiskVerbs(MapLeader leader)
         }
         catch (Exception e) when (e is ArgumentException or CrushFormatException)
         {
-            return AdminChanges.RefuseCrush(change, e);
+            return CrushEdits.Refuse(change, e);
         }
 
         if (!request.Confirmed && PlacementRoom.Judge(draft, next) is { } cost)
@@ -199,12 +199,6 @@ internal sealed class DiskVerbs(MapLeader leader)
                 $"a device has a UUID as its id, and a name of at most {LongestName} characters"
             ),
         };
-        leader.Request(
-            new MapChange(
-                (draft, change) => SetDevice(draft, change, new OsdId(request.Osd), device),
-                outcome =>
-                    reply(outcome.Failure, new ChangeReply { Epoch = outcome.Epoch.Value, Changed = outcome.Changed })
-            )
-        );
+        leader.Change((draft, change) => SetDevice(draft, change, new OsdId(request.Osd), device), reply);
     }
 }

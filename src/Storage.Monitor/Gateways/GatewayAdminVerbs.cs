@@ -50,13 +50,7 @@ internal sealed class GatewayAdminVerbs(MapLeader leader)
     }
 
     private void Remove(GatewayRemoveRequest request, AdminReplyTo reply) =>
-        leader.Request(
-            new MapChange(
-                (draft, change) => Remove(draft, change, request.Name),
-                outcome =>
-                    reply(outcome.Failure, new ChangeReply { Epoch = outcome.Epoch.Value, Changed = outcome.Changed })
-            )
-        );
+        leader.Change((draft, change) => Remove(draft, change, request.Name), reply);
 
     private Verdict Remove(MapDraft draft, MapChange change, string name)
     {

@@ -105,12 +105,6 @@ internal sealed class TierWishVerbs(MapLeader leader)
     private void Set(TierWishSetRequest request, AdminReplyTo reply)
     {
         Dictionary<string, string?> entries = Read(request);
-        leader.Request(
-            new MapChange(
-                (draft, change) => Draft(draft, change, request.PoolId, entries),
-                outcome =>
-                    reply(outcome.Failure, new ChangeReply { Epoch = outcome.Epoch.Value, Changed = outcome.Changed })
-            )
-        );
+        leader.Change((draft, change) => Draft(draft, change, request.PoolId, entries), reply);
     }
 }

@@ -9,6 +9,10 @@ internal static class StretchLayout
 {
     public const int MinSize = 2;
 
+    /// <summary>Why a pool cannot have the size or rule that an operator asks for.</summary>
+    public const string FixedRedundancy =
+        "the cluster is stretched: each pool has two copies at each site, on two hosts, and min_size 2 at most";
+
     private const string RuleName = "stretched";
 
     public static Stretch? Of(MapDraft draft) => Stretch.Read(draft.Crush, draft.GetConfiguration);

@@ -206,34 +206,28 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
 
     // Tried on a draft of its own first, so that a refusal leaves nothing behind.
     private void Change(AdminReplyTo reply, Action<MapDraft, bool> edit) =>
-        leader.Request(
-            new MapChange(
-                (draft, change) =>
+        leader.Change(
+            (draft, change) =>
+            {
+                if (!draft.IsEmpty)
                 {
-                    if (!draft.IsEmpty)
-                    {
-                        return Verdict.Again;
-                    }
+                    return Verdict.Again;
+                }
 
-                    var trial = new MapDraft(draft.Base, draft.UnixMilliseconds, draft.ClockMilliseconds);
-                    try
-                    {
-                        edit(trial, true);
-                    }
-                    catch (Exception e) when (e is RefusedException or ArgumentException or CrushFormatException)
-                    {
-                        return change.Refuse(
-                            (e as RefusedException)?.Reason ?? RefusalReason.InvalidRequest,
-                            e.Message
-                        );
-                    }
+                var trial = new MapDraft(draft.Base, draft.UnixMilliseconds, draft.ClockMilliseconds);
+                try
+                {
+                    edit(trial, true);
+                }
+                catch (Exception e) when (e is RefusedException or ArgumentException or CrushFormatException)
+                {
+                    return change.Refuse((e as RefusedException)?.Reason ?? RefusalReason.InvalidRequest, e.Message);
+                }
 
-                    edit(draft, false);
-                    return Verdict.Drafted;
-                },
-                outcome =>
-                    reply(outcome.Failure, new ChangeReply { Epoch = outcome.Epoch.Value, Changed = outcome.Changed })
-            )
+                edit(draft, false);
+                return Verdict.Drafted;
+            },
+            reply
         );
 
     private StretchStatusReply Describe(ClusterMap map) =>

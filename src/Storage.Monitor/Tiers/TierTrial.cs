@@ -39,7 +39,7 @@ internal static class TierTrial
         }
         catch (Exception e) when (e is ArgumentException or CrushFormatException)
         {
-            return AdminChanges.RefuseCrush(change, e);
+            return CrushEdits.Refuse(change, e);
         }
 
         edit(draft);

@@ -29,7 +29,7 @@ public sealed class MapTrial
         _leader = new MapLeader(_state, new MonitorPolicy(), "trial");
         _leader.Start(TimeSpan.Zero, "a trial begins");
         var quorum = new QuorumView([], [], "", 0, TimeSpan.Zero);
-        new AdminChanges(_leader, () => TimeSpan.Zero, () => quorum, new Random(0)).AddTo(_verbs);
+        MapVerbs.AddTo(_verbs, _leader, () => TimeSpan.Zero, () => quorum, new Random(0));
         FigureReport.Restore(figures, Map, _leader.Statistics);
     }
 

@@ -60,7 +60,7 @@ internal sealed class NamespaceRights(Capabilities rights, ClusterMap map)
     {
         if (
             request is not { Kind: BlocklistKind.LockOwner, DurationSeconds: <= LongestFenceSeconds }
-            || !AdminChanges.TryParseClient(request.ClientId, out ulong owner)
+            || !BlocklistVerbs.TryParseClient(request.ClientId, out ulong owner)
             || FindWritable(owner) is not { } tagged
         )
         {
@@ -69,7 +69,7 @@ internal sealed class NamespaceRights(Capabilities rights, ClusterMap map)
 
         return map.Blocklist.ContainsKey(owner)
             || (
-                map.Blocklist.Count < AdminChanges.MostFences / 2
+                map.Blocklist.Count < BlocklistVerbs.MostFences / 2
                 && map.Blocklist.Keys.Count(fenced => VolumeTenants.TagOf(fenced) == tagged.Tag) < MostFences
             );
     }

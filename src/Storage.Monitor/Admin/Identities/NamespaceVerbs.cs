@@ -132,19 +132,16 @@ internal sealed class NamespaceVerbs(MapLeader leader, Random random)
         );
 
     private void Change(long pool, Func<MapDraft, MapChange, Verdict> edit, AdminReplyTo reply) =>
-        leader.Request(
-            new MapChange(
-                (draft, change) =>
-                    draft.Base.Level < FormatLevel.NamespaceTags
-                        ? change.Refuse(
-                            RefusalReason.NotAllowedNow,
-                            "older OSDs would not obey this: run 'storage cluster finish-upgrade' first"
-                        )
-                    : draft.FindPool(pool) is not { TierOf: 0 }
-                        ? change.Refuse(RefusalReason.NotFound, $"there is no pool with id {pool}")
-                    : edit(draft, change),
-                outcome =>
-                    reply(outcome.Failure, new ChangeReply { Epoch = outcome.Epoch.Value, Changed = outcome.Changed })
-            )
+        leader.Change(
+            (draft, change) =>
+                draft.Base.Level < FormatLevel.NamespaceTags
+                    ? change.Refuse(
+                        RefusalReason.NotAllowedNow,
+                        "older OSDs would not obey this: run 'storage cluster finish-upgrade' first"
+                    )
+                : draft.FindPool(pool) is not { TierOf: 0 }
+                    ? change.Refuse(RefusalReason.NotFound, $"there is no pool with id {pool}")
+                : edit(draft, change),
+            reply
         );
 }

@@ -4,11 +4,14 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
 
-// Settings in the map.
-internal sealed partial class AdminChanges
+/// <summary>The admin method that sets and removes settings in the map.</summary>
+internal sealed class ConfigVerb(MapLeader leader)
 {
     private const int LongestName = 256;
     private const int LongestValue = 64 << 10;
+
+    /// <summary>Adds the method.</summary>
+    public void AddTo(AdminVerbs verbs) => verbs.Change<ConfigSetRequest>("ConfigSet", SetConfiguration);
 
     private void SetConfiguration(ConfigSetRequest request, AdminReplyTo reply)
     {
@@ -57,7 +60,7 @@ internal sealed partial class AdminChanges
 
         string key = section + "/" + request.Key;
         string? value = request.HasValue ? request.Value : null;
-        Change(
+        leader.Change(
             (draft, change) =>
             {
                 if (draft.GetConfiguration(key) == value)

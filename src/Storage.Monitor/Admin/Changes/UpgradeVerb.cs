@@ -1,16 +1,22 @@
 using Storage.Cluster;
 using Storage.Monitor.Core;
 using Storage.Monitor.Status;
+using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
 
-// The end of an upgrade: daemons write newer formats once all of them read those.
-internal sealed partial class AdminChanges
+/// <summary>The admin method that ends an upgrade: daemons write newer formats once all of them read those.
+/// </summary>
+internal sealed class UpgradeVerb(MapLeader leader, Func<QuorumView> quorum, Random random)
 {
+    /// <summary>Adds the method.</summary>
+    public void AddTo(AdminVerbs verbs) =>
+        verbs.Change<FinishUpgradeRequest>("FinishUpgrade", (_, reply) => FinishUpgrade(reply));
+
     private void FinishUpgrade(AdminReplyTo reply)
     {
         string message = "";
-        Change(
+        leader.Change(
             (draft, change) =>
             {
                 if (draft.Base.Level >= FormatLevel.Newest)

@@ -5,12 +5,19 @@ using Storage.Rpc.Admin;
 
 namespace Storage.Monitor.Admin;
 
-// Fences around clients, and around those who held a volume's lock.
-internal sealed partial class AdminChanges
+/// <summary>The admin methods that fence clients, and those who held a volume's lock.</summary>
+internal sealed class BlocklistVerbs(MapLeader leader)
 {
     // A lock may be taken over only by fencing its owner; so many dead owners within the life of their fences mean that
     // something else is wrong.
     public const int MostFences = 200_000;
+
+    /// <summary>Adds the methods.</summary>
+    public void AddTo(AdminVerbs verbs)
+    {
+        verbs.Change<BlocklistAddRequest>("BlocklistAdd", Block);
+        verbs.Change<BlocklistRemoveRequest>("BlocklistRemove", Unblock);
+    }
 
     /// <summary>A client's id as operators and gateways write it: hexadecimal, with or without <c>0x</c> or
     /// <c>client.</c>.</summary>
@@ -48,7 +55,7 @@ internal sealed partial class AdminChanges
                 $"there is no kind {(int)request.Kind} of fence"
             ),
         };
-        Change(
+        leader.Change(
             (draft, change) =>
             {
                 Fence? present = draft.FindFence(client);
@@ -87,7 +94,7 @@ internal sealed partial class AdminChanges
     private void Unblock(BlocklistRemoveRequest request, AdminReplyTo reply)
     {
         ulong client = ParseClient(request.ClientId);
-        Change(
+        leader.Change(
             (draft, change) =>
             {
                 if (draft.FindFence(client) is not { } fence)

@@ -1,15 +1,24 @@
 using Google.Protobuf.Collections;
 using Storage.Cluster;
+using Storage.Monitor.Admin;
 using Storage.Monitor.Core;
 using Storage.Rpc.Admin;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
-namespace Storage.Monitor.Admin;
+namespace Storage.Monitor.Pools;
 
-// Snapshot ids of pools.
-internal sealed partial class AdminChanges
+/// <summary>The admin methods that give out, publish and remove the snapshot ids of pools.</summary>
+internal sealed class PoolSnapshotVerbs(MapLeader leader)
 {
     private const int MostRemovedAtOnce = 10_000;
+
+    /// <summary>Adds the methods.</summary>
+    public void AddTo(AdminVerbs verbs)
+    {
+        verbs.Change<PoolSnapshotCreateRequest>("PoolSnapshotCreate", CreateSnapshot);
+        verbs.Change<PoolSnapshotPublishRequest>("PoolSnapshotPublish", PublishSnapshots);
+        verbs.Change<PoolSnapshotRemoveRequest>("PoolSnapshotRemove", RemoveSnapshots);
+    }
 
     private void CreateSnapshot(PoolSnapshotCreateRequest request, AdminReplyTo reply)
     {
@@ -40,7 +49,7 @@ internal sealed partial class AdminChanges
                         }
                     }
 
-                    if (Pools.QuotaExcess.FindObjection(draft.Base, leader.Statistics, pool) is { } objection)
+                    if (QuotaExcess.FindObjection(draft.Base, leader.Statistics, pool) is { } objection)
                     {
                         return change.Refuse(RefusalReason.LimitReached, objection);
                     }
@@ -83,7 +92,7 @@ internal sealed partial class AdminChanges
     }
 
     private void PublishSnapshots(PoolSnapshotPublishRequest request, AdminReplyTo reply) =>
-        Change(
+        leader.Change(
             (draft, change) =>
             {
                 if (FindPool(draft, request.PoolId) is not { } pool)
@@ -107,7 +116,7 @@ internal sealed partial class AdminChanges
             );
         }
 
-        Change(
+        leader.Change(
             (draft, change) =>
             {
                 if (FindPool(draft, request.PoolId) is not { } pool)

@@ -8,10 +8,18 @@ using MonitorInfo = Storage.Cluster.MonitorInfo;
 
 namespace Storage.Monitor.Admin;
 
-// Members of the quorum. The map changes first; the leader then takes Raft there.
-internal sealed partial class AdminChanges
+/// <summary>The admin methods that add, move and remove monitors. The map changes first; the leader then takes Raft
+/// there.</summary>
+internal sealed class MonitorRosterVerbs(MapLeader leader, Func<QuorumView> quorum)
 {
     private const int MostMonitors = 15;
+
+    /// <summary>Adds the methods.</summary>
+    public void AddTo(AdminVerbs verbs)
+    {
+        verbs.Change<MonAddRequest>("MonAdd", AddMonitor);
+        verbs.Change<MonRemoveRequest>("MonRemove", RemoveMonitor);
+    }
 
     private void AddMonitor(MonAddRequest request, AdminReplyTo reply)
     {
@@ -123,7 +131,7 @@ internal sealed partial class AdminChanges
     }
 
     private void RemoveMonitor(MonRemoveRequest request, AdminReplyTo reply) =>
-        Change(
+        leader.Change(
             (draft, change) =>
             {
                 MonitorInfo[] left = [.. draft.Monitors.Where(monitor => monitor.Name != request.Name)];

@@ -1,0 +1,219 @@
+using Storage.Cluster;
+using Storage.Crush;
+using Storage.Monitor.Admin;
+using Storage.Monitor.Core;
+using Storage.Monitor.Sites;
+using Storage.Monitor.Tiers;
+using Storage.Rpc.Admin;
+using PoolInfo = Storage.Cluster.PoolInfo;
+
+namespace Storage.Monitor.Pools;
+
+/// <summary>The admin methods that create and remove pools.</summary>
+internal sealed class PoolVerbs(MapLeader leader)
+{
+    /// <summary>Adds the methods.</summary>
+    public void AddTo(AdminVerbs verbs)
+    {
+        verbs.Change<PoolCreateRequest>("PoolCreate", CreatePool);
+        verbs.Change<PoolRemoveRequest>("PoolRemove", RemovePool);
+    }
+
+    private void CreatePool(PoolCreateRequest request, AdminReplyTo reply)
+    {
+        PoolLimits.JudgeName(request.Name);
+        if (request.Tiers.Count > 0)
+        {
+            new TierVerbs(leader).CreatePool(request, reply);
+            return;
+        }
+
+        StripeLayout? layout = ErasurePools.LayoutOf(request);
+        if (request.Rule.Length > 0 && (request.FailureDomain.Length > 0 || request.DeviceClass.Length > 0))
+        {
+            throw new RefusedException(
+                RefusalReason.InvalidRequest,
+                $"rule '{request.Rule}' says which OSDs a pool takes and what its copies do not share: give either a "
+                    + "rule, or a failure domain and device class"
+            );
+        }
+
+        PoolLimits.JudgeApplication(request.Application);
+        int size = layout?.Shards ?? (request.Size == 0 ? 3 : int.CreateSaturating(request.Size));
+        int minSize =
+            request.MinSize != 0 ? int.CreateSaturating(request.MinSize)
+            : layout is null ? size - (size / 2)
+            : ErasurePools.DefaultMinSize(layout);
+        int groups = request.PgNum == 0 ? PoolLimits.DefaultGroups : int.CreateSaturating(request.PgNum);
+        PoolLimits.JudgeSizes(size, minSize, groups, layout is null ? PoolLimits.MostCopies : StripeLayout.MostShards);
+        long id = 0;
+        PoolDescription? description = null;
+        leader.Request(
+            new MapChange(
+                (draft, change) =>
+                {
+                    if (draft.FindPool(request.Name) is { } known)
+                    {
+                        id = known.Id;
+                        description = known.Tiering is { HasSeveral: true }
+                            ? null
+                            : new PoolDescription(draft.Base, draft.Crush, known);
+                        return request.IfNotExists
+                            ? Verdict.NoChange
+                            : change.Refuse(RefusalReason.AlreadyExists, $"pool '{request.Name}' exists");
+                    }
+
+                    if (layout is not null && ErasurePools.FindObstacle(draft) is { } obstacle)
+                    {
+                        return change.Refuse(RefusalReason.NotAllowedNow, obstacle);
+                    }
+
+                    if (PoolLimits.TooManyGroups(draft, (long)groups * size) is { } many)
+                    {
+                        return change.Refuse(
+                            RefusalReason.NotAllowedNow,
+                            $"{groups} pgs of {size} {(layout is null ? "copies" : "shards")}: {many}; take fewer, or "
+                                + "add OSDs"
+                        );
+                    }
+
+                    var pool = new PoolInfo
+                    {
+                        Id = draft.NextPoolId,
+                        Name = request.Name,
+                        Layout = layout,
+                        Size = size,
+                        MinSize = minSize,
+                        PgCount = groups,
+                        // Who names a number wants that number.
+                        Autoscale = request.PgNum == 0 ? PgAutoscale.On : PgAutoscale.Off,
+                        Application = request.Application,
+                        Created = draft.Epoch,
+                    };
+                    (CrushMap crush, string rule) = (draft.Crush, request.Rule);
+                    try
+                    {
+                        if (rule.Length == 0)
+                        {
+                            (crush, rule) = PoolRules.Choose(draft, pool, request.FailureDomain, request.DeviceClass);
+                        }
+                    }
+                    catch (Exception e) when (e is ArgumentException or CrushFormatException)
+                    {
+                        return CrushEdits.Refuse(change, e);
+                    }
+
+                    if (crush.FindRule(rule) < 0)
+                    {
+                        return change.Refuse(RefusalReason.NotFound, $"there is no CRUSH rule '{rule}'");
+                    }
+
+                    pool = pool with { RuleId = crush.FindRule(rule) };
+                    if (StretchLayout.Of(draft) is { } stretch)
+                    {
+                        try
+                        {
+                            (crush, pool) = StretchLayout.Place(crush, stretch, pool);
+                        }
+                        catch (ArgumentException e)
+                        {
+                            return CrushEdits.Refuse(change, e);
+                        }
+
+                        if (
+                            (request.Size != 0 && size != pool.Size)
+                            || minSize > StretchLayout.MinSize
+                            || request.FailureDomain is not ("" or "host")
+                            || (request.Rule.Length > 0 && crush.FindRule(rule) != pool.RuleId)
+                        )
+                        {
+                            return change.Refuse(RefusalReason.NotAllowedNow, StretchLayout.FixedRedundancy);
+                        }
+                    }
+
+                    // Who leaves the size to the cluster gets a pool that serves, and is told by health what is
+                    // missing.
+                    if (
+                        !request.Confirmed
+                        && PlacementRoom.Judge(draft, null, pool, crush) is { } shortage
+                        && (request.Size != 0 || layout is not null || shortage.StopsIo)
+                    )
+                    {
+                        string remedy = layout is null
+                            ? $"take a smaller size, add OSDs (rule '{rule}' says which count)"
+                            : "take a code with fewer shards, add OSDs or hosts";
+                        return change.Refuse(
+                            RefusalReason.NotAllowedNow,
+                            $"{shortage.Text}; {remedy}, or confirm (--yes-i-really-mean-it)"
+                        );
+                    }
+
+                    if (!ReferenceEquals(crush, draft.Crush))
+                    {
+                        draft.SetCrush(crush);
+                    }
+
+                    id = pool.Id;
+                    description = new PoolDescription(draft.Base, crush, pool);
+                    draft.Set(pool);
+                    draft.Log(
+                        EventLevel.Info,
+                        "admin",
+                        $"pool '{request.Name}' created: {(layout is null ? "size" : "code")} {pool.Redundancy}, "
+                            + $"min_size {minSize}, {groups} pgs, rule {rule}"
+                    );
+                    return Verdict.Drafted;
+                },
+                outcome =>
+                    reply(
+                        outcome.Failure,
+                        new PoolCreateReply
+                        {
+                            Epoch = outcome.Epoch.Value,
+                            PoolId = id,
+                            Created = outcome.Changed,
+                            Summary = { description?.Summarize() ?? [] },
+                            Warnings = { description?.Warn() ?? [] },
+                        }
+                    )
+            )
+        );
+    }
+
+    private void RemovePool(PoolRemoveRequest request, AdminReplyTo reply)
+    {
+        leader.Change(
+            (draft, change) =>
+            {
+                if (draft.FindPool(request.Name) is not { } pool)
+                {
+                    return RefuseUnknown(draft, change, request.Name);
+                }
+
+                if (!request.Confirmed)
+                {
+                    return change.Refuse(
+                        RefusalReason.NotAllowedNow,
+                        $"removing pool '{request.Name}' destroys all its data; confirm (--yes-i-really-mean-it)"
+                    );
+                }
+
+                PoolInfo[] family = [.. draft.Pools.Where(member => member.OwnerId == pool.Id)];
+                if (Array.Exists(family, member => member.Created == draft.Epoch))
+                {
+                    return Verdict.Again; // made in this very draft
+                }
+
+                Array.ForEach(family, member => draft.RemovePool(member.Id));
+                NamespaceVerbs.ForgetPool(draft, pool.Id);
+                TierWishVerbs.ForgetPool(draft, pool.Id);
+                draft.Log(EventLevel.Warn, "admin", $"pool '{request.Name}' removed");
+                return Verdict.Drafted;
+            },
+            reply
+        );
+    }
+
+    private static Verdict RefuseUnknown(MapDraft draft, MapChange change, string pool) =>
+        change.Refuse(RefusalReason.NotFound, TierNames.NoPool(draft.Pools, pool).Message);
+}
