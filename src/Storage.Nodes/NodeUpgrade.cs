@@ -2,6 +2,7 @@ using Storage.Cluster;
 using Storage.Coding;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
+using Storage.Monitor.Status;
 using Storage.Nodes.Administration;
 using Storage.Nodes.Processes;
 using Storage.Rpc.Admin;
@@ -21,14 +22,14 @@ public sealed class NodeUpgrade(
 {
     // Restarts may delay a mirror. The others tell how the cluster is set up, and are new only because older monitors
     // did not look.
-    private static readonly string[] s_noHarmOfUpgrade =
+    private static readonly HealthCode[] s_noHarmOfUpgrade =
     [
-        "MIRROR_LATE",
-        "NETWORK_INSECURE",
-        "HOST_LOSS_NO_ROOM",
-        "MON_TOO_FEW",
-        "POOL_FAILURE_DOMAIN",
-        "POOL_UNPROTECTED",
+        HealthCodes.MirrorLate,
+        HealthCodes.NetworkInsecure,
+        HealthCodes.HostLossNoRoom,
+        HealthCodes.MonTooFew,
+        HealthCodes.PoolFailureDomain,
+        HealthCodes.PoolUnprotected,
     ];
 
     private readonly NodeDaemons _daemons = new(cluster.Folder, report);
@@ -115,8 +116,8 @@ public sealed class NodeUpgrade(
         if (
             (await ChecksAsync()).FirstOrDefault(check =>
                 check.Severity == HealthStatus.Err
-                || check.Code is "MON_DOWN" or "OSD_DOWN"
-                || (usual?.Contains(check.Code) == false && !s_noHarmOfUpgrade.Contains(check.Code))
+                || check.Is(HealthCodes.MonDown, HealthCodes.OsdDown)
+                || (usual?.Contains(check.Code) == false && !check.Is(s_noHarmOfUpgrade))
             ) is
             { } worse
         )
@@ -138,6 +139,6 @@ public sealed class NodeUpgrade(
 
     private async Task<IEnumerable<HealthCheck>> ChecksAsync() =>
         (await admin.HealthAsync(new HealthRequest(), cancellationToken: cancellation)).Checks.Where(check =>
-            !check.Muted || check.Code == "MON_DOWN"
+            !check.Muted || check.Is(HealthCodes.MonDown)
         );
 }

@@ -1,6 +1,8 @@
 using Grpc.Core;
+using Storage.Monitor.Status;
 using Storage.Rpc.Admin;
 using static Storage.Rpc.Admin.Monitor;
+using HealthCode = Storage.Cluster.HealthCode;
 
 namespace Storage.Observability;
 
@@ -48,6 +50,6 @@ public sealed record ClusterPicture(StatusReply Status, IReadOnlyList<OsdInfo> O
         pool.PgStates.Where(some => some.State.Split('+').Contains(word)).Sum(some => (long)some.Count);
 
     /// <summary>A health check that is raised and not muted.</summary>
-    internal HealthCheck? Check(string code) =>
-        Status.Checks.FirstOrDefault(check => check.Code == code && !check.Muted);
+    internal HealthCheck? Check(HealthCode code) =>
+        Status.Checks.FirstOrDefault(check => check.Is(code) && !check.Muted);
 }

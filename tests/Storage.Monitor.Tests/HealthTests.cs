@@ -166,7 +166,7 @@ public sealed class HealthTests
             "OSD_MAP_FORKED",
         ];
         Assert.Equal(
-            HealthReport.Codes,
+            HealthCodes.ByName.Select(code => code.Name),
             Checks.Select(row => (string)row[0]).Concat(elsewhere).Order(StringComparer.Ordinal)
         );
     }

@@ -1,24 +1,10 @@
-using System.Text.RegularExpressions;
 using Xunit;
 
 namespace Storage.Source.Tests;
 
 /// <summary>The lists of the manual that have to be complete.</summary>
-public sealed partial class ManualTests
+public sealed class ManualTests
 {
-    private const string HealthPage = "docs/reference/health.md";
-
-    [Fact]
-    public void EveryHealthCodeHasAnEntryAndNoOtherHas()
-    {
-        string[] codes = Names(ListedCode(), "src/Storage.Monitor/Status/HealthReport.cs");
-        string[] entries = Names(Entry(), HealthPage);
-        Repository.ExpectNone([
-            .. codes.Except(entries).Select(code => $"{HealthPage} needs '### {code}', with meaning and remedy"),
-            .. entries.Except(codes).Select(code => $"{HealthPage} explains {code}, which HealthReport.Codes lacks"),
-        ]);
-    }
-
     [Fact]
     public void TheIndexListsEveryPage()
     {
@@ -31,13 +17,4 @@ public sealed partial class ManualTests
             select $"docs/README.md needs a row for {page}"
         );
     }
-
-    private static string[] Names(Regex pattern, string file) =>
-        [.. pattern.Matches(Repository.Read(file)).Select(match => match.Groups["name"].Value)];
-
-    [GeneratedRegex("""^ {8}"(?<name>[A-Z0-9_]+)",$""", RegexOptions.Multiline)]
-    private static partial Regex ListedCode();
-
-    [GeneratedRegex(@"^### (?<name>\S+)\n\n[^#\s]", RegexOptions.Multiline)]
-    private static partial Regex Entry();
 }

@@ -176,7 +176,7 @@ internal static class ConfigCommands
                         Default = setting.Default,
                         Unit = setting.Unit,
                         Range = setting.Range,
-                        Meaning = setting.Meaning,
+                        Meaning = setting.Meaning.ToString(),
                         Reason = setting.Reason,
                     }),
                 ];

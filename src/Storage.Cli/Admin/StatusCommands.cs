@@ -3,9 +3,12 @@ using System.Globalization;
 using Grpc.Core;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Cluster;
 using Storage.Hosting.Configuration;
+using Storage.Monitor.Status;
 using Storage.Nodes.Administration;
 using Storage.Rpc.Admin;
+using ProgressItem = Storage.Rpc.Admin.ProgressItem;
 
 namespace Storage.Cli.Admin;
 
@@ -87,6 +90,7 @@ internal static class StatusCommands
             detail,
             Mute(),
             Unmute(),
+            HealthHelpCommand.Build(),
         };
         return verb.Does(
             async (run, cancellation) =>
@@ -129,16 +133,16 @@ internal static class StatusCommands
     }
 
     /// <summary>Where the manual explains a check.</summary>
-    internal static string EntryOf(HealthCheck check) =>
-        $"{OperatorCommands.Manual}/reference/health.md#{check.Code.ToLowerInvariant()}";
+    internal static string EntryOf(HealthCheck check) => $"{OperatorCommands.Manual}/{HealthCode.EntryOf(check.Code)}";
 
     /// <summary>A check's lines for people. The PGs of OSDs that are down would bury the cause.</summary>
     internal static IEnumerable<string> DetailOf(HealthCheck check, HealthReply all)
     {
         const int Examples = 3;
         return
-            check is { Code: "PG_DEGRADED" or "PG_AVAILABILITY", Count: > Examples + 1 }
-            && all.Checks.Any(one => one.Code == "OSD_DOWN")
+            check.Is(HealthCodes.PgDegraded, HealthCodes.PgAvailability)
+            && check.Count > Examples + 1
+            && all.Checks.Any(one => one.Is(HealthCodes.OsdDown))
             ?
             [
                 .. check.Detail.Take(Examples),

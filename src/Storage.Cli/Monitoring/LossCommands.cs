@@ -1,7 +1,9 @@
 using System.CommandLine;
 using Spectre.Console;
 using Storage.Cli.Commands;
+using Storage.Cluster;
 using Storage.Contracts;
+using Storage.Monitor.Status;
 using Storage.Services;
 
 namespace Storage.Cli.Monitoring;
@@ -47,7 +49,8 @@ internal static class LossCommands
     {
         foreach (
             Rpc.Admin.HealthCheck check in health.Checks.Where(check =>
-                check is { Code: "DATA_LOST" or "OBJECT_UNFOUND" or "PG_LOG_LOST", Detail.Count: > 0 }
+                check.Is(HealthCodes.DataLost, HealthCodes.ObjectUnfound, HealthCodes.PgLogLost)
+                && check.Detail.Count > 0
             )
         )
         {
@@ -56,7 +59,7 @@ internal static class LossCommands
                     run,
                     losses => losses.ListAsync,
                     "",
-                    check.Code == "DATA_LOST" ? "lost" : "unfound",
+                    check.Is(HealthCodes.DataLost) ? "lost" : "unfound",
                     cancellation
                 )
             )

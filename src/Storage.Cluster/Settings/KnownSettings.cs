@@ -24,7 +24,7 @@ public static class KnownSettings
             Cluster.LocalReads.Setting,
             Switch("on", "off"),
             "on",
-            "gateways read from the copy on their own host",
+            "gateways [read from the copy on their own host](../operate/pools.md#reads-from-the-own-host)",
             "Such a read does not cross the network."
         );
 
@@ -51,7 +51,7 @@ public static class KnownSettings
             "mon_gateway_report_timeout",
             Seconds(3, 86_400),
             "6",
-            "a gateway that does not report is marked down after this",
+            "a [gateway](../operate/gateways.md) that does not report is marked down after this",
             "A gateway may miss some reports before its volumes are taken over."
         );
 
@@ -60,7 +60,7 @@ public static class KnownSettings
             "mon_osd_backfillfull_ratio",
             Number(0.01, 1, "of a disk"),
             "0.9",
-            "an OSD takes no more copies from others",
+            "an OSD [takes no more copies](../operate/operations.md#full-disks) from others",
             "Healing must stop before it takes the room that clients need."
         );
 
@@ -69,7 +69,8 @@ public static class KnownSettings
             "mon_osd_disk_timeout",
             Seconds(3, 86_400),
             "15",
-            "an OSD whose disk does not answer is marked down after this",
+            "an OSD whose [disk does not answer](../operate/operations.md#hanging-and-slow-disks) is marked down "
+                + "after this",
             "A server's hard disk takes up to 7 s to give a sector up."
         );
 
@@ -87,7 +88,7 @@ public static class KnownSettings
             "mon_osd_full_ratio",
             Number(0.01, 1, "of a disk"),
             "0.95",
-            "writes that need new space fail",
+            "[writes that need new space fail](../operate/operations.md#full-disks)",
             "The rest is needed to overwrite and to delete."
         );
 
@@ -123,7 +124,7 @@ public static class KnownSettings
             "mon_osd_nearfull_ratio",
             Number(0.01, 1, "of a disk"),
             "0.85",
-            "health warns of an OSD",
+            "[health warns](../operate/operations.md#full-disks) of an OSD",
             "That leaves time to add disks while healing still works."
         );
 
@@ -213,7 +214,8 @@ public static class KnownSettings
             "osd_read_cache_limit",
             BytesOrAuto(),
             "auto",
-            "the most that an OSD's read cache takes of its fast device",
+            "the most that an OSD's [read cache](../operate/nodes.md#the-read-cache-on-a-fast-device) takes of its "
+                + "fast device",
             "The room that the database leaves would else be unused."
         );
 
@@ -303,7 +305,7 @@ public static class KnownSettings
             ProtectedPools.StorageClassesSetting,
             SettingValues.StorageClasses(),
             "",
-            "storage classes with their pools",
+            "[storage classes](../use/s3.md#pools) with their pools",
             "Without classes, all objects go to the pool s3.data."
         );
 
@@ -312,7 +314,7 @@ public static class KnownSettings
             Cluster.TrustedProxies.Setting,
             Proxies(),
             "",
-            "proxies whose X-Forwarded-For and X-Forwarded-Proto count",
+            "[proxies](../use/s3-identities.md#behind-a-proxy) whose X-Forwarded-For and X-Forwarded-Proto count",
             "Any client can send these headers."
         );
 
@@ -360,7 +362,7 @@ public static class KnownSettings
             "90",
             "% of a core",
             "0 to 100",
-            "a gateway's loop gives work to others from this load on",
+            "a gateway's loop [gives work to others](../operate/gateways.md#using-several-cores) from this load on",
             "Handing work over costs processor time, so one loop does all that it can."
         ),
         new EnvironmentSetting(

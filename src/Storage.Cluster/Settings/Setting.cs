@@ -3,16 +3,10 @@ namespace Storage.Cluster;
 /// <summary>A setting as operators see it: an entry of the cluster map, or a variable of a daemon's environment.
 /// </summary>
 /// <param name="name">As in <c>osd_max_backfills</c>.</param>
-/// <param name="meaning">One line.</param>
+/// <param name="meaning">One line, which may link to the manual as a <see cref="ManualText"/> does.</param>
 /// <param name="reason">Why the default is what it is, in a sentence.</param>
-public abstract class Setting(string name, string meaning, string reason)
+public abstract class Setting(string name, string meaning, string reason) : Declaration(name, meaning)
 {
-    /// <summary>As in <c>osd_max_backfills</c>.</summary>
-    public string Name => name;
-
-    /// <summary>One line.</summary>
-    public string Meaning => meaning;
-
     /// <summary>Why the default is what it is, in a sentence.</summary>
     public string Reason => reason;
 
@@ -26,7 +20,7 @@ public abstract class Setting(string name, string meaning, string reason)
     public abstract string Range { get; }
 
     /// <summary>Whether it stands in the map and takes effect at once; else daemons read it at their start.</summary>
-    public bool IsLive => char.IsLower(name[0]);
+    public bool IsLive => char.IsLower(Name[0]);
 
     /// <summary>For whom it is set: <c>mon</c>, <c>osd</c>, <c>s3</c> or <c>all</c>.</summary>
     public string Reader { get; } =

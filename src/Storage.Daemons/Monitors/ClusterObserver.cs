@@ -10,6 +10,7 @@ using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Monitor;
 using Storage.Monitor.Admin;
+using Storage.Monitor.Status;
 using Storage.Observability;
 using Storage.Reactor.Files;
 using Storage.Rpc.Admin;
@@ -253,7 +254,7 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
 
     private async Task TakeInventoryAsync(CancellationToken cancellation)
     {
-        if (daemon.IsLeader && LastPicture?.Status.Checks.Any(check => check.Code == "PG_LOG_LOST") == true)
+        if (daemon.IsLeader && LastPicture?.Status.Checks.Any(check => check.Is(HealthCodes.PgLogLost)) == true)
         {
             await (await OpenClientAsync(cancellation)).CallAsync(services =>
                 services.Losses.TakeInventoryAsync(cancellation)

@@ -1,5 +1,7 @@
 using System.Diagnostics;
 using Grpc.Core;
+using Storage.Cluster;
+using Storage.Monitor.Status;
 using Storage.Rpc.Admin;
 
 namespace Storage.Faults.Running;
@@ -49,7 +51,11 @@ internal sealed class ClusterWatch(AdminClient admin, IReadOnlyList<string> acce
                 _accepted[check.Code] = check.Summary;
             }
 
-            if (status.Checks.Any(check => check.Code is "OSD_DISK_HUNG" or "OSD_DISK_SLOW" or "NETWORK_LINK_BAD"))
+            if (
+                status.Checks.Any(check =>
+                    check.Is(HealthCodes.OsdDiskHung, HealthCodes.OsdDiskSlow, HealthCodes.NetworkLinkBad)
+                )
+            )
             {
                 await DeclareMendedAsync(patience.Token).ConfigureAwait(false);
             }

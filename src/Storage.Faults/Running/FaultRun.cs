@@ -54,7 +54,10 @@ public sealed class FaultRun(
         }
 
         // An earlier run that flipped bits leaves these two warnings behind.
-        var watch = new ClusterWatch(admin, [.. scenario.AcceptedHealth, "OSD_READ_ERRORS", "OSD_TOO_MANY_REPAIRS"]);
+        var watch = new ClusterWatch(
+            admin,
+            [.. scenario.AcceptedHealth, HealthCodes.OsdReadErrors.Name, HealthCodes.OsdTooManyRepairs.Name]
+        );
         if (await watch.WaitHealthyAsync(s_answerPatience, cancellation).ConfigureAwait(false) is { } trouble)
         {
             throw new OperatorException(

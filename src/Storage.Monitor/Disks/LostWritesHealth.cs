@@ -19,8 +19,7 @@ internal static class LostWritesHealth
         ];
         HealthReport.Add(
             findings,
-            "OSD_LOST_WRITES",
-            HealthLevel.Warn,
+            HealthCodes.OsdLostWrites,
             $"{HealthReport.Plural(reports.Length, "osd")} lost confirmed writes: "
                 + string.Join(", ", reports.Take(5).Select(report => report.Osd)),
             [

@@ -47,8 +47,7 @@ internal static class SharedDeviceHealth
         ).ToArray();
         HealthReport.Add(
             findings,
-            "FAST_DEVICE_DOWN",
-            HealthLevel.Warn,
+            HealthCodes.FastDeviceDown,
             $"all OSDs of {HealthReport.Plural(lost.Length, "fast device")} are down: "
                 + string.Join(", ", lost.Take(3).Select(one => one.Osds)),
             [
@@ -73,8 +72,7 @@ internal static class SharedDeviceHealth
         ];
         HealthReport.Add(
             findings,
-            "PG_SHARED_DEVICE",
-            HealthLevel.Warn,
+            HealthCodes.PgSharedDevice,
             $"{HealthReport.Plural(crowded.Sum(one => one.Groups), "pg")} with two copies on one device",
             [.. crowded.Select(one => $"pool '{one.Pool}' has fewer devices than copies for {one.Groups} pgs")],
             "add an OSD on another device, or lower the size of a pool of copies; OSDs that were made with --split, or "

@@ -17,8 +17,7 @@ internal static class GatewayHealth
             select $"{down} of {HealthReport.Plural(kind.Count(), $"{kind.Key} gateway")} down";
         HealthReport.Add(
             findings,
-            "GATEWAY_DOWN",
-            HealthLevel.Warn,
+            HealthCodes.GatewayDown,
             string.Join(", ", summaries),
             [
                 .. from gateway in all
@@ -40,8 +39,7 @@ internal static class GatewayHealth
         ];
         HealthReport.Add(
             findings,
-            "PORTAL_UNAVAILABLE",
-            HealthLevel.Warn,
+            HealthCodes.PortalUnavailable,
             $"{HealthReport.Plural(unserved.Length, "gateway")} cannot serve iSCSI or NVMe/TCP",
             unserved,
             "end the program that has the port ('ss -ltnp' names it), and the gateway takes the port by itself; or "

@@ -22,8 +22,7 @@ internal sealed class FailureDomainHealth(ClusterMap map, FailureDomains domains
         ];
         HealthReport.Add(
             findings,
-            "POOL_FAILURE_DOMAIN",
-            HealthLevel.Warn,
+            HealthCodes.PoolFailureDomain,
             $"{HealthReport.Plural(flaws.DistinctBy(flaw => flaw.Owner).Count(), "pool")} would lose data or stop with "
                 + $"the loss of one {string.Join(" or ", flaws.Select(flaw => flaw.Domain).Distinct())}",
             [.. flaws.Select(flaw => flaw.Text)],

@@ -25,8 +25,7 @@ internal sealed class PlacementHealth(ClusterMap map, FailureDomains domains)
         ];
         HealthReport.Add(
             findings,
-            "PG_PLACEMENT",
-            HealthLevel.Warn,
+            HealthCodes.PgPlacement,
             $"the data of {HealthReport.Plural(flaws.Sum(one => one.Groups), "pg")} does not yet lie as promised",
             [.. flaws.Select(one => $"pool '{one.Pool}' has {HealthReport.Plural(one.Groups, "pg")} with {one.Flaw}")],
             "wait while the data moves; 'storage status' shows the progress. If nothing moves, unset the flags "

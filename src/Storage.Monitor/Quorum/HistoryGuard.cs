@@ -88,14 +88,13 @@ internal sealed class HistoryGuard(MonitorContext context, RaftDriver driver)
     {
         if (context.Leader.Halt is not null)
         {
-            HealthReport.Add(findings, "MON_STATE_OLD", HealthLevel.Error, Summary, [.. Describe()], Rebuild);
+            HealthReport.Add(findings, HealthCodes.MonStateOld, Summary, [.. Describe()], Rebuild);
             return;
         }
 
         HealthReport.Add(
             findings,
-            "OSD_MAP_FORKED",
-            HealthLevel.Error,
+            HealthCodes.OsdMapForked,
             $"{HealthReport.Plural(_dissenters.Count, "osd")} with maps of another history cannot join",
             [.. Describe()],
             "stop each of them, and replace it (osd replace). If they have the history that you want, stop all "

@@ -45,10 +45,11 @@ internal sealed class SessionWatcher(
             _nextForkWarning = context.Loop.Now + TimeSpan.FromMinutes(1);
             context.Log.LogWarning(
                 "mon.{Name}: {Client} at {Address} has a map of another history, and gets no maps. Unless health "
-                    + "says MON_STATE_OLD, restart it",
+                    + "says {Code}, restart it",
                 context.Name,
                 session.Connection?.Label?.Name ?? session.Peer.ToString(),
-                session.Connection?.RemoteAddress
+                session.Connection?.RemoteAddress,
+                HealthCodes.MonStateOld
             );
         }
     }

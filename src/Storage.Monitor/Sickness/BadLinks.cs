@@ -119,8 +119,7 @@ internal sealed class BadLinks(MapLeader leader)
         ];
         HealthReport.Add(
             findings,
-            "NETWORK_LINK_BAD",
-            HealthLevel.Warn,
+            HealthCodes.NetworkLinkBad,
             "packets or large frames are lost "
                 + (
                     blamed.Length > 0

@@ -14,21 +14,20 @@ internal static class SickDiskHealth
     /// <param name="onHost">Says on which host an OSD is, after a space; empty if it has none.</param>
     public static void Judge(List<HealthFinding> findings, SickList sick, Func<OsdId, string> onHost)
     {
-        Add("OSD_DISK_HUNG", SickCause.HungDisk, "a disk that has stopped answering", "");
+        Add(HealthCodes.OsdDiskHung, SickCause.HungDisk, "a disk that has stopped answering", "");
         Add(
-            "OSD_DISK_SLOW",
+            HealthCodes.OsdDiskSlow,
             SickCause.SlowDisk,
             "a disk that is far slower than its peers",
             "move its data away ('storage osd out N') and "
         );
 
-        void Add(string code, SickCause cause, string what, string first)
+        void Add(HealthCode code, SickCause cause, string what, string first)
         {
             SickOsd[] osds = sick.Of(cause);
             HealthReport.Add(
                 findings,
                 code,
-                HealthLevel.Warn,
                 $"{HealthReport.Plural(osds.Length, "osd")} with {what}",
                 [.. osds.Select(one => $"{one.Osd}{onHost(one.Osd)}: {one.Evidence}; {one.Consequence}")],
                 $"read the kernel's log on the host; if the disk is at fault, {first}replace it ('storage osd replace "

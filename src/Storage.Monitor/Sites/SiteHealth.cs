@@ -16,8 +16,7 @@ internal static class SiteHealth
 
         HealthReport.Add(
             findings,
-            "SITE_LOST",
-            HealthLevel.Warn,
+            HealthCodes.SiteLost,
             $"site {stretch.Lost} is lost",
             stretch.Lost is null ? [] : [$"writes are at {stretch.Ahead} only"],
             "it comes back by itself once one of its monitors answers steadily; if it is gone for good, "
@@ -25,8 +24,7 @@ internal static class SiteHealth
         );
         HealthReport.Add(
             findings,
-            "SITE_FILLING",
-            HealthLevel.Warn,
+            HealthCodes.SiteFilling,
             "not all data is at both sites yet",
             stretch.State == StretchState.Filling
                 ? [$"the loss of {stretch.Ahead ?? "a site"} would stop clients"]
@@ -35,8 +33,7 @@ internal static class SiteHealth
         );
         HealthReport.Add(
             findings,
-            "SITE_LAYOUT",
-            HealthLevel.Warn,
+            HealthCodes.SiteLayout,
             "the cluster is not laid out for the loss of a site",
             [.. FindFlaws(map, stretch)],
             "mend that; 'storage cluster stretch enable' again names another tiebreaker or monitors' sites"

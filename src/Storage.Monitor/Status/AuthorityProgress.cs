@@ -69,8 +69,7 @@ internal static class AuthorityProgress
         string[] waiting = [.. FindDependents(map.Security, map, map.Monitors, mirrors).Select(one => one.ToString())];
         HealthReport.Add(
             findings,
-            "AUTHORITY_REPLACING",
-            HealthLevel.Warn,
+            HealthCodes.AuthorityReplacing,
             $"the authority is being replaced: step {(int)phase} of 3 is taken",
             waiting.Length > 0 ? waiting : ["all identities have followed, but the old authority is still trusted"],
             Advise(phase, waiting.Length > 0)

@@ -56,8 +56,7 @@ internal sealed class HealingRoom
     public void Judge(List<HealthFinding> findings) =>
         HealthReport.Add(
             findings,
-            "HOST_LOSS_NO_ROOM",
-            HealthLevel.Warn,
+            HealthCodes.HostLossNoRoom,
             $"{HealthReport.Plural(_shortages.Count, "host")} whose loss could not be healed for lack of room",
             [.. _shortages.Values],
             "add OSDs or delete data; 'storage rehearse lose host NAME' shows what the loss would do"

@@ -1,17 +1,6 @@
+using Storage.Cluster;
+
 namespace Storage.Monitor.Status;
-
-/// <summary>How bad a check is.</summary>
-public enum HealthLevel
-{
-    /// <summary>All is well.</summary>
-    Ok = 1,
-
-    /// <summary>Something wants attention; data and service are there.</summary>
-    Warn = 2,
-
-    /// <summary>Data or service is in danger or missing.</summary>
-    Error = 3,
-}
 
 /// <summary>One finding under a stable code.</summary>
 /// <param name="Code">Stable code, as in <c>OSD_DOWN</c>.</param>

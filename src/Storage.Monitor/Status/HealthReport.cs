@@ -1,6 +1,5 @@
 using System.Globalization;
 using Storage.Cluster;
-using Storage.Invariants;
 using Storage.Messaging;
 using Storage.Monitor.Core;
 
@@ -11,75 +10,6 @@ public static class HealthReport
 {
     private const int MostDetails = 50;
     private const long ManyRepairs = 10;
-
-    /// <summary>Codes of all checks that there are, in order.</summary>
-    public static IReadOnlyList<string> Codes { get; } =
-    [
-        "AUTHORITY_REPLACING",
-        "BUCKET_UNCOUNTED",
-        "CERTIFICATE_EXPIRED",
-        "CERTIFICATE_EXPIRING",
-        "DATA_LOST",
-        "FAST_DEVICE_DOWN",
-        "GATEWAY_DOWN",
-        "HOST_LOSS_NO_ROOM",
-        "JOB_FAILED",
-        "MIRROR_FAILING",
-        "MIRROR_LATE",
-        "MIRROR_SPLIT",
-        "MIRROR_UNCHECKED",
-        "MON_CLOCK_SKEW",
-        "MON_DISK_FULL",
-        "MON_DISK_SLOW",
-        "MON_DOWN",
-        "MON_FORKED",
-        "MON_STATE_OLD",
-        "MON_TOO_FEW",
-        "NETWORK_INSECURE",
-        "NETWORK_LINK_BAD",
-        "OBJECT_UNFOUND",
-        "OSDMAP_FLAGS",
-        "OSD_BACKFILLFULL",
-        "OSD_DATABASE_FULL",
-        "OSD_DATABASE_LOW",
-        "OSD_DISK_FAILING",
-        "OSD_DISK_HUNG",
-        "OSD_DISK_SLOW",
-        "OSD_DOWN",
-        "OSD_FULL",
-        "OSD_LOST_WRITES",
-        "OSD_MAP_FORKED",
-        "OSD_NEARFULL",
-        "OSD_OUT",
-        "OSD_READ_CACHE_FAILING",
-        "OSD_READ_ERRORS",
-        "OSD_SCRUB_ERRORS",
-        "OSD_TOO_MANY_REPAIRS",
-        "PG_AVAILABILITY",
-        "PG_BACKFILL_FULL",
-        "PG_DAMAGED",
-        "PG_DEGRADED",
-        "PG_LOG_LOST",
-        "PG_PLACEMENT",
-        "PG_RECOVERY_FULL",
-        "PG_SHARED_DEVICE",
-        "POOL_FAILURE_DOMAIN",
-        "POOL_FULL",
-        "POOL_NEARFULL",
-        "POOL_NO_REDUNDANCY",
-        "POOL_TOO_FEW_PGS",
-        "POOL_UNPROTECTED",
-        "PORTAL_UNAVAILABLE",
-        "SCHEDULE_MISSED",
-        "SITE_FILLING",
-        "SITE_LAYOUT",
-        "SITE_LOST",
-        "SLOW_OPS",
-        "TIER_DRAIN_NO_ROOM",
-        "TIER_DRAIN_STALLED",
-        "TIER_MOVES_PAUSED",
-        "TOO_FEW_OSDS",
-    ];
 
     /// <summary>All checks.</summary>
     /// <param name="state">The replicated state.</param>
@@ -111,7 +41,7 @@ public static class HealthReport
             map,
             osd =>
                 OsdDiskHealth.IsAside(osd, statistics)
-                    ? ": its database has no room, see OSD_DATABASE_FULL"
+                    ? $": its database has no room, see {HealthCodes.OsdDatabaseFull}"
                     : Sickness.SickDiskHealth.ExplainDown(osd, statistics) ?? GraceOf(osd, state, quorum, policy),
             osd => PlaceOf(osd, domains.Value, statistics)
         );
@@ -172,8 +102,7 @@ public static class HealthReport
         ];
         Add(
             findings,
-            "MON_CLOCK_SKEW",
-            HealthLevel.Warn,
+            HealthCodes.MonClockSkew,
             $"clock skew on {string.Join(", ", skewed.Select(entry => "mon." + entry.Key))}",
             [
                 .. skewed.Select(entry =>
@@ -189,8 +118,7 @@ public static class HealthReport
         string[] down = [.. quorum.Monitors.Except(quorum.InQuorum, StringComparer.Ordinal)];
         Add(
             findings,
-            "MON_DOWN",
-            HealthLevel.Warn,
+            HealthCodes.MonDown,
             $"{down.Length}/{quorum.Monitors.Count} mons down, quorum {string.Join(',', quorum.InQuorum)}",
             [.. down.Select(name => $"mon.{name} is not in quorum")],
             "start the monitor again, or replace it if its disk is lost"
@@ -205,8 +133,7 @@ public static class HealthReport
             map.Monitors.Count >= Enough ? 0 : map.Security.Entities.Values.Count(entity => entity.Rights.IsNode);
         Add(
             findings,
-            "MON_TOO_FEW",
-            HealthLevel.Warn,
+            HealthCodes.MonTooFew,
             $"{Plural(map.Monitors.Count, "mon")} for {nodes} nodes",
             [
                 .. from monitor in map.Monitors
@@ -258,8 +185,7 @@ public static class HealthReport
         OsdInfo[] down = [.. all.Where(osd => !osd.IsUp && osd.IsIn)];
         Add(
             findings,
-            "OSD_DOWN",
-            HealthLevel.Warn,
+            HealthCodes.OsdDown,
             $"{Plural(down.Length, "osd")} down"
                 + (down.Length > 0 && down.All(osd => osd.HasStopped) ? grace(down.MinBy(osd => osd.DownAt)!) : ""),
             [.. down.Select(osd => $"{osd.Id} is down since epoch {osd.DownAt}{grace(osd)}{place(osd)}")],
@@ -268,8 +194,7 @@ public static class HealthReport
         OsdInfo[] autoOut = [.. all.Where(osd => osd.AutoOut && !osd.IsIn && osd.UpFrom > Epoch.None)];
         Add(
             findings,
-            "OSD_OUT",
-            HealthLevel.Warn,
+            HealthCodes.OsdOut,
             $"{Plural(autoOut.Length, "osd")} marked out after having been down",
             [
                 .. autoOut.Select(osd =>
@@ -282,8 +207,7 @@ public static class HealthReport
         PoolInfo[] wanting = [.. map.Pools.Where(pool => pool.PgCount > 0 && pool.Size > usable)];
         Add(
             findings,
-            "TOO_FEW_OSDS",
-            HealthLevel.Warn,
+            HealthCodes.TooFewOsds,
             $"{Plural(usable, "osd")} in, fewer than pools want copies or shards",
             [.. wanting.Select(pool => $"pool '{pool.Name}' has size {pool.Size}")],
             "add OSDs, mark OSDs in, or lower the size of a pool of copies"
@@ -295,8 +219,7 @@ public static class HealthReport
         string[] names = [.. FlagNames.Of(map.OperatorFlags)];
         Add(
             findings,
-            "OSDMAP_FLAGS",
-            HealthLevel.Warn,
+            HealthCodes.OsdMapFlags,
             $"{string.Join(',', names)} flag(s) set",
             [.. names.Select(name => $"flag {name} is set")],
             "unset it when maintenance is over"
@@ -317,27 +240,24 @@ public static class HealthReport
             .. map.Osds.Where(osd => osd.IsUp).Select(osd => (osd.Id, statistics.UsedRatio(osd.Id) ?? 0)),
         ];
         Judge(
-            "OSD_FULL",
-            HealthLevel.Error,
+            HealthCodes.OsdFull,
             "full: writes that need new space fail",
             policy.FullRatio,
             entry => full.Contains(entry.Osd),
             AreOnlyDatabasesFull(statistics, full)
-                ? "make room for the database, see OSD_DATABASE_FULL"
+                ? $"make room for the database, see {HealthCodes.OsdDatabaseFull}"
                 : "delete data (that works on a full cluster) or add OSDs; osd df shows whether others have room, to "
                     + "which reweight or the balancer moves data"
         );
         Judge(
-            "OSD_BACKFILLFULL",
-            HealthLevel.Warn,
+            HealthCodes.OsdBackfillFull,
             "too full for backfill",
             policy.BackfillFullRatio,
             entry => entry.Used >= policy.BackfillFullRatio && !full.Contains(entry.Osd),
             "add OSDs or move data by reweight"
         );
         Judge(
-            "OSD_NEARFULL",
-            HealthLevel.Warn,
+            HealthCodes.OsdNearFull,
             "nearly full",
             policy.NearFullRatio,
             entry =>
@@ -348,8 +268,7 @@ public static class HealthReport
         );
 
         void Judge(
-            string code,
-            HealthLevel level,
+            HealthCode code,
             string word,
             double limit,
             Func<(OsdId Osd, double Used), bool> isHit,
@@ -360,7 +279,6 @@ public static class HealthReport
             Add(
                 findings,
                 code,
-                level,
                 $"{Plural(hit.Length, "osd")} {word}",
                 [
                     .. hit.Select(entry =>
@@ -389,8 +307,7 @@ public static class HealthReport
         OsdStatistics[] open = [.. reports.Where(report => report.ReadErrors > report.RepairedErrors)];
         Add(
             findings,
-            "OSD_READ_ERRORS",
-            HealthLevel.Warn,
+            HealthCodes.OsdReadErrors,
             $"{open.Sum(report => report.ReadErrors - report.RepairedErrors)} read errors on "
                 + $"{Plural(open.Length, "osd")} not repaired",
             [
@@ -404,8 +321,7 @@ public static class HealthReport
         OsdStatistics[] many = [.. reports.Where(report => report.RepairedErrors >= ManyRepairs)];
         Add(
             findings,
-            "OSD_TOO_MANY_REPAIRS",
-            HealthLevel.Warn,
+            HealthCodes.OsdTooManyRepairs,
             $"{Plural(many.Length, "osd")} with {ManyRepairs} or more repaired read errors",
             [
                 .. many.Select(report =>
@@ -429,8 +345,7 @@ public static class HealthReport
         ];
         Add(
             findings,
-            "SLOW_OPS",
-            HealthLevel.Warn,
+            HealthCodes.SlowOps,
             $"{slow.Sum(report => report.SlowOperations)} client operations wait for long on "
                 + $"{Plural(slow.Length, "osd")}",
             [
@@ -455,8 +370,7 @@ public static class HealthReport
             : "inactive";
         Add(
             findings,
-            "PG_AVAILABILITY",
-            HealthLevel.Warn,
+            HealthCodes.PgAvailability,
             $"Reduced data availability: {Plural(unavailable.Length, "pg")} {kind}",
             [.. unavailable.Select(Describe)],
             unknownOnly ? "their primaries have not reported to this leader yet"
@@ -468,8 +382,7 @@ public static class HealthReport
         PgView[] degraded = [.. views.Where(view => view.Is("degraded") || view.Is("undersized"))];
         Add(
             findings,
-            "PG_DEGRADED",
-            HealthLevel.Warn,
+            HealthCodes.PgDegraded,
             $"Degraded data redundancy: {degraded.Sum(view => view.Report?.MissingCopies ?? 0)} object "
                 + $"{PartsOf(degraded)} missing, {Plural(degraded.Length, "pg")} degraded",
             [.. degraded.Select(Describe)],
@@ -478,16 +391,14 @@ public static class HealthReport
         PgView[] damaged = [.. views.Where(view => view.Is("inconsistent") || view.Report is { ScrubErrors: > 0 })];
         Add(
             findings,
-            "OSD_SCRUB_ERRORS",
-            HealthLevel.Error,
+            HealthCodes.OsdScrubErrors,
             $"{damaged.Sum(view => view.Report?.ScrubErrors ?? 0)} scrub errors",
             [.. damaged.Select(Describe)],
-            "see PG_DAMAGED"
+            $"see {HealthCodes.PgDamaged}"
         );
         Add(
             findings,
-            "PG_DAMAGED",
-            HealthLevel.Error,
+            HealthCodes.PgDamaged,
             $"Possible data damage: {Plural(damaged.Length, "pg")} inconsistent",
             [.. damaged.Select(Describe)],
             "pg list-inconsistent PG tells which objects and copies; pg repair PG replaces what is certainly bad; "
@@ -496,8 +407,7 @@ public static class HealthReport
         PgView[] tooFull = [.. views.Where(view => view.Is("backfill_toofull"))];
         Add(
             findings,
-            "PG_BACKFILL_FULL",
-            HealthLevel.Warn,
+            HealthCodes.PgBackfillFull,
             $"{Plural(tooFull.Length, "pg")} cannot be filled: an osd is too full",
             [.. tooFull.Select(Describe)],
             "delete data, add OSDs, or move data by reweight; osd df shows which osd is at the limit"
@@ -505,8 +415,7 @@ public static class HealthReport
         PgView[] recoveryFull = [.. views.Where(view => view.Is("recovery_toofull"))];
         Add(
             findings,
-            "PG_RECOVERY_FULL",
-            HealthLevel.Error,
+            HealthCodes.PgRecoveryFull,
             $"{Plural(recoveryFull.Length, "pg")} cannot recover: an osd is too full",
             [.. recoveryFull.Select(Describe)],
             "delete data, add OSDs, or raise mon_osd_backfillfull_ratio; osd df shows which osd is at the limit"
@@ -514,8 +423,7 @@ public static class HealthReport
         PgView[] unfound = [.. views.Where(view => view.Report is { UnfoundObjects: > 0 })];
         Add(
             findings,
-            "OBJECT_UNFOUND",
-            HealthLevel.Error,
+            HealthCodes.ObjectUnfound,
             $"{unfound.Sum(view => view.Report!.UnfoundObjects)} objects have "
                 + (PartsOf(unfound) == "copies" ? "no known copy" : "no known copy or too few shards"),
             [.. unfound.Select(view => $"pg {view.Group}: {view.Report!.UnfoundObjects} unfound")],
@@ -525,8 +433,7 @@ public static class HealthReport
         PgView[] lost = [.. views.Where(view => view.Report is { LostObjects: > 0 })];
         Add(
             findings,
-            "DATA_LOST",
-            HealthLevel.Error,
+            HealthCodes.DataLost,
             $"{lost.Sum(view => view.Report!.LostObjects)} objects have lost bytes, which read as errors",
             [.. lost.Select(view => $"pg {view.Group}: {view.Report!.LostObjects} with lost bytes")],
             "'storage lost ls' names the volumes and offsets, buckets and keys: write those bytes again, restore "
@@ -535,8 +442,7 @@ public static class HealthReport
         PgView[] unsure = [.. views.Where(view => view.Report is { LostLog.IsOpen: true })];
         Add(
             findings,
-            "PG_LOG_LOST",
-            HealthLevel.Error,
+            HealthCodes.PgLogLost,
             $"{unsure.Length} pgs went on without the log of some writes, and answer errors for data that may be lost",
             [
                 .. unsure.Select(view =>
@@ -576,15 +482,18 @@ public static class HealthReport
                 : $"{Plural(stopped.Length, "pool")} on full osds, writes that need new space fail";
         Add(
             findings,
-            "POOL_FULL",
-            stopped.Length == 0 ? HealthLevel.Warn : HealthLevel.Error,
+            HealthCodes.PoolFull,
             atQuota + (atQuota.Length > 0 && onFull.Length > 0 ? "; " : "") + onFull,
             [.. full.Select(Describe), .. stopped],
             stopped.Length == 0
                 ? "raise the quota (pool set) or delete data, such as snapshots; then mount again any guest's file "
                     + "system that has shut down"
-                : (areOnlyDatabasesFull ? "see OSD_DATABASE_FULL" : "delete data or add OSDs, see OSD_FULL")
-                    + (full.Length > 0 ? "; raise the quota (pool set)" : "")
+                : (
+                    areOnlyDatabasesFull
+                        ? $"see {HealthCodes.OsdDatabaseFull}"
+                        : $"delete data or add OSDs, see {HealthCodes.OsdFull}"
+                ) + (full.Length > 0 ? "; raise the quota (pool set)" : ""),
+            isError: stopped.Length > 0
         );
         PoolInfo[] near =
         [
@@ -592,8 +501,7 @@ public static class HealthReport
         ];
         Add(
             findings,
-            "POOL_NEARFULL",
-            HealthLevel.Warn,
+            HealthCodes.PoolNearFull,
             $"{Plural(near.Length, "pool")} near quota",
             [.. near.Select(Describe)],
             "raise the quota (pool set) or delete data"
@@ -607,8 +515,7 @@ public static class HealthReport
         PoolInfo[] single = [.. map.Pools.Where(pool => pool.PgCount > 0 && pool.Size < 2)];
         Add(
             findings,
-            "POOL_NO_REDUNDANCY",
-            HealthLevel.Warn,
+            HealthCodes.PoolNoRedundancy,
             $"{Plural(single.Length, "pool")} without redundancy",
             [.. single.Select(pool => $"pool '{pool.Name}' has size {pool.Size}")],
             "set the size to 2 or more, unless the data may be lost"
@@ -658,8 +565,7 @@ public static class HealthReport
         ];
         Add(
             findings,
-            "POOL_TOO_FEW_PGS",
-            HealthLevel.Warn,
+            HealthCodes.PoolTooFewPgs,
             $"{Plural(few.Length, "pool")} with too few placement groups",
             [
                 .. few.Select(advice =>
@@ -673,13 +579,20 @@ public static class HealthReport
 
     internal static string Plural(int count, string word) => $"{count} {word}{(count == 1 ? "" : "s")}";
 
+    /// <summary>Raises a check, unless nothing is affected.</summary>
+    /// <param name="findings">Where to.</param>
+    /// <param name="code">The check's code.</param>
+    /// <param name="summary">One line.</param>
+    /// <param name="affected">A line for each affected thing.</param>
+    /// <param name="remedy">What to do in this case, in one line.</param>
+    /// <param name="isError">Whether this case is an error, although the code is usually a warning.</param>
     internal static void Add(
         List<HealthFinding> findings,
-        string code,
-        HealthLevel level,
+        HealthCode code,
         string summary,
         string[] affected,
-        string remedy
+        string remedy,
+        bool isError = false
     )
     {
         if (affected.Length == 0)
@@ -687,12 +600,11 @@ public static class HealthReport
             return;
         }
 
-        Invariant.Holds(Codes.Contains(code, StringComparer.Ordinal), "a check that can be muted");
         string[] more = affected.Length > MostDetails ? [$"and {affected.Length - MostDetails} more"] : [];
         findings.Add(
             new HealthFinding(
-                code,
-                level,
+                code.Name,
+                isError ? HealthLevel.Error : code.Level,
                 summary,
                 affected.Length,
                 [.. affected.Take(MostDetails), .. more, "what to do: " + remedy]

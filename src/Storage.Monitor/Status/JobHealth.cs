@@ -1,3 +1,5 @@
+using Storage.Cluster;
+
 namespace Storage.Monitor.Status;
 
 /// <summary>What the leading monitor's process has read in the pools about jobs and schedules. Immutable.</summary>
@@ -12,8 +14,7 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
     {
         HealthReport.Add(
             findings,
-            "SCHEDULE_MISSED",
-            HealthLevel.Warn,
+            HealthCodes.ScheduleMissed,
             "scheduled snapshots or backups are overdue",
             [.. Missed],
             "gateways run schedules, so check that one is up ('storage gateway ls'); 'storage schedule ls' shows what "
@@ -21,8 +22,7 @@ public sealed record JobHealth(IReadOnlyList<string> Missed, IReadOnlyList<strin
         );
         HealthReport.Add(
             findings,
-            "JOB_FAILED",
-            HealthLevel.Warn,
+            HealthCodes.JobFailed,
             "jobs have failed at gateways",
             [.. Failed],
             "repeat the request, or end this warning with 'storage job cancel JOB'; it ends by itself after a day"

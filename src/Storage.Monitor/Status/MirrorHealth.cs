@@ -26,8 +26,7 @@ public sealed record MirrorHealth(
     {
         HealthReport.Add(
             findings,
-            "MIRROR_UNCHECKED",
-            HealthLevel.Warn,
+            HealthCodes.MirrorUnchecked,
             "mirrors are not compared with the other site yet",
             IsUnchecked && map.Pools.Any(pool => pool.Application == PoolInfo.MirrorApplication)
                 ? ["the other site may have taken over while this one was away"]
@@ -37,20 +36,18 @@ public sealed record MirrorHealth(
         const string Look = "see 'storage mirror status', at both sites";
         HealthReport.Add(
             findings,
-            "MIRROR_LATE",
-            HealthLevel.Warn,
+            HealthCodes.MirrorLate,
             $"{HealthReport.Plural(Late.Count, "mirror")} later than promised",
             [.. Late],
             Look
         );
         HealthReport.Add(
             findings,
-            "MIRROR_SPLIT",
-            HealthLevel.Error,
+            HealthCodes.MirrorSplit,
             $"{HealthReport.Plural(Split.Count, "mirror")} written to at both sites",
             [.. Split],
             "at the site that is to give way: 'storage mirror demote', then 'storage mirror resync'"
         );
-        HealthReport.Add(findings, "MIRROR_FAILING", HealthLevel.Warn, "mirroring fails", [.. Failing], Look);
+        HealthReport.Add(findings, HealthCodes.MirrorFailing, "mirroring fails", [.. Failing], Look);
     }
 }

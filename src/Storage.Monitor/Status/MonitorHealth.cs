@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Monitor.Quorum;
 
 namespace Storage.Monitor.Status;
@@ -9,13 +10,13 @@ internal static class MonitorHealth
     public static void Judge(List<HealthFinding> findings, MonitorRoster roster, BulletinExchange bulletins)
     {
         Add(
-            "MON_DISK_SLOW",
+            HealthCodes.MonDiskSlow,
             MonitorAilments.HungDisk | MonitorAilments.SlowDisk,
             "hangs or is slow",
             "look at the kernel's log and at other users of that disk, or move the monitor to another node"
         );
         Add(
-            "MON_DISK_FULL",
+            HealthCodes.MonDiskFull,
             MonitorAilments.FullDisk,
             "is full or nearly full",
             "make room in that file system, but delete nothing in the monitor's folder; it goes on by itself"
@@ -28,15 +29,14 @@ internal static class MonitorHealth
         ];
         HealthReport.Add(
             findings,
-            "MON_FORKED",
-            HealthLevel.Error,
+            HealthCodes.MonForked,
             $"{HealthReport.Plural(forked.Length, "mon")} with another history",
             forked,
-            "start all OSDs. If MON_STATE_OLD appears, follow it. Otherwise stop the monitor, remove it (mon rm), "
-                + "and add a new one"
+            $"start all OSDs. If {HealthCodes.MonStateOld} appears, follow it. Otherwise stop the monitor, "
+                + "remove it (mon rm), and add a new one"
         );
 
-        void Add(string code, MonitorAilments ailments, string state, string remedy)
+        void Add(HealthCode code, MonitorAilments ailments, string state, string remedy)
         {
             string[] lines =
             [
@@ -49,7 +49,6 @@ internal static class MonitorHealth
             HealthReport.Add(
                 findings,
                 code,
-                HealthLevel.Warn,
                 $"{HealthReport.Plural(lines.Length, "mon")} with a disk that {state}",
                 lines,
                 remedy

@@ -34,8 +34,7 @@ internal static class OsdDiskHealth
         ];
         HealthReport.Add(
             findings,
-            "OSD_READ_CACHE_FAILING",
-            HealthLevel.Warn,
+            HealthCodes.OsdReadCacheFailing,
             $"{HealthReport.Plural(failing.Length, "osd")} without the read cache, after errors of the fast device",
             [.. failing.Select(one => $"{one.Osd}{OnHost(one.Osd)} reads from its data disk instead; nothing is lost")],
             "the fast device also holds journals and databases: replace it while it still works ('storage osd "
@@ -57,8 +56,7 @@ internal static class OsdDiskHealth
         OsdStatistics[] low = [.. reports.Where(one => one.Database?.State == DatabaseState.Low && map.IsUp(one.Osd))];
         HealthReport.Add(
             findings,
-            "OSD_DATABASE_LOW",
-            HealthLevel.Warn,
+            HealthCodes.OsdDatabaseLow,
             $"{HealthReport.Plural(low.Length, "osd")} with little room for the database",
             [.. low.Select(Describe)],
             MakeRoom + "move data away now ('storage osd reweight')"
@@ -67,8 +65,7 @@ internal static class OsdDiskHealth
         bool fails = full.Any(Refuses);
         HealthReport.Add(
             findings,
-            "OSD_DATABASE_FULL",
-            fails ? HealthLevel.Error : HealthLevel.Warn,
+            HealthCodes.OsdDatabaseFull,
             $"{HealthReport.Plural(full.Length, "osd")} without room for the database"
                 + (fails ? ": writes that need new space fail" : ""),
             [
@@ -84,7 +81,8 @@ internal static class OsdDiskHealth
             MakeRoom
                 + "mark the OSD out (first in, if the monitors have marked it out), so that it removes its copies once "
                 + "others have them, or make it anew with a larger database ('storage osd replace N "
-                + "--device DISK --wipe --db-size SIZE')"
+                + "--device DISK --wipe --db-size SIZE')",
+            isError: fails
         );
 
         bool Refuses(OsdStatistics report) => report.LacksMetadataRoom && map.IsUp(report.Osd);
@@ -109,8 +107,7 @@ internal static class OsdDiskHealth
         ];
         HealthReport.Add(
             findings,
-            "OSD_DISK_FAILING",
-            HealthLevel.Warn,
+            HealthCodes.OsdDiskFailing,
             $"{HealthReport.Plural(failing.Length, "disk")} failing, by SMART",
             failing,
             "mark its OSDs out ('storage osd out') while it still reads, and replace it ('storage osd replace'); "

@@ -11,8 +11,7 @@ internal static class SecurityHealth
         AuthorityProgress.Judge(findings, map, quorum.Mirrors);
         HealthReport.Add(
             findings,
-            "NETWORK_INSECURE",
-            HealthLevel.Warn,
+            HealthCodes.NetworkInsecure,
             "whoever reaches some ports can read and destroy data",
             [.. Unguarded(map), .. quorum.Exposed.Select(name => $"{name} serves plain text (--insecure-network)")],
             map.Security.IsEnforced
@@ -23,8 +22,7 @@ internal static class SecurityHealth
         // New settings are refused for such pools; those of earlier releases keep working.
         HealthReport.Add(
             findings,
-            "POOL_UNPROTECTED",
-            HealthLevel.Warn,
+            HealthCodes.PoolUnprotected,
             "identities with the capability 'objects' or 'volumes' may reach the objects of S3 users",
             [
                 .. ProtectedPools
@@ -49,16 +47,14 @@ internal static class SecurityHealth
         const string Remedy = "run 'storage auth renew' where it is used, or 'storage auth rm' if it is not any more";
         HealthReport.Add(
             findings,
-            "CERTIFICATE_EXPIRING",
-            HealthLevel.Warn,
+            HealthCodes.CertificateExpiring,
             $"{ending.Length} certificate(s) end soon and were not renewed",
             ending,
             Remedy
         );
         HealthReport.Add(
             findings,
-            "CERTIFICATE_EXPIRED",
-            HealthLevel.Error,
+            HealthCodes.CertificateExpired,
             $"{ended.Length} node(s) or daemon(s) can make no new connections",
             ended,
             Remedy

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Storage.Cluster;
 
 namespace Storage.Monitor.Status;
 
@@ -43,8 +44,7 @@ public sealed class UncountedBuckets
         ];
         HealthReport.Add(
             findings,
-            "BUCKET_UNCOUNTED",
-            HealthLevel.Warn,
+            HealthCodes.BucketUncounted,
             $"the count of {HealthReport.Plural(late.Length, "bucket")} has not ended",
             [.. late],
             "S3 gateways count buckets in the background, so check that one runs and read its log; or run 'storage "

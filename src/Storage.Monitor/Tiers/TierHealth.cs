@@ -18,8 +18,7 @@ internal static class TierHealth
         PoolInfo[] paused = [.. map.Pools.Where(pool => pool is { TierOf: 0, Tiering.IsPaused: true })];
         HealthReport.Add(
             findings,
-            "TIER_MOVES_PAUSED",
-            HealthLevel.Warn,
+            HealthCodes.TierMovesPaused,
             $"{HealthReport.Plural(paused.Length, "pool")} with paused moves between tiers",
             [.. paused.Select(pool => $"pool '{pool.Name}' moves no objects, so it ends no drain or conversion")],
             "run 'storage pool tier resume POOL'"
@@ -39,8 +38,7 @@ internal static class TierHealth
         ];
         HealthReport.Add(
             findings,
-            "TIER_DRAIN_NO_ROOM",
-            HealthLevel.Warn,
+            HealthCodes.TierDrainNoRoom,
             $"{HealthReport.Plural(stuck.Length, "drain")} of tiers or conversions cannot finish for lack of room",
             stuck,
             "add OSDs or delete data; or run 'storage pool tier cancel POOL TIER', or set the old redundancy again"
@@ -56,8 +54,7 @@ internal static class TierHealth
         ];
         HealthReport.Add(
             findings,
-            "TIER_DRAIN_STALLED",
-            HealthLevel.Warn,
+            HealthCodes.TierDrainStalled,
             $"{HealthReport.Plural(stalled.Length, "drain")} of tiers or conversions without progress",
             [.. stalled.SelectMany(lines => lines)],
             "do what each line says, and the OSDs try again within about 20 minutes; or run 'storage pool tier cancel "

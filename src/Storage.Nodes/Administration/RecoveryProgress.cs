@@ -1,3 +1,5 @@
+using Storage.Cluster;
+using Storage.Monitor.Status;
 using Storage.Rpc.Admin;
 
 namespace Storage.Nodes.Administration;
@@ -5,13 +7,13 @@ namespace Storage.Nodes.Administration;
 /// <summary>Tells whether all PGs have all their copies, and else what is left to do.</summary>
 internal static class RecoveryProgress
 {
-    private static readonly string[] s_lastingChecks =
+    private static readonly HealthCode[] s_lastingChecks =
     [
-        "PG_AVAILABILITY",
-        "PG_BACKFILL_FULL",
-        "PG_RECOVERY_FULL",
-        "OBJECT_UNFOUND",
-        "TOO_FEW_OSDS",
+        HealthCodes.PgAvailability,
+        HealthCodes.PgBackfillFull,
+        HealthCodes.PgRecoveryFull,
+        HealthCodes.ObjectUnfound,
+        HealthCodes.TooFewOsds,
     ];
 
     /// <summary>Tells what is left to do; null if nothing is. A report from before an OSD came or went says
@@ -51,7 +53,7 @@ internal static class RecoveryProgress
             yield return $"a flag holds copies back ('storage osd unset {flag}')";
         }
 
-        string[] codes = [.. status.Checks.Select(check => check.Code).Intersect(s_lastingChecks)];
+        string[] codes = [.. status.Checks.Where(check => check.Is(s_lastingChecks)).Select(check => check.Code)];
         if (codes.Length > 0)
         {
             yield return $"health has {string.Join(", ", codes)} ('storage health --detail')";

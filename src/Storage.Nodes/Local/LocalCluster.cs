@@ -7,6 +7,7 @@ using Storage.Coding;
 using Storage.Hosting;
 using Storage.Hosting.Configuration;
 using Storage.Hosting.Folders;
+using Storage.Monitor.Status;
 using Storage.Nodes.Administration;
 using Storage.Nodes.Processes;
 using Storage.Rpc.Admin;
@@ -196,10 +197,12 @@ public sealed class LocalCluster(LocalRequest request, StartLog log)
                 // cluster is up all the same.
                 bool isAsWanted =
                     health.Status == HealthStatus.Ok
-                    || (osds == 1 && health.Checks.All(check => check.Code == "POOL_NO_REDUNDANCY"));
+                    || (osds == 1 && health.Checks.All(check => check.Is(HealthCodes.PoolNoRedundancy)));
                 bool settled =
                     health.Checks.All(check =>
-                        check.Severity != HealthStatus.Err || check.Muted || check.Code is "MIRROR_SPLIT" or "DATA_LOST"
+                        check.Severity != HealthStatus.Err
+                        || check.Muted
+                        || check.Is(HealthCodes.MirrorSplit, HealthCodes.DataLost)
                     )
                     && Stopwatch.GetElapsedTime(since) > s_settling;
                 return (

@@ -1,6 +1,8 @@
 using Storage.Monitor.Status;
 using Storage.Reactor.Metrics;
 using Storage.Rpc.Admin;
+using HealthCode = Storage.Cluster.HealthCode;
+using HealthCodes = Storage.Cluster.HealthCodes;
 
 namespace Storage.Observability;
 
@@ -56,16 +58,14 @@ public static class CephMetrics
         page.Gauge("ceph_healthcheck_slow_ops", "Operations that wait for long")
             .Add(cluster.Osds.Sum(osd => osd.SlowOperations));
         MetricFamily checks = page.Gauge("ceph_health_detail", "Whether a check is raised");
-        foreach (string code in HealthReport.Codes)
+        foreach (HealthCode code in HealthCodes.ByName)
         {
             HealthCheck? check = cluster.Check(code);
-            string name = code switch
-            {
-                "POOL_NEARFULL" => "POOL_NEAR_FULL",
-                "CERTIFICATE_EXPIRING" => "CEPHADM_CERT_WARNING",
-                "CERTIFICATE_EXPIRED" => "CEPHADM_CERT_ERROR",
-                _ => code,
-            };
+            string name =
+                code == HealthCodes.PoolNearFull ? "POOL_NEAR_FULL"
+                : code == HealthCodes.CertificateExpiring ? "CEPHADM_CERT_WARNING"
+                : code == HealthCodes.CertificateExpired ? "CEPHADM_CERT_ERROR"
+                : code.Name;
             checks.Add(
                 check is not null,
                 ("name", name),
@@ -78,7 +78,7 @@ public static class CephMetrics
             .GroupBy(ClusterPicture.HostOf)
             .Any(host => !host.Any(osd => osd.Up));
         checks.Add(
-            isHostDown && cluster.Check("OSD_DOWN") is not null,
+            isHostDown && cluster.Check(HealthCodes.OsdDown) is not null,
             ("name", "OSD_HOST_DOWN"),
             ("severity", "HEALTH_WARN")
         );
@@ -91,7 +91,7 @@ public static class CephMetrics
         page.Gauge("ceph_osd_metadata", "Where it is")
             .Add(1, of, ("hostname", ClusterPicture.HostOf(osd)), ("device_class", osd.DeviceClass), VersionOf(daemon));
         page.Gauge("ceph_daemon_health_metrics", "Operations that wait for long")
-            .Add(osd.SlowOperations, of, ("type", "SLOW_OPS"));
+            .Add(osd.SlowOperations, of, ("type", HealthCodes.SlowOps.Name));
         Add(
             page.Gauge,
             "osd",

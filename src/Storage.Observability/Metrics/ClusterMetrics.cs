@@ -1,6 +1,8 @@
 using Storage.Monitor.Status;
 using Storage.Reactor.Metrics;
 using Storage.Rpc.Admin;
+using HealthCode = Storage.Cluster.HealthCode;
+using HealthCodes = Storage.Cluster.HealthCodes;
 
 namespace Storage.Observability;
 
@@ -13,10 +15,10 @@ public static class ClusterMetrics
         StatusReply status = cluster.Status;
         page.Gauge("storage_map_epoch", "The map that all of the cluster's figures are of").Add(status.Epoch);
         page.Gauge("storage_health_status", "0 ok, 1 warning, 2 error").Add((int)status.Health - 1);
-        foreach (string code in HealthReport.Codes)
+        foreach (HealthCode code in HealthCodes.ByName)
         {
             page.Gauge("storage_health_check", "0 not raised or muted, 1 warning, 2 error")
-                .Add((int)(cluster.Check(code)?.Severity ?? HealthStatus.Ok) - 1, ("code", code));
+                .Add((int)(cluster.Check(code)?.Severity ?? HealthStatus.Ok) - 1, ("code", code.Name));
         }
 
         foreach (string name in status.Quorum.Monitors)

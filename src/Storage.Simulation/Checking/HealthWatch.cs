@@ -47,7 +47,7 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
 
                 // The simulated wall clocks always differ, and that warning must not stand in for others.
                 Require(
-                    _leader.Health().Any(finding => finding.Code != "MON_CLOCK_SKEW"),
+                    _leader.Health().Any(finding => !finding.Is(HealthCodes.MonClockSkew)),
                     $"health is OK, although for {verdict.TotalSeconds} s {wrong}"
                 );
             }
@@ -145,7 +145,7 @@ internal sealed class HealthWatch(SimulatedCluster cluster)
         );
 
         bool Names(HealthFinding finding) =>
-            finding.Code is "OSD_DISK_HUNG" or "OSD_DISK_SLOW"
+            finding.Is(HealthCodes.OsdDiskHung, HealthCodes.OsdDiskSlow)
             && finding.Detail.Any(line => line.StartsWith(osd.Name + " ", StringComparison.Ordinal));
     }
 }

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Messaging.Links;
 using Storage.Monitor.Status;
 using Storage.Simulation.Clusters;
@@ -54,7 +55,7 @@ internal sealed class LinkAndMonitorFaults(
         {
             Note($"the link from {victim.Name} to {others[0].Name} carries nothing");
             cluster.Network.Partition(victim.Host, others[0].Host);
-            return LastAsync(fault, suspects, "NETWORK_LINK_BAD", () =>
+            return LastAsync(fault, suspects, HealthCodes.NetworkLinkBad, () =>
                 cluster.Network.Heal(victim.Host, others[0].Host)
             );
         }
@@ -63,7 +64,7 @@ internal sealed class LinkAndMonitorFaults(
         Note($"the link from {victim.Name} to {(shape == 1 ? others[0].Name : "all others")} {defect}");
         cluster.Tolerance.HasHadBadLinks = true;
         Set(defect);
-        return LastAsync(fault, suspects, "NETWORK_LINK_BAD", () => Set(null));
+        return LastAsync(fault, suspects, HealthCodes.NetworkLinkBad, () => Set(null));
 
         OsdNode OsdAt(int step) => cluster.Osds[(fault.Targets[0] + step) % cluster.Osds.Length];
 
@@ -80,12 +81,15 @@ internal sealed class LinkAndMonitorFaults(
             _ => new MonitorDiskState(TimeSpan.FromMilliseconds(120 << (fault.Targets[2] % 5))),
         };
         Note($"{victim.Name} has {victim.DiskState}");
-        return LastAsync(fault, [victim], victim.DiskState.IsFull ? "MON_DISK_FULL" : "MON_DISK_SLOW", () =>
-            victim.DiskState = default
+        return LastAsync(
+            fault,
+            [victim],
+            victim.DiskState.IsFull ? HealthCodes.MonDiskFull : HealthCodes.MonDiskSlow,
+            () => victim.DiskState = default
         );
     }
 
-    private async Task LastAsync(Fault fault, SimulatedNode[] suspects, string code, Action cure)
+    private async Task LastAsync(Fault fault, SimulatedNode[] suspects, HealthCode code, Action cure)
     {
         _cures.Add(cure);
         await Task.Delay(fault.Duration, cluster.Operator.TimeProvider);
@@ -97,7 +101,7 @@ internal sealed class LinkAndMonitorFaults(
         cure();
     }
 
-    private void Check(SimulatedNode[] suspects, string code)
+    private void Check(SimulatedNode[] suspects, HealthCode code)
     {
         Cluster.ClusterMap map = cluster.NewestMap!;
         OsdNode[] marked = [.. cluster.Osds.Where(osd => map.SickMarkOf(osd.Id) is not null)];
@@ -115,7 +119,7 @@ internal sealed class LinkAndMonitorFaults(
         IReadOnlyList<HealthFinding> health = cluster.Leader?.Daemon!.Health() ?? [];
         string name = (marked.FirstOrDefault() ?? suspects[0]).Name;
         Require(
-            health.Any(check => check.Code == code && check.Detail[0].Contains(name, StringComparison.Ordinal)),
+            health.Any(check => check.Is(code) && check.Detail[0].Contains(name, StringComparison.Ordinal)),
             $"health does not name {name} under {code}"
         );
 

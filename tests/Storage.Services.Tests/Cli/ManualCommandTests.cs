@@ -18,9 +18,7 @@ public sealed partial class ManualCommandTests
     [Fact]
     public void TheReferenceIsThatOfTheProgram()
     {
-        string path = Path.Combine(s_root, "docs/reference/commands.md");
-        string page = File.ReadAllText(path);
-        var wanted = new StringBuilder(page[..page.IndexOf("\n## ", StringComparison.Ordinal)]);
+        (string path, StringBuilder wanted) = BeginPage("commands.md");
         foreach (Command top in Visible(StorageCommand.Build()).OrderBy(top => top.Name, StringComparer.Ordinal))
         {
             wanted.Append("\n## ").Append(top.Name).Append("\n\n| command | what it does |\n|---|---|\n");
@@ -33,9 +31,7 @@ public sealed partial class ManualCommandTests
     [Fact]
     public void TheReferenceHasTheDeclaredSettings()
     {
-        string path = Path.Combine(s_root, "docs/reference/settings.md");
-        string page = File.ReadAllText(path);
-        var wanted = new StringBuilder(page[..page.IndexOf("\n## ", StringComparison.Ordinal)]);
+        (string path, StringBuilder wanted) = BeginPage("settings.md");
         foreach (IGrouping<bool, Cluster.Setting> kind in Cluster.KnownSettings.All.GroupBy(setting => setting.IsLive))
         {
             wanted.Append(kind.Key ? "\n## Settings of the cluster" : "\n## Environment variables");
@@ -46,7 +42,29 @@ public sealed partial class ManualCommandTests
             {
                 string usual = one.Default.Length > 0 ? one.Default : "none";
                 string range = one.Unit.Length > 0 ? $"{one.Range} ({one.Unit})" : one.Range;
-                wanted.Append($"| `{one.Name}` | {one.Reader} | {usual} | {range} | {one.Meaning} | {one.Reason} |\n");
+                string meaning = one.Meaning.Markdown;
+                wanted.Append($"| `{one.Name}` | {one.Reader} | {usual} | {range} | {meaning} | {one.Reason} |\n");
+            }
+        }
+
+        ExpectPage(path, wanted);
+    }
+
+    [Fact]
+    public void TheReferenceHasTheDeclaredHealthCodes()
+    {
+        (string path, StringBuilder wanted) = BeginPage("health.md");
+        foreach (IGrouping<string, Cluster.HealthCode> group in Cluster.HealthCodes.All.GroupBy(code => code.Group))
+        {
+            wanted.Append($"\n## {group.Key}\n");
+            foreach (Cluster.HealthCode code in group)
+            {
+                wanted.Append($"\n### {code.Name}\n");
+                string level = code.Level == Cluster.HealthLevel.Error ? "This is an error. " : "";
+                foreach (string block in $"{level}{code.Meaning.Markdown} {code.Remedy.Markdown}".Split("\n\n"))
+                {
+                    wanted.Append($"\n{(block.StartsWith('|') ? block : Wrap(block))}\n");
+                }
             }
         }
 
@@ -121,6 +139,33 @@ public sealed partial class ManualCommandTests
         }
     }
 
+    // What stands before a page's first section is written by hand, and is kept.
+    private static (string Path, StringBuilder Wanted) BeginPage(string name)
+    {
+        string path = Path.Combine(s_root, "docs/reference", name);
+        string page = File.ReadAllText(path);
+        return (path, new StringBuilder(page[..page.IndexOf("\n## ", StringComparison.Ordinal)]));
+    }
+
+    private static string Wrap(string paragraph)
+    {
+        const int Columns = 120;
+        List<string> lines = [];
+        foreach (string word in Unbroken().Matches(paragraph.Replace('\n', ' ')).Select(match => match.Value))
+        {
+            if (lines.Count > 0 && lines[^1].Length + 1 + word.Length <= Columns)
+            {
+                lines[^1] += " " + word;
+            }
+            else
+            {
+                lines.Add(word);
+            }
+        }
+
+        return string.Join('\n', lines);
+    }
+
     private static void ExpectPage(string path, StringBuilder wanted)
     {
         if (Environment.GetEnvironmentVariable("STORAGE_REWRITE_MANUAL") == "1")
@@ -137,6 +182,10 @@ public sealed partial class ManualCommandTests
     private static IEnumerable<Command> Visible(Command command) => command.Subcommands.Where(below => !below.Hidden);
 
     private static string Cell(string text) => text.Replace("|", "\\|", StringComparison.Ordinal).Replace('\n', ' ');
+
+    // A command or a link stays on one line, so that a search finds it.
+    [GeneratedRegex(@"(`[^`]*`|\[[^\]]*\]|\S)+")]
+    private static partial Regex Unbroken();
 
     [GeneratedRegex("```sh\n.*?```", RegexOptions.Singleline)]
     private static partial Regex ShellBlock();

@@ -1,5 +1,5 @@
 using System.Globalization;
-using Storage.Coding;
+using Storage.Cluster;
 using Storage.Monitor.Core;
 using Storage.Monitor.Status;
 using Storage.Rpc.Admin;
@@ -25,7 +25,7 @@ internal sealed class HealthMuteVerbs(MapLeader leader)
         {
             throw new RefusedException(
                 RefusalReason.InvalidRequest,
-                $"'{request.Code}' is no code of a health check (as in OSD_DOWN)"
+                $"'{request.Code}' is no code of a health check (as in {HealthCodes.OsdDown})"
             );
         }
 
@@ -51,12 +51,9 @@ internal sealed class HealthMuteVerbs(MapLeader leader)
 
     private static void RequireCheck(string code)
     {
-        if (!HealthReport.Codes.Contains(code, StringComparer.Ordinal))
+        if (HealthCodes.Judge(code) is { } unknown)
         {
-            throw new RefusedException(
-                RefusalReason.InvalidRequest,
-                $"there is no health check '{code}'{NearestName.Suggest(code, HealthReport.Codes)}"
-            );
+            throw new RefusedException(RefusalReason.InvalidRequest, unknown);
         }
     }
 
