@@ -71,10 +71,10 @@ internal static class HealthHelpCommand
             return;
         }
 
-        Table table = Terminal.Table("CODE", "SEVERITY", "~GROUP", "~MEANING");
+        Table table = Terminal.Table("CODE", "SEVERITY", "~MEANING");
         foreach (ExplainedHealthCode row in rows)
         {
-            table.Row(row.Code, row.Severity, row.Group, row.Meaning);
+            table.Row(row.Code, row.Severity, row.Meaning);
         }
 
         console.Write(table);
