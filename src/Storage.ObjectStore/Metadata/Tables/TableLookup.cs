@@ -10,8 +10,15 @@ namespace Storage.ObjectStore.Metadata;
 /// it does not know to RocksDB. Thread-safe.
 /// </summary>
 /// <remarks>
+/// <para>
+/// RocksDB's batched <c>MultiGet</c> is no replacement, because random keys share almost no work. With it, an OSD whose
+/// database has three times the size of its memory needs twice the processor time for a random read of 4 KiB, and
+/// serves about 55 % as many of them on two busy cores. At twice the size and on idle cores, it serves 75 to 80 %.
+/// </para>
+/// <para>
 /// Every batch is flushed before it counts, so the files have all keys. A compaction changes no value, so a list of
 /// files stays right until the next batch, after which <see cref="Refresh"/> has to be called.
+/// </para>
 /// </remarks>
 /// <param name="database">RocksDB's handle, which must stay open until this is disposed.</param>
 /// <param name="path">The database's directory.</param>
