@@ -2,7 +2,7 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.Gateway;
-using Storage.Rpc.Admin;
+using MonitorClient = Storage.Rpc.Admin.Monitor.MonitorClient;
 
 namespace Storage.Services;
 
@@ -17,7 +17,7 @@ public sealed class ServiceContext
     public required IObjectClient SharedClient { get; init; }
 
     /// <summary>Gives the monitors' admin API; usable on any thread.</summary>
-    public required Func<AdminClient> Admin { get; init; }
+    public required Func<MonitorClient> Admin { get; init; }
 
     /// <summary>How others see this process, as in <c>nbd.0 at node1</c>.</summary>
     public required string Name { get; init; }

@@ -6,6 +6,7 @@ using Storage.Contracts;
 using Storage.Rpc.Admin;
 using Storage.S3;
 using Storage.S3.Buckets;
+using Storage.S3.Protocol;
 using Storage.Volumes;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
@@ -22,14 +23,15 @@ public sealed class LossService(ServiceContext context)
     private static readonly TimeSpan s_volumePatience = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan s_bucketPatience = TimeSpan.FromMinutes(10);
 
-    /// <summary>Lists what is lost or unfound. Where a name cannot be found, it names the stored object.</summary>
+    /// <summary>Lists what is lost or unfound. Where a name cannot be found, it names the stored object. If the
+    /// search for that name did not end in time, the object's PG counts as incomplete.</summary>
     public async Task<LossList> ListAsync(LossRequest request, Caller caller, CancellationToken cancellation)
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
         var incomplete = new SortedSet<string>(StringComparer.Ordinal);
         List<StoredLoss> stored = await AskGroupsAsync(request.Pg, incomplete, cancellation);
-        Func<StoredLoss, VolumeInfo?> volumeOf = await FindVolumesAsync(stored, cancellation);
-        ILookup<string, ChunkOwner> owners = await FindKeysAsync(stored, cancellation);
+        Func<StoredLoss, VolumeInfo?> volumeOf = await FindVolumesAsync(stored, incomplete, cancellation);
+        ILookup<string, ChunkOwner> owners = await FindKeysAsync(stored, incomplete, cancellation);
         using var volumes = new VolumeLosses(context, s_volumePatience);
         List<Loss> losses = await TakeHeaderlessAsync(stored, volumeOf, cancellation);
         foreach (StoredLoss one in stored)
@@ -90,7 +92,7 @@ public sealed class LossService(ServiceContext context)
                 is not { IsGivenUp: true, IsLive: true }
                     or { From: 0, To: long.MaxValue, Pool.Tiering.HasSeveral: true }
         );
-        Func<StoredLoss, VolumeInfo?> volumeOf = await FindVolumesAsync(stored, cancellation);
+        Func<StoredLoss, VolumeInfo?> volumeOf = await FindVolumesAsync(stored, [], cancellation);
         foreach (StoredLoss one in stored)
         {
             if (volumeOf(one) is { } volume)
@@ -115,7 +117,9 @@ public sealed class LossService(ServiceContext context)
                 .ToArray()
         )
         {
-            losses.AddRange(await ReadNamesAsync(limit => InPoolAsync(pool, limit), s_volumePatience, cancellation));
+            losses.AddRange(
+                await ReadNamesAsync(limit => InPoolAsync(pool, limit), s_volumePatience, cancellation) ?? []
+            );
         }
 
         return losses;
@@ -187,7 +191,7 @@ public sealed class LossService(ServiceContext context)
                             limit => new LossInventory(context, map).ListDoubtedAsync(group, MostLosses, limit),
                             s_volumePatience,
                             cancellation
-                        )
+                        ) ?? []
                     );
                 }
             }
@@ -218,25 +222,31 @@ public sealed class LossService(ServiceContext context)
 
     private async Task<Func<StoredLoss, VolumeInfo?>> FindVolumesAsync(
         List<StoredLoss> stored,
+        SortedSet<string> incomplete,
         CancellationToken cancellation
     )
     {
         var volumes = new Dictionary<(long Pool, string Id), VolumeInfo>();
         foreach (
-            PoolInfo pool in stored
+            IGrouping<long, StoredLoss> inPool in stored
                 .Where(one => VolumeObjects.TryParse(one.Name, out _))
-                .Select(one => one.Pool)
-                .DistinctBy(pool => pool.Id)
+                .GroupBy(one => one.Pool.Id)
         )
         {
-            IReadOnlyList<ListedVolume> listed = await ReadNamesAsync(
-                async limit => await context.Store.Listing.ReadAsync(pool.Name, "", limit),
+            IReadOnlyList<ListedVolume>? listed = await ReadNamesAsync(
+                async limit => await context.Store.Listing.ReadAsync(inPool.First().Pool.Name, "", limit),
                 s_volumePatience,
                 cancellation
             );
+            if (listed is null)
+            {
+                incomplete.UnionWith(inPool.Select(one => one.Pg));
+                continue;
+            }
+
             foreach (VolumeInfo volume in listed.Select(one => one.Info).OfType<VolumeInfo>())
             {
-                volumes[(pool.Id, volume.Id)] = volume;
+                volumes[(inPool.Key, volume.Id)] = volume;
             }
         }
 
@@ -248,17 +258,16 @@ public sealed class LossService(ServiceContext context)
 
     private async Task<ILookup<string, ChunkOwner>> FindKeysAsync(
         List<StoredLoss> stored,
+        SortedSet<string> incomplete,
         CancellationToken cancellation
     )
     {
-        HashSet<string> chunks =
-        [
-            .. stored
-                .Select(one => one.Name)
-                .Where(name => name.StartsWith(TierWishes.BucketDataPrefix, StringComparison.Ordinal)),
-        ];
+        List<StoredLoss> ofBuckets = stored.FindAll(one =>
+            one.Name.StartsWith(TierWishes.BucketDataPrefix, StringComparison.Ordinal)
+        );
+        HashSet<string> chunks = [.. ofBuckets.Select(one => one.Name)];
         var search = new ChunkOwners(context.SharedClient, new S3Options(), TimeProvider.System);
-        IReadOnlyList<ChunkOwner> owners =
+        IReadOnlyList<ChunkOwner>? owners =
             chunks.Count == 0
                 ? []
                 : await ReadNamesAsync<ChunkOwner>(
@@ -266,10 +275,16 @@ public sealed class LossService(ServiceContext context)
                     s_bucketPatience,
                     cancellation
                 );
-        return owners.ToLookup(owner => owner.Chunk);
+        if (owners is null)
+        {
+            incomplete.UnionWith(ofBuckets.Select(one => one.Pg));
+        }
+
+        return (owners ?? []).ToLookup(owner => owner.Chunk);
     }
 
-    private async Task<IReadOnlyList<T>> ReadNamesAsync<T>(
+    // Returns null if the time is up.
+    private async Task<IReadOnlyList<T>?> ReadNamesAsync<T>(
         Func<CancellationToken, Task<IReadOnlyList<T>>> read,
         TimeSpan patience,
         CancellationToken cancellation
@@ -283,7 +298,11 @@ public sealed class LossService(ServiceContext context)
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            return []; // the list names the stored objects instead
+            return null; // the list names the stored objects instead
+        }
+        catch (S3Exception e) when (e.Error.Status == 503)
+        {
+            return null; // S3 has a shorter limit of its own for each PG that does not answer
         }
     }
 }

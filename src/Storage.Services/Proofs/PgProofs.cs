@@ -2,11 +2,12 @@ using System.Text.Json.Nodes;
 using Grpc.Core;
 using Storage.Cluster;
 using Storage.Rpc.Admin;
+using MonitorClient = Storage.Rpc.Admin.Monitor.MonitorClient;
 
 namespace Storage.Services;
 
 /// <summary>The receipts of some PGs, and how to get new ones.</summary>
-internal sealed class PgProofs(AdminClient admin, HashSet<string> groups)
+internal sealed class PgProofs(MonitorClient admin, HashSet<string> groups)
 {
     private const int AtOnce = 64;
     private static readonly TimeSpan s_pollInterval = TimeSpan.FromMilliseconds(500);

@@ -61,16 +61,17 @@ public sealed class ProofService(ServiceContext context, LossService losses)
         }
 
         PgInfo[] pgs = await proofs.ListAsync(cancellation);
-        ProofReport report = Describe(pgs, await proofs.GetMapAsync(cancellation), proofs);
+        ClusterMap map = await proofs.GetMapAsync(cancellation);
 
         // Copies agree on bytes that were given up, so the comparison alone would call them verified.
-        if (pgs.Any(pg => pg.Lost > 0))
-        {
-            LossList all = await losses.ListAsync(new LossRequest(), caller, cancellation);
-            report.Losses.Add(all.Losses.Where(loss => pgs.Any(pg => pg.Pgid == loss.Pg) && IsOf(loss, subject, name)));
-            report.Verified &= report.Losses.Count == 0;
-        }
-
+        LossList all = pgs.Any(pg => pg.Lost > 0)
+            ? await losses.ListAsync(new LossRequest(), caller, cancellation)
+            : new LossList();
+        DoubtUnknownLosses(pgs, [.. all.IncompletePgs]);
+        ProofReport report = Describe(pgs, map, proofs);
+        HashSet<string> ids = [.. pgs.Select(pg => pg.Pgid)];
+        report.Losses.Add(all.Losses.Where(loss => ids.Contains(loss.Pg) && IsOf(loss, subject, name)));
+        report.Verified &= report.Losses.Count == 0;
         return report;
     }
 
@@ -86,6 +87,19 @@ public sealed class ProofService(ServiceContext context, LossService losses)
             .Admin()
             .PgQueryAsync(new PgQueryRequest { Pgid = pg }, cancellationToken: cancellation);
         return s_parser.Parse<PgReceipts>(reply.Json).Receipts;
+    }
+
+    // A loss that is not listed, or has no name, may be the subject's. A PG that went on without its log or from an
+    // older copy does not know its losses yet, so it may report none.
+    private static void DoubtUnknownLosses(PgInfo[] pgs, HashSet<string> incomplete)
+    {
+        foreach (PgInfo pg in pgs.Where(pg => pg.Proof.Unknown.Length == 0))
+        {
+            if (incomplete.Contains(pg.Pgid) || pg.AwaitsInventorySince != 0 || pg.MayBeOutdated)
+            {
+                pg.Proof.Unknown = "not all losses are known";
+            }
+        }
     }
 
     private static bool IsOf(Loss loss, ProofSubject subject, string name) =>

@@ -1,6 +1,7 @@
 using Grpc.Core;
 using Storage.Cluster;
 using Storage.Rpc.Admin;
+using MonitorClient = Storage.Rpc.Admin.Monitor.MonitorClient;
 using PoolInfo = Storage.Cluster.PoolInfo;
 
 namespace Storage.Services;
@@ -10,7 +11,7 @@ public static class ClusterFigureReader
 {
     /// <summary>Reads the map, with the sizes of PGs and OSDs. This needs the capability <c>cluster r</c>.</summary>
     /// <exception cref="RpcException">The monitors do not answer, or refuse.</exception>
-    public static async Task<ClusterFiguresReply> ReadAsync(AdminClient admin, CancellationToken cancellation)
+    public static async Task<ClusterFiguresReply> ReadAsync(MonitorClient admin, CancellationToken cancellation)
     {
         ArgumentNullException.ThrowIfNull(admin);
         try

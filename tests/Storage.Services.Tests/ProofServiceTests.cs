@@ -1,0 +1,206 @@
+using System.Text.Json.Nodes;
+using Google.Protobuf;
+using Grpc.Core;
+using Storage.Block;
+using Storage.Client;
+using Storage.Cluster;
+using Storage.Contracts;
+using Storage.Messaging;
+using Storage.Rpc.Admin;
+using Storage.S3;
+using Storage.S3.Buckets;
+using Storage.Tests.Kit.Client;
+using Storage.Volumes;
+using Xunit;
+
+namespace Storage.Services.Tests;
+
+/// <summary>Proofs in a cluster whose PGs all have receipts, and in which one PG has given up some bytes.</summary>
+public sealed class ProofServiceTests
+{
+    private readonly MemoryObjectClient _client = new("pool", "other", new S3Options().IndexPool);
+    private readonly VolumeStore _store;
+    private readonly LossyMonitor _monitor;
+    private readonly ClusterServices _services;
+
+    public ProofServiceTests()
+    {
+        _store = new VolumeStore(_client, TimeProvider.System, new Random(1));
+        _monitor = new LossyMonitor(_client.Map!);
+        _services = new ClusterServices(
+            new ServiceContext
+            {
+                Store = _store,
+                SharedClient = _client,
+                Admin = () => _monitor,
+                Name = "test",
+            }
+        );
+    }
+
+    [Fact]
+    public async Task ALossCountsOnlyForTheVolumeThatHasIt()
+    {
+        VolumeInfo damaged = await CreateAsync("pool/damaged");
+        VolumeInfo vm = await CreateAsync("pool/vm");
+        _monitor.Lose(vm, () => AnswerWith(damaged.DataObject(0)));
+        Assert.True((await ProveAsync(ProofSubject.Volume, "pool/vm")).Verified);
+
+        _monitor.Lose(vm, () => AnswerWith(vm.DataObject(0)));
+        ProofReport report = await ProveAsync(ProofSubject.Volume, "pool/vm");
+        Assert.False(report.Verified);
+        Assert.Equal("pool/vm", Assert.Single(report.Losses).Volume);
+        Assert.Empty(report.Unknown);
+    }
+
+    [Theory]
+    [InlineData(ProofSubject.Volume, "pool/vm")]
+    [InlineData(ProofSubject.Pool, "pool")]
+    public async Task APgThatDoesNotListItsLossesIsNotVerified(ProofSubject subject, string name)
+    {
+        PgInfo pg = _monitor.Lose(await CreateAsync("pool/vm"), NoAnswer);
+        AssertUnknown(pg, await ProveAsync(subject, name));
+    }
+
+    [Fact]
+    public async Task APgOutsideTheSubjectNeedNotListItsLosses()
+    {
+        VolumeInfo damaged = await CreateAsync("pool/damaged");
+        _monitor.Lose(await CreateAsync("pool/vm"), () => AnswerWith(damaged.DataObject(0)));
+        _monitor.Lose(await CreateAsync("other/vm"), NoAnswer);
+        Assert.True((await ProveAsync(ProofSubject.Volume, "pool/vm")).Verified);
+    }
+
+    [Fact]
+    public async Task APgWhoseListOfLossesIsCutIsNotVerified()
+    {
+        VolumeInfo damaged = await CreateAsync("pool/damaged");
+        PgInfo pg = _monitor.Lose(await CreateAsync("pool/vm"), () => AnswerWith(damaged.DataObject(0), isCut: true));
+        AssertUnknown(pg, await ProveAsync(ProofSubject.Volume, "pool/vm"));
+    }
+
+    [Fact]
+    public async Task APgThatAwaitsItsInventoryIsNotVerified()
+    {
+        PgInfo pg = _monitor.PgOf(await CreateAsync("pool/vm"));
+        pg.AwaitsInventorySince = 1;
+        AssertUnknown(pg, await ProveAsync(ProofSubject.Volume, "pool/vm"));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task APgWithALossThatCouldNotBeNamedIsNotVerified(bool isOfVolume)
+    {
+        VolumeInfo vm = await CreateAsync("pool/vm");
+        long index = _client.Map!.FindPool(new S3Options().IndexPool)!.Id;
+        ObjectOperation record = new ObjectOperation().Add(OperationCode.SetOmap, key: "key"u8, value: "value"u8);
+        (await _client.ExecuteAsync(index, BucketNames.Prefix + "photos", record, default(OperationContext))).Dispose();
+        string lost = isOfVolume ? vm.DataObject(0) : $"{TierWishes.BucketDataPrefix}1.chunk";
+        PgInfo pg = _monitor.Lose(vm, () =>
+        {
+            // From now on, every read of names ends as it does at its time limit.
+            _client.Gate = (_, _, _) => throw new OperationCanceledException();
+            return AnswerWith(lost);
+        });
+        AssertUnknown(pg, await ProveAsync(ProofSubject.Volume, "pool/vm"));
+    }
+
+    private static void AssertUnknown(PgInfo pg, ProofReport report)
+    {
+        Assert.False(report.Verified);
+        Assert.Equal(pg.Pgid, Assert.Single(report.Unknown).Pgid);
+        string[] lines = [.. ProofText.LinesOf("it", report)];
+        Assert.Equal("it: not verified: 1 pgs, not all losses are known", lines[0]);
+        Assert.Contains($"  pg {pg.Pgid} is active+clean: not all losses are known", lines);
+    }
+
+    private static string NoAnswer() => throw new RpcException(new Status(StatusCode.Unavailable, "no primary"));
+
+    private static string AnswerWith(string lostObject, bool isCut = false) =>
+        new JsonObject
+        {
+            ["lost"] = new JsonArray(
+                new JsonObject
+                {
+                    ["object"] = lostObject,
+                    ["given_up"] = true,
+                    ["after_snapshot"] = 0,
+                    ["ranges"] = new JsonArray(new JsonObject { ["offset"] = 0, ["length"] = 4096 }),
+                }
+            ),
+            ["lost_is_cut"] = isCut,
+        }.ToJsonString();
+
+    private async Task<VolumeInfo> CreateAsync(string name) =>
+        await _store.CreateAsync(VolumeName.Parse(name), 1 << 20);
+
+    private Task<ProofReport> ProveAsync(ProofSubject subject, string name) =>
+        _services.Proofs.ProveAsync(subject, name, renews: false, Caller.Self, default);
+
+    private sealed class LossyMonitor(ClusterMap map) : Rpc.Admin.Monitor.MonitorClient
+    {
+        private readonly Dictionary<string, Func<string>> _answers = [];
+        private readonly (string Pool, PgInfo Pg)[] _pgs =
+        [
+            .. from pool in map.Pools
+            from seed in Enumerable.Range(0, pool.PgCount)
+            let id = new PgId(pool.Id, (uint)seed).ToString()
+            select (
+                pool.Name,
+                new PgInfo
+                {
+                    Pgid = id,
+                    State = "active+clean",
+                    Proof = new Proof(),
+                }
+            ),
+        ];
+
+        /// <summary>One of the PGs that hold a volume.</summary>
+        public PgInfo PgOf(VolumeInfo volume)
+        {
+            PgId id = ClusterMap.GroupOf(map.FindPool(volume.PoolId)!, Placement.HashName(volume.DataObject(0)));
+            return _pgs.Single(one => one.Pg.Pgid == id.ToString()).Pg;
+        }
+
+        /// <summary>Has a PG of a volume report a lost object, and answer so when it is asked for its losses.</summary>
+        public PgInfo Lose(VolumeInfo volume, Func<string> answer)
+        {
+            PgInfo pg = PgOf(volume);
+            pg.Lost = 1;
+            _answers[pg.Pgid] = answer;
+            return pg;
+        }
+
+        public override AsyncUnaryCall<PgListReply> PgListAsync(PgListRequest request, CallOptions options) =>
+            Reply(
+                new PgListReply
+                {
+                    Pgs =
+                    {
+                        from one in _pgs
+                        where request.Pool is "" || request.Pool == one.Pool
+                        select one.Pg.Clone(),
+                    },
+                }
+            );
+
+        public override AsyncUnaryCall<MapGetReply> MapGetAsync(MapGetRequest request, CallOptions options) =>
+            Reply(new MapGetReply { Map = ByteString.CopyFrom(map.Encode()) });
+
+        public override AsyncUnaryCall<PgQueryReply> PgListInconsistentAsync(
+            PgQueryRequest request,
+            CallOptions options
+        ) => Reply(new PgQueryReply { Json = _answers[request.Pgid]() });
+
+        private static AsyncUnaryCall<T> Reply<T>(T reply) =>
+            new(
+                Task.FromResult(reply),
+                Task.FromResult(new Metadata()),
+                () => Grpc.Core.Status.DefaultSuccess,
+                () => [],
+                () => { }
+            );
+    }
+}
