@@ -280,7 +280,10 @@ public sealed class GroupServiceTests
                 enter.Add(OperationCode.SetOmap, key: VolumeGroup.KeyOf(group.Name), value: group.Encode());
             }
 
-            Assert.Equal(ResultCode.Ok, await _world.Store.TryRunAsync(2, Block.VolumeStore.Directory, enter, default));
+            Assert.Equal(
+                ResultCode.Ok,
+                await _world.Store.Client.TryRunAsync(2, Cluster.VolumeObjects.Directory, enter, default)
+            );
         }
     }
 }

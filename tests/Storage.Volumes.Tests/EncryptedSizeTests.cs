@@ -43,9 +43,9 @@ public sealed class EncryptedSizeTests
         {
             await MakeCloneAsync();
             Volume volume = await Store.OpenAsync(Name(name));
-            await Store.RunLockedAsync(
+            await Store.Locks.RunLockedAsync(
                 volume,
-                async () => await Store.CutAsync(volume, Offset + Half + cut, default),
+                async () => await Store.Resizer.CutAsync(volume, Offset + Half + cut, default),
                 default
             );
             await Store.ResizeAsync(Name(name), Offset + Size);

@@ -30,7 +30,7 @@ public sealed class LostLogTests
     public void WhatWasInALostPgReadsAsAnErrorUntilItIsWrittenAgain(int size)
     {
         Begin(size);
-        Lose(MembersBeside(_info.HeaderObject, ObjectMap.NameOf(_info.Id), VolumeStore.Directory));
+        Lose(MembersBeside(_info.HeaderObject, ObjectMap.NameOf(_info.Id), VolumeObjects.Directory));
         Assert.Equal(Expect(IsLost), Read(s_disk));
 
         // A write before the inventory brings back its own bytes, and no others.
@@ -63,7 +63,7 @@ public sealed class LostLogTests
     public void AVolumeGetsItsNameBackWhenTheDirectoryIsLost()
     {
         Begin(1);
-        Lose(MembersOf(VolumeStore.Directory));
+        Lose(MembersOf(VolumeObjects.Directory));
         Assert.Throws<VolumeException>(() => Read(s_disk));
         TakeInventory();
         Assert.Equal(Expect(IsLost)[..Written], Read(s_disk)[..Written]);
@@ -84,7 +84,7 @@ public sealed class LostLogTests
     public void AnOlderCopyIsShownOnlyIfTheOperatorSaysSo(bool revert)
     {
         Begin(2);
-        int[] members = MembersBeside(_info.HeaderObject, ObjectMap.NameOf(_info.Id), VolumeStore.Directory);
+        int[] members = MembersBeside(_info.HeaderObject, ObjectMap.NameOf(_info.Id), VolumeObjects.Directory);
         _cluster.Crash(members[0]);
         Write(Enumerable.Range(0, Objects), within: 4096);
         Lose(members, returning: members[0]);
@@ -172,7 +172,7 @@ public sealed class LostLogTests
     {
         _info = await _store.CreateAsync(s_disk, Objects * ObjectBytes, VolumeInfo.SmallestObjectOrder);
         int header = MembersOf(_info.HeaderObject)[0];
-        if (header == MembersOf(ObjectMap.NameOf(_info.Id))[0] || header == MembersOf(VolumeStore.Directory)[0])
+        if (header == MembersOf(ObjectMap.NameOf(_info.Id))[0] || header == MembersOf(VolumeObjects.Directory)[0])
         {
             await new VolumeRemoval(_store).RemoveAsync(s_disk, withSnapshots: false, null, default);
             await CreateAsync();

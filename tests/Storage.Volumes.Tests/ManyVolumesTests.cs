@@ -101,7 +101,7 @@ public sealed class ManyVolumesTests
             if (!keptList)
             {
                 // As a gateway of release 1.3 leaves it.
-                await _world.Store.TryRunAsync(
+                await _world.Store.Client.TryRunAsync(
                     1,
                     "volume_opened.gw",
                     new ObjectOperation().Add(OperationCode.Remove),

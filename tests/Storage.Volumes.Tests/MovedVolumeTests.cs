@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Xunit;
@@ -158,7 +159,7 @@ public sealed class MovedVolumeTests
                 before: (name, operation) =>
                     Task.FromResult(
                         listings +=
-                            name == VolumeStore.Directory && operation.EncodedSteps[0] == (byte)OperationCode.ListOmap
+                            name == VolumeObjects.Directory && operation.EncodedSteps[0] == (byte)OperationCode.ListOmap
                                 ? 1
                                 : 0
                     )
@@ -176,7 +177,7 @@ public sealed class MovedVolumeTests
             )
             {
                 var change = new ObjectOperation();
-                VolumeStore.Put(change, VolumeNames.Attribute, hint);
+                VolumeHeaders.Put(change, VolumeNames.Attribute, hint);
                 await _world.ChangeHeaderAsync(moved, change);
                 listings = 0;
                 await watched.OpenAsync(Name("disk"));

@@ -155,7 +155,7 @@ public sealed class TenantRecordTests
         _world.Run(async () =>
         {
             VolumeInfo own = await CreateAsync(Acme, "acme/disk", 1);
-            await Acme.ReplaceHeaderAsync(own, own with { Map = ObjectMapState.None }, null, default);
+            await Acme.Headers.ReplaceHeaderAsync(own, own with { Map = ObjectMapState.None }, null, default);
             await MayAsync(Acme, own.DataObject(long.MaxValue - 9), new ObjectOperation().Add(OperationCode.Create));
             Assert.True(await Admin.Maps.CompleteMapAsync(own.Name));
         });
@@ -190,7 +190,7 @@ public sealed class TenantRecordTests
         _world.Run(async () =>
         {
             var notes = new Dictionary<string, string> { ["owner"] = "acme" };
-            VolumeInfo own = await Acme.CreateAsync(
+            VolumeInfo own = await Acme.Creation.CreateAsync(
                 Name("acme/disk"),
                 1 << 20,
                 16,
@@ -260,14 +260,14 @@ public sealed class TenantRecordTests
             case "clone with an empty maker":
                 string id = await Acme.Tags.NewIdAsync(own.PoolId, own.Name, default);
                 VolumeInfo clone = own with { Id = id, Parent = parent, Snapshots = VolumeSnapshots.None };
-                await Acme.WriteHeaderAsync(clone, default);
+                await Acme.Headers.WriteHeaderAsync(clone, default);
                 await MayAsync(Acme, clone.HeaderObject, Set("maker", []));
                 return WithClone(new VolumeClone(snapshot, own.PoolId, id).Key);
             default:
                 byte[] kept = Encoding.UTF8.GetBytes(VolumeClones.KeptKeys + own.Id);
                 await MayAsync(
                     Acme,
-                    VolumeStore.Directory,
+                    VolumeObjects.Directory,
                     new ObjectOperation().Add(OperationCode.SetOmap, key: kept, value: [1, .. "acme/disk"u8])
                 );
                 return Set("former_parent", VolumeParent.Encode(parent));

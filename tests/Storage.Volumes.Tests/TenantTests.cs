@@ -123,7 +123,7 @@ public sealed class TenantTests
                 foreach (byte[] key in closed.Select(Encoding.UTF8.GetBytes))
                 {
                     ObjectOperation operation = new ObjectOperation().Add(code, 0, 1, key, key);
-                    Assert.False(await MayAsync(Acme, VolumeStore.Directory, operation));
+                    Assert.False(await MayAsync(Acme, VolumeObjects.Directory, operation));
                 }
             }
 
@@ -134,10 +134,10 @@ public sealed class TenantTests
                 DateTimeOffset.UnixEpoch,
                 DateTimeOffset.UnixEpoch
             );
-            Assert.True(await MayReplaceAsync("acme/second", [], VolumeStore.EncodeEntry(own.Id)));
-            Assert.False(await MayReplaceAsync("acme/x", [], VolumeStore.EncodeEntry(other.Id)));
-            Assert.False(await MayReplaceAsync("acme/x/y", [], VolumeStore.EncodeEntry(own.Id)));
-            Assert.False(await MayReplaceAsync("acme/old", VolumeStore.EncodeEntry(old.Id), null));
+            Assert.True(await MayReplaceAsync("acme/second", [], VolumeDirectory.EncodeEntry(own.Id)));
+            Assert.False(await MayReplaceAsync("acme/x", [], VolumeDirectory.EncodeEntry(other.Id)));
+            Assert.False(await MayReplaceAsync("acme/x/y", [], VolumeDirectory.EncodeEntry(own.Id)));
+            Assert.False(await MayReplaceAsync("acme/old", VolumeDirectory.EncodeEntry(old.Id), null));
             Assert.False(await MayReplaceAsync(".creating/acme/x@" + other.Id, [], [1, 0]));
             Assert.False(await MayReplaceAsync(".group/acme/g", [], [1]));
             Assert.False(await MayReplaceAsync(trashed.Key.Name, [], trashed.Encode()));
@@ -157,7 +157,7 @@ public sealed class TenantTests
                 ObjectOperation operation = new ObjectOperation()
                     .Add(OperationCode.CompareOmap, key: key, value: before)
                     .Add(after is null ? OperationCode.RemoveOmap : OperationCode.SetOmap, key: key, value: after);
-                return MayAsync(Acme, VolumeStore.Directory, operation);
+                return MayAsync(Acme, VolumeObjects.Directory, operation);
             }
         });
 
@@ -227,8 +227,8 @@ public sealed class TenantTests
                 (own.HeaderObject, "parent", VolumeParent.Encode(new(own.PoolId, own.Id, at.Snapshot!.Id, 1))),
                 (own.HeaderObject, "openers", VolumeOpeners.None.With(opener).Packed),
                 (own.HeaderObject, "lock", new VolumeLockRecord(Acme.Tags.NewOwner(own), 1, 1, "x").Encode()),
-                (VolumeStore.Directory, trashed.Key.Name, trashed.Encode()),
-                (VolumeStore.Directory, ".creating/acme/x@" + own.Id, [1, 0]),
+                (VolumeObjects.Directory, trashed.Key.Name, trashed.Encode()),
+                (VolumeObjects.Directory, ".creating/acme/x@" + own.Id, [1, 0]),
                 ("volume_gateway.identity:acme/nbd", GatewayLife.NameOf(1), new GatewayLife(1, 1, 1, "").Encode()),
             ];
             var random = new Random(3);
@@ -272,7 +272,7 @@ public sealed class TenantTests
                 Parent = new VolumeParent(disk.PoolId, disk.Id, at.Snapshot!.Id, 4096),
                 Snapshots = disk.Snapshots.With(at.Snapshot with { ParentOverlap = 4096 }),
             };
-            await Acme.ReplaceHeaderAsync(disk, circle, null, default);
+            await Acme.Headers.ReplaceHeaderAsync(disk, circle, null, default);
             Volume served = await Admin.OpenAsync(disk.Name);
             Assert.Equal(ResultCode.IoError, await served.ReadAsync(0, 4096, new VolumeRead()));
         });
@@ -306,8 +306,8 @@ public sealed class TenantTests
                 VolumeName target = how == "move" ? VolumeName.Parse("fast/disk") : Name("rival/disk");
                 ObjectOperation alias = new ObjectOperation()
                     .Add(OperationCode.CompareOmap, key: "acme/alias"u8)
-                    .Add(OperationCode.SetOmap, key: "acme/alias"u8, value: VolumeStore.EncodeEntry(disk.Id));
-                Assert.True(await MayAsync(Acme, VolumeStore.Directory, alias));
+                    .Add(OperationCode.SetOmap, key: "acme/alias"u8, value: VolumeDirectory.EncodeEntry(disk.Id));
+                Assert.True(await MayAsync(Acme, VolumeObjects.Directory, alias));
                 TrashedVolume? trashed =
                     how == "restore" ? await Acme.Trash.TrashAsync(disk.Name, TimeSpan.Zero) : null;
                 try
@@ -358,9 +358,9 @@ public sealed class TenantTests
             ObjectOperation rename = new ObjectOperation().Add(
                 OperationCode.SetOmap,
                 key: "rival/disk"u8,
-                value: VolumeStore.EncodeEntry(disk.Id)
+                value: VolumeDirectory.EncodeEntry(disk.Id)
             );
-            Assert.False(await MayAsync(Admin, VolumeStore.Directory, rename));
+            Assert.False(await MayAsync(Admin, VolumeObjects.Directory, rename));
             Assert.Equal(1, await ReadAsync(Acme, "acme/disk"));
         });
 

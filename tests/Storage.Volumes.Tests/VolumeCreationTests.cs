@@ -226,7 +226,7 @@ public sealed class VolumeCreationTests
                     continue;
                 }
 
-                if (id.Name != VolumeStore.Directory)
+                if (id.Name != VolumeObjects.Directory)
                 {
                     stored.Add($"{pool} {id.Name}");
                 }

@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Xunit;
@@ -63,7 +64,7 @@ public sealed class VolumeLookupTests
             Assert.Null(await watched.Lookup.FindAsync(first.Uuid, default));
             foreach (long pool in places.Select(place => place.PoolId))
             {
-                Assert.Empty(await Store.Client.ReadOmapAsync(pool, VolumeStore.Directory, "list", default));
+                Assert.Empty(await Store.Client.ReadOmapAsync(pool, VolumeObjects.Directory, "list", default));
             }
 
             async Task ExpectAsync(string expected, bool isInTrash = false)

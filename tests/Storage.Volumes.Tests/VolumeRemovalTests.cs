@@ -1,5 +1,6 @@
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Block;
 using Xunit;
@@ -48,7 +49,7 @@ public sealed class VolumeRemovalTests
                     await Store.Trash.PurgeAsync(left);
                 }
 
-                Assert.Empty(await Store.Client.ReadOmapAsync(1, VolumeStore.Directory, "look", default));
+                Assert.Empty(await Store.Client.ReadOmapAsync(1, VolumeObjects.Directory, "look", default));
             }
         });
 

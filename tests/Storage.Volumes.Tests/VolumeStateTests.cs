@@ -31,8 +31,16 @@ public sealed class VolumeStateTests
             VolumeInfo changed = await store.CreateAsync(Name("changed"), 4096);
             foreach ((int index, (VolumeState state, string? rollback, string? madeBy)) in golden.Index())
             {
-                changed = await store.ReplaceHeaderAsync(changed, changed with { State = state }, null, default);
-                VolumeInfo made = await store.CreateAsync(Name($"made{index}"), 4096, 16, 0, state, default);
+                changed = await store.Headers.ReplaceHeaderAsync(
+                    changed,
+                    changed with
+                    {
+                        State = state,
+                    },
+                    null,
+                    default
+                );
+                VolumeInfo made = await store.Creation.CreateAsync(Name($"made{index}"), 4096, 16, 0, state, default);
                 foreach (VolumeInfo volume in (VolumeInfo[])[changed, made])
                 {
                     using OperationResult header = await store.Client.ExecuteAsync(

@@ -109,7 +109,8 @@ public static class StorageClusterVolumes
         CancellationToken cancellation = default
     ) => RunAsync(cluster, name, (store, volume) => store.ResizeAsync(volume, size, allowShrink, cancellation));
 
-    /// <summary>Removes a volume with all its data. To be called again if it was interrupted.</summary>
+    /// <summary>Removes a volume with all its data, and bypasses the trash. To be called again if it was
+    /// interrupted.</summary>
     /// <param name="cluster">The cluster.</param>
     /// <param name="name">Its name.</param>
     /// <param name="cancellation">Stops; the volume cannot be used any more.</param>

@@ -43,7 +43,7 @@ internal sealed record ControllerCall(
     public async Task<VolumeInfo?> FindAsync(SnapshotId id) =>
         await FindAsync(id.Volume) is { IsRemoving: false } volume
         && volume.Snapshots.Find(id.Name) is { State: SnapshotState.Ready }
-            ? VolumeStore.AtSnapshot(volume, id.Name)
+            ? SnapshotViews.AtSnapshot(volume, id.Name)
             : null;
 
     /// <summary>The same for a request's text.</summary>

@@ -129,7 +129,7 @@ internal sealed class GroupSnapshotCalls(ControllerCall call)
             {
                 from one in await call.Store.Groups.ReadPartsAsync(record, call.Cancellation)
                 where one.Part.State == SnapshotState.Ready
-                select SnapshotCalls.Describe(VolumeStore.AtSnapshot(one.Volume, name)),
+                select SnapshotCalls.Describe(SnapshotViews.AtSnapshot(one.Volume, name)),
             },
         };
         return snapshot.Snapshots.Count == record.Parts.Count ? snapshot : null;

@@ -95,7 +95,7 @@ internal sealed class ListCalls(ControllerCall call)
     private static IEnumerable<(string, Snapshot)> SnapshotsOf(VolumeInfo volume) =>
         from snapshot in volume.Snapshots.Visible
         where snapshot.State == SnapshotState.Ready && StoredNames.IsRequested(snapshot.Name)
-        select (KeyOf(volume, snapshot.Id), SnapshotCalls.Describe(VolumeStore.AtSnapshot(volume, snapshot.Name)));
+        select (KeyOf(volume, snapshot.Id), SnapshotCalls.Describe(SnapshotViews.AtSnapshot(volume, snapshot.Name)));
 
     private async IAsyncEnumerable<(string, ListVolumesResponse.Types.Entry)> VolumeEntriesAsync(string after)
     {

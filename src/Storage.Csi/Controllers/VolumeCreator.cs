@@ -46,8 +46,8 @@ internal sealed class VolumeCreator(
 
     private async Task<VolumeInfo?> FindAsync()
     {
-        long pool = (await call.Store.FindPoolAsync(order.Name, call.Cancellation)).Id;
-        if (await call.Store.TryFindEntryAsync(pool, order.Name, call.Cancellation) is not { } entry)
+        long pool = (await call.Store.Directory.FindPoolAsync(order.Name, call.Cancellation)).Id;
+        if (await call.Store.Directory.TryFindEntryAsync(pool, order.Name, call.Cancellation) is not { } entry)
         {
             return null;
         }

@@ -119,7 +119,7 @@ internal sealed class VolumeDeleter(ControllerCall call)
             && volume.Snapshots.Find(id.Name) is not null
         )
         {
-            await call.Store.RemoveSnapshotAsync(volume, id.Name, call.Cancellation);
+            await call.Store.Snapshots.RemoveSnapshotAsync(volume, id.Name, call.Cancellation);
         }
     }
 

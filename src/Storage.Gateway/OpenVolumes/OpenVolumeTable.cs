@@ -148,7 +148,7 @@ internal sealed class OpenVolumeTable(VolumeGateway registry, GatewayOptions opt
             // The gateway may have left a lock behind before it restarted. By the time that the lock is read, it may
             // also be that of another loop, which has opened the volume meanwhile.
             registry
-                .Store.GiveUpLeftLockAsync(volume, registry.Name, owner =>
+                .Store.Locks.GiveUpLeftLockAsync(volume, registry.Name, owner =>
                     _current.GetValueOrDefault(id)?.Volume.Lock?.Owner == owner
                     || (loop?.All.HomeOf(volume.Uuid) is { } home && home != loop.Number)
                 )

@@ -160,7 +160,7 @@ internal sealed class VolumeReservations
 
     private async ValueTask<VolumeInfo> RereadAsync(CancellationToken cancellation)
     {
-        VolumeInfo header = await _gateway.Store.RereadAsync(_volume.Info, cancellation);
+        VolumeInfo header = await _gateway.Store.Headers.RereadAsync(_volume.Info, cancellation);
         if (header.MovedTo is not null)
         {
             throw new VolumeException(VolumeProblem.NotFound, $"volume {header.Name} was moved meanwhile");

@@ -186,9 +186,9 @@ public sealed class AttachmentService(ServiceContext context)
 
     private async Task<AttachmentList> ListAsync(VolumeName name, CancellationToken cancellation)
     {
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         VolumeInfo info = await context.Store.GetAsync(name, cancellation);
-        VolumeStore.RefuseMoved(info);
+        VolumeGuards.RefuseMoved(info);
         return List(info);
     }
 }

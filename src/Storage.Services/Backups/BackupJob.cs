@@ -92,7 +92,7 @@ public sealed class BackupJob(ServiceContext context) : JobKind<CreateBackupRequ
         if (await WithNamesAsync(request, caller, cancellation) is { Volumes: [string only], All: "" })
         {
             VolumeInfo volume = await context.Store.GetAsync(VolumeName.Parse(only), cancellation);
-            VolumeStore.RefuseMoved(volume);
+            VolumeGuards.RefuseMoved(volume);
             state.Volume = VolumeReferences.Of(volume);
         }
 

@@ -212,7 +212,7 @@ internal sealed class BackupRun(
     {
         var whole = new List<(VolumeName, string?)>();
         string prefix = place.Namespace is null ? "" : place.Namespace + "/";
-        foreach (VolumeName name in await store.ListBeginningWithAsync(place.Pool, prefix, cancellation))
+        foreach (VolumeName name in await store.Listing.ListBeginningWithAsync(place.Pool, prefix, cancellation))
         {
             try
             {

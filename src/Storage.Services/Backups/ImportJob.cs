@@ -2,6 +2,7 @@ using Storage.Block;
 using Storage.Cluster;
 using Storage.Contracts;
 using Storage.Contracts.Records;
+using Storage.Volumes;
 
 namespace Storage.Services;
 
@@ -24,7 +25,7 @@ public sealed class ImportJob(ServiceContext context) : JobKind<ImportVolumeRequ
     )
     {
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         if (FromStream is null)
         {
             _ = (await WorkAsync(request, context.Store, caller, cancellation)).Require(request);

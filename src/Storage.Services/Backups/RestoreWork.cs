@@ -174,7 +174,7 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
     {
         var name = VolumeName.Parse(text);
         access.RequireVolumes(BackupPlace.Of(name), Access.All);
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         return name;
     }
 

@@ -44,7 +44,7 @@ internal sealed class SnapshotBackup(
     )
     {
         VolumeInfo info = await ReadAsync(name with { Snapshot = null }, volumeId);
-        VolumeStore.RefuseMoved(info);
+        VolumeGuards.RefuseMoved(info);
         await using BackupSession session = await BeginAsync(info);
 
         // Only now: what the session finds from here on stays until it ends.
@@ -68,7 +68,7 @@ internal sealed class SnapshotBackup(
         (BackupName, VolumeBackup) made;
         try
         {
-            _ = await loop.RunAsync(() => store.CreateSnapshotAsync(name, info.Id, cancellation));
+            _ = await loop.RunAsync(() => store.Snapshots.CreateSnapshotAsync(name, info.Id, cancellation));
             made = await WriteAsync(name, info.Id, session, earlier, previous, progress);
         }
         catch

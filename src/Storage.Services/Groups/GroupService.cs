@@ -325,7 +325,7 @@ public sealed class GroupService(ServiceContext context)
     // Calls at the same moment may all pass, so the limit can be exceeded by as many as a caller may have under way.
     private async Task RefuseTooManyAsync(VolumeName name, Caller caller, CancellationToken cancellation)
     {
-        PoolInfo pool = await context.Store.FindPoolAsync(name, cancellation);
+        PoolInfo pool = await context.Store.Directory.FindPoolAsync(name, cancellation);
         if (caller.Principal.RightsIn(context.Client.Map!)?.OnVolumes(pool, null).HasFlag(Access.All) == true)
         {
             return;
@@ -368,7 +368,7 @@ public sealed class GroupService(ServiceContext context)
 
     private async Task<VolumeGroupSnapshot> FindSnapshotAsync(VolumeName name, CancellationToken cancellation)
     {
-        string wanted = VolumeStore.NeedSnapshot(name);
+        string wanted = VolumeGuards.NeedSnapshot(name);
         return (await Groups.GetGroupAsync(name, cancellation)).Find(wanted)
             ?? throw VolumeGroups.NoGroupSnapshot(name);
     }

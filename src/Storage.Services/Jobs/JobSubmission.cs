@@ -58,7 +58,7 @@ internal sealed class JobSubmission
             );
         }
 
-        PoolInfo pool = await context.Store.FindPoolAsync(scope.Home, cancellation);
+        PoolInfo pool = await context.Store.Directory.FindPoolAsync(scope.Home, cancellation);
         var record = new JobRecord
         {
             Job = new Job
@@ -82,7 +82,7 @@ internal sealed class JobSubmission
 
         foreach (var other in scope.AlsoNames.DistinctBy(name => name.Tenant))
         {
-            long id = (await context.Store.FindPoolAsync(other, cancellation)).Id;
+            long id = (await context.Store.Directory.FindPoolAsync(other, cancellation)).Id;
             record.AlsoNames.Add(new TenantPlace { PoolId = id, Namespace = other.Namespace ?? "" });
         }
 

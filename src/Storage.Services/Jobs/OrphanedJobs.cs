@@ -17,7 +17,7 @@ internal static class OrphanedJobs
         CancellationToken cancellation
     )
     {
-        PoolInfo pool = await context.Store.FindPoolAsync(home, cancellation);
+        PoolInfo pool = await context.Store.Directory.FindPoolAsync(home, cancellation);
         if (context.Client.Map!.Level < FormatLevel.OperatorObjects)
         {
             return (false, null);

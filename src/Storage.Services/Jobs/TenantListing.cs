@@ -58,7 +58,7 @@ internal sealed class TenantListing
         if (wanted.Pool.Length > 0 && listing._places.Count == 0)
         {
             await context.Rights.RequireAsync(caller, wanted.Pool, inside, Access.Read, cancellation);
-            await context.Store.FindPoolAsync(new VolumeName(wanted.Pool, ""), cancellation);
+            await context.Store.Directory.FindPoolAsync(new VolumeName(wanted.Pool, ""), cancellation);
         }
 
         listing._places.RemoveAll(_ => map.Level < FormatLevel.OperatorObjects);

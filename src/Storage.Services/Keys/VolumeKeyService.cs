@@ -31,7 +31,7 @@ public sealed class VolumeKeyService(ServiceContext context)
     public async Task<KeyChange> AddAsync(AddKeyRequest request, Caller caller, CancellationToken cancellation)
     {
         VolumeName name = await RequireAsync(request.Volume, Access.All, caller, cancellation);
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         Passphrases.Check(request.NewPassphrase, "new_passphrase");
         (KeySlotChange? change, int? present) = await context.Passphrases.OpenAsync(
             () => ReadAsync(name, caller, cancellation),
@@ -50,7 +50,7 @@ public sealed class VolumeKeyService(ServiceContext context)
     public async Task<KeyChange> RemoveAsync(RemoveKeyRequest request, Caller caller, CancellationToken cancellation)
     {
         VolumeName name = await RequireAsync(request.Volume, Access.All, caller, cancellation);
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         if (request.HasSlot == !request.Passphrase.IsEmpty || request.Slot is < 0 or >= LuksHeader.MostSlots)
         {
             throw new ServiceException(

@@ -18,7 +18,7 @@ internal static class DirectoryPages
         CancellationToken cancellation
     )
     {
-        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        PoolInfo info = await store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Tenant.ReadDirectoryAsync(
             info.Id,
             $"read the directory of pool {pool}",

@@ -162,7 +162,7 @@ public sealed class ProofService(ServiceContext context, LossService losses)
         return Enumerable
             .Sequence(0, largest >> volume.ObjectOrder, 1)
             .Select(volume.DataObject)
-            .Concat([volume.HeaderObject, ObjectMap.NameOf(volume.Id), VolumeStore.Directory])
+            .Concat([volume.HeaderObject, ObjectMap.NameOf(volume.Id), VolumeObjects.Directory])
             .Select(name => ClusterMap.GroupOf(pool, Placement.HashName(name)))
             .Distinct()
             .Take(pool.PgCount)
@@ -184,7 +184,7 @@ public sealed class ProofService(ServiceContext context, LossService losses)
             }
 
             volume = volume.Parent is { } parent
-                ? await store.ReadHeaderAsync(parent.PoolId, volume.Name, parent.VolumeId, cancellation)
+                ? await store.Headers.ReadHeaderAsync(parent.PoolId, volume.Name, parent.VolumeId, cancellation)
                 : null;
         }
 

@@ -53,7 +53,7 @@ public sealed class QosService(ServiceContext context)
         }
 
         VolumeInfo volume = await context.Store.GetAsync(name, cancellation);
-        VolumeStore.RefuseMoved(volume);
+        VolumeGuards.RefuseMoved(volume);
         await context.Store.Settings.ExpectSettingsAsync(name, cancellation);
         long least = request.HasMinIops ? request.MinIops : volume.GuaranteedOperations;
         if (Change(volume.Limits)[LimitKind.Operations] is { IsSet: true } most && most.PerSecond < least)

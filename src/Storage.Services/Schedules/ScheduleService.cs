@@ -44,7 +44,7 @@ public sealed class ScheduleService(ClusterServices services)
             await ((JobKind)services.BackupJob).AuthorizeAsync(backup, caller, cancellation);
         }
 
-        PoolInfo pool = await Context.Store.FindPoolAsync(name, cancellation);
+        PoolInfo pool = await Context.Store.Directory.FindPoolAsync(name, cancellation);
         var table = new ScheduleTable(Context.Client, pool.Id);
         string key = StoredSchedule.KeyOf(name);
         while (true)
@@ -75,7 +75,7 @@ public sealed class ScheduleService(ClusterServices services)
                 return Describe(wanted, pool);
             }
 
-            await Context.Store.FindPoolAsync(name, cancellation); // It may have been removed.
+            await Context.Store.Directory.FindPoolAsync(name, cancellation); // It may have been removed.
         }
     }
 
@@ -206,7 +206,7 @@ public sealed class ScheduleService(ClusterServices services)
         {
             var name = VolumeName.Parse(request.Group);
             await Context.Rights.RequireAsync(caller, request.Group, Access.All, cancellation);
-            VolumeStore.RefuseSnapshot(name);
+            VolumeGuards.RefuseSnapshot(name);
             VolumeGroup group = await Context.Store.Groups.GetGroupAsync(name, cancellation);
             foreach (VolumeInfo member in await Context.Store.Groups.ReadGroupAsync(group, cancellation))
             {
@@ -230,8 +230,8 @@ public sealed class ScheduleService(ClusterServices services)
             Access.All,
             cancellation
         );
-        VolumeStore.RefuseSnapshot(volume.Name with { Snapshot = snapshot });
-        VolumeStore.RefuseMoved(volume);
+        VolumeGuards.RefuseSnapshot(volume.Name with { Snapshot = snapshot });
+        VolumeGuards.RefuseMoved(volume);
         (record.Volume, record.VolumeUuid) = (VolumeReferences.Of(volume), volume.Uuid.ToString());
         record.Schedule.Volume = volume.Name.ToString();
         return (volume.Name, record);
@@ -301,8 +301,8 @@ public sealed class ScheduleService(ClusterServices services)
     {
         var name = VolumeName.Parse(text);
         await Context.Rights.RequireAsync(caller, text, access, cancellation);
-        VolumeStore.RefuseSnapshot(name);
-        PoolInfo pool = await Context.Store.FindPoolAsync(name, cancellation);
+        VolumeGuards.RefuseSnapshot(name);
+        PoolInfo pool = await Context.Store.Directory.FindPoolAsync(name, cancellation);
         await JobService.RequireLevelAsync(Context, "schedules", cancellation);
         return (
             pool,

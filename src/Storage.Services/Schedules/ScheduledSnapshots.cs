@@ -25,14 +25,18 @@ internal sealed class ScheduledSnapshots(ServiceContext context, string name, Sc
         VolumeStore store = context.Store;
         if (volume.Snapshots.Find(Wanted) is not { State: SnapshotState.Ready })
         {
-            await store.CreateSnapshotAsync(volume.Name with { Snapshot = Wanted }, volume.Id, cancellation);
+            await store.Snapshots.CreateSnapshotAsync(volume.Name with { Snapshot = Wanted }, volume.Id, cancellation);
         }
 
-        VolumeInfo after = await store.RereadAsync(volume, cancellation);
+        VolumeInfo after = await store.Headers.RereadAsync(volume, cancellation);
         await PruneAsync(
             after.Snapshots.Visible.Select(snapshot => (snapshot.Name, snapshot.State == SnapshotState.Ready)),
             async old =>
-                await store.RemoveSnapshotAsync(await store.RereadAsync(volume, cancellation), old, cancellation)
+                await store.Snapshots.RemoveSnapshotAsync(
+                    await store.Headers.RereadAsync(volume, cancellation),
+                    old,
+                    cancellation
+                )
         );
     }
 

@@ -72,7 +72,7 @@ public sealed class TargetListing(ServiceContext context)
             ReadableVolumes.PoolOf(pool),
             cancellation
         );
-        await context.Store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        await context.Store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         return readable;
     }
 

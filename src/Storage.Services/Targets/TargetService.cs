@@ -73,7 +73,7 @@ public sealed class TargetService(ServiceContext context)
         // A repeat waits for the hosts too, although it has removed none.
         string[] awaited = after is null ? [] : [.. request.Hosts.Select(host => HostNames.Fold(after.Protocol, host))];
         IReadOnlyList<string> unconfirmed = await HostDeparture.WaitAsync(store, volume, awaited, cancellation);
-        if (after is null && !(await store.RereadAsync(volume, cancellation)).Targets.Contains(0))
+        if (after is null && !(await store.Headers.RereadAsync(volume, cancellation)).Targets.Contains(0))
         {
             await new ReservationStore(store).ClearAsync(volume, cancellation);
         }

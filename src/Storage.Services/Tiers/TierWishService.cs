@@ -39,8 +39,8 @@ public sealed class TierWishService
             cancellation
         );
         TierWish wish = Parse(request.Tier);
-        VolumeStore.RefuseSnapshot(name);
-        VolumeInfo volume = await _context.Store.GetWholeAsync(name, cancellation);
+        VolumeGuards.RefuseSnapshot(name);
+        VolumeInfo volume = await _context.Store.Directory.GetWholeAsync(name, cancellation);
         LookUps.ExpectId(name, volume, id);
         await _context.Client.ConfirmMapAsync(cancellation);
         if (!WritesPool(caller, volume.PoolId))

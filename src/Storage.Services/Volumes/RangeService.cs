@@ -40,7 +40,7 @@ public sealed class RangeService(ServiceContext context)
             throw new ServiceException(ErrorCode.Invalid, "since needs a snapshot's name, without the volume's");
         }
 
-        VolumeSnapshot older = VolumeStore.AtSnapshot(info, since).Snapshot!;
+        VolumeSnapshot older = SnapshotViews.AtSnapshot(info, since).Snapshot!;
         return older.Id >= info.Snapshot?.Id
             ? throw new ServiceException(ErrorCode.Invalid, $"snapshot {since} is not older than {info.Snapshot!.Name}")
             : older;
@@ -107,7 +107,7 @@ public sealed class RangeService(ServiceContext context)
     // The old name of a moved volume is not followed: the caller's rights were checked for that name only.
     private async Task<Block.Volume> OpenAsync(VolumeName name, CancellationToken cancellation)
     {
-        VolumeInfo info = await context.Store.GetWholeAsync(name, cancellation);
+        VolumeInfo info = await context.Store.Directory.GetWholeAsync(name, cancellation);
         Block.Volume volume = await context.Store.OpenAsync(name, null, cancellation);
         return volume.Info.Place == info.Place
             ? volume
@@ -135,7 +135,7 @@ public sealed class RangeService(ServiceContext context)
             await ExpectStillThereAsync(info, older, cancellation);
         }
 
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"list what volume {info.Name} holds");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"list what volume {info.Name} holds");
         var ranges = new List<ByteRange>();
         foreach (VolumeExtent extent in extents.Where(extent => extent.IsAllocated))
         {
@@ -148,8 +148,8 @@ public sealed class RangeService(ServiceContext context)
     // Objects that are being removed look like holes. So what was read counts only if its snapshots still exist.
     private async Task ExpectStillThereAsync(VolumeInfo info, VolumeSnapshot? older, CancellationToken cancellation)
     {
-        VolumeInfo now = await context.Store.RereadAsync(info, cancellation);
-        context.Store.RefuseUnlessWhole(now with { Snapshot = info.Snapshot });
+        VolumeInfo now = await context.Store.Headers.RereadAsync(info, cancellation);
+        context.Store.Guards.RefuseUnlessWhole(now with { Snapshot = info.Snapshot });
         foreach (VolumeSnapshot needed in new[] { info.Snapshot, older }.OfType<VolumeSnapshot>())
         {
             if (!now.Snapshots.Named().Contains(needed.Id))

@@ -65,7 +65,7 @@ internal static class Removals
             return false;
         }
 
-        byte[] entry = VolumeStore.EncodeEntry(id);
+        byte[] entry = VolumeDirectory.EncodeEntry(id);
         foreach (string prefix in (await ReadableVolumes.OfAsync(context, caller, cancellation)).PrefixesIn(pool.Name))
         {
             (List<KeyValuePair<string, byte[]>> entries, _) = await context.Store.Tenant.ReadDirectoryAsync(
@@ -118,6 +118,6 @@ internal static class Removals
         VolumeName name,
         CancellationToken cancellation
     ) =>
-        await store.FindPoolAsync(name, cancellation).OrNullAsync() is not { } pool
-        || await store.TryFindEntryAsync(pool.Id, name, cancellation) is null;
+        await store.Directory.FindPoolAsync(name, cancellation).OrNullAsync() is not { } pool
+        || await store.Directory.TryFindEntryAsync(pool.Id, name, cancellation) is null;
 }

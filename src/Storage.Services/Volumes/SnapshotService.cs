@@ -26,7 +26,7 @@ public sealed class SnapshotService(ServiceContext context)
         );
         try
         {
-            return VolumeMessages.Describe(await context.Store.CreateSnapshotAsync(name, id, cancellation));
+            return VolumeMessages.Describe(await context.Store.Snapshots.CreateSnapshotAsync(name, id, cancellation));
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !request.Exclusive)
         {
@@ -73,10 +73,10 @@ public sealed class SnapshotService(ServiceContext context)
         {
             try
             {
-                string wanted = VolumeStore.NeedSnapshot(name);
+                string wanted = VolumeGuards.NeedSnapshot(name);
                 VolumeInfo info = await context.Store.GetAsync(name with { Snapshot = null }, cancellation);
                 LookUps.ExpectId(info.Name, info, id);
-                await context.Store.RemoveSnapshotAsync(info, wanted, cancellation);
+                await context.Store.Snapshots.RemoveSnapshotAsync(info, wanted, cancellation);
             }
             catch (VolumeException e) when (e.Problem == VolumeProblem.NotFound && !request.MustExist)
             {

@@ -61,7 +61,7 @@ public sealed class TrashService(ServiceContext context)
         {
             VolumeName name = request.NewName.Length == 0 ? found.Name : found.Name.ParseBeside(request.NewName);
             await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
-            var place = new VolumePlace((await Store.FindPoolAsync(wanted, cancellation)).Id, found.Id);
+            var place = new VolumePlace((await Store.Directory.FindPoolAsync(wanted, cancellation)).Id, found.Id);
             await FormerNames.NoteAsync(Store, place, FormerNames.InTrash(found.Name), cancellation);
             try
             {
@@ -157,7 +157,7 @@ public sealed class TrashService(ServiceContext context)
         }
 
         ReadableVolumes readable = await ReadableVolumes.RequireAnyAsync(context, caller, wanted.Pool, cancellation);
-        VolumeStore.RefuseSnapshot(wanted);
+        VolumeGuards.RefuseSnapshot(wanted);
         TrashedVolume[] found =
         [
             .. (await Store.Trash.FindAsync(wanted, cancellation)).Where(one => readable.Contains(one.Name)),
@@ -188,7 +188,7 @@ public sealed class TrashService(ServiceContext context)
     )
     {
         ReadableVolumes readable = await ReadableVolumes.OfAsync(context, caller, cancellation);
-        long pool = (await Store.FindPoolAsync(wanted, cancellation)).Id;
+        long pool = (await Store.Directory.FindPoolAsync(wanted, cancellation)).Id;
         if (
             IsId(wanted)
             && await new VolumeNames(Store).FindAsync(pool, wanted.Name, cancellation) is (var present, false)

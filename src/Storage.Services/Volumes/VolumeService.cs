@@ -26,7 +26,7 @@ public sealed class VolumeService(ServiceContext context)
     {
         var name = VolumeName.Parse(request.Volume);
         await context.Rights.RequireAsync(caller, name.Pool, name.Namespace, Access.All, cancellation);
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         CheckSize(request.HasSize, request.Size);
         VolumeMetadata.Check(request.Metadata);
         int order = request.HasObjectOrder ? request.ObjectOrder : VolumeInfo.DefaultObjectOrder;
@@ -42,7 +42,7 @@ public sealed class VolumeService(ServiceContext context)
                         request.Metadata,
                         cancellation
                     )
-                    : await Store.CreateAsync(
+                    : await Store.Creation.CreateAsync(
                         name,
                         request.Size,
                         order,
@@ -126,9 +126,9 @@ public sealed class VolumeService(ServiceContext context)
             Access.All,
             cancellation
         );
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         CheckSize(request.HasSize, request.Size);
-        VolumeInfo before = await Store.GetWholeAsync(name, cancellation);
+        VolumeInfo before = await Store.Directory.GetWholeAsync(name, cancellation);
         LookUps.ExpectId(name, before, id);
         long size = before.SizeFor(request.Size);
         if (size < before.Size && !request.AllowShrink)
@@ -140,7 +140,9 @@ public sealed class VolumeService(ServiceContext context)
             );
         }
 
-        return VolumeMessages.Describe(await Store.ResizeFoundAsync(before, size, request.AllowShrink, cancellation));
+        return VolumeMessages.Describe(
+            await Store.Resizer.ResizeFoundAsync(before, size, request.AllowShrink, cancellation)
+        );
     }
 
     /// <summary>Renames a volume within its pool. The caller needs to write both namespaces.</summary>
@@ -160,8 +162,8 @@ public sealed class VolumeService(ServiceContext context)
         );
         VolumeName to = from.ParseBeside(request.NewName);
         await context.Rights.RequireAsync(caller, to.Pool, to.Namespace, Access.All, cancellation);
-        VolumeStore.RefuseSnapshot(from);
-        VolumeStore.RefuseSnapshot(to);
+        VolumeGuards.RefuseSnapshot(from);
+        VolumeGuards.RefuseSnapshot(to);
         try
         {
             VolumeInfo info = await Store.GetAsync(from, cancellation);
@@ -169,7 +171,7 @@ public sealed class VolumeService(ServiceContext context)
             if (from != to || request.MustExist)
             {
                 await FormerNames.NoteAsync(Store, info.Place, from, cancellation);
-                await Store.RenameFoundAsync(info, to, cancellation);
+                await Store.Renamer.RenameFoundAsync(info, to, cancellation);
             }
 
             return VolumeMessages.Describe(await Store.GetAsync(to, cancellation));
@@ -236,7 +238,7 @@ public sealed class VolumeService(ServiceContext context)
 
     // A size that was forgotten must not be taken for 0: with allow_shrink, that would discard all data.
     private static void CheckSize(bool isGiven, long size) =>
-        VolumeStore.CheckSize(isGiven ? size : throw new ServiceException(ErrorCode.Invalid, "size is missing"));
+        VolumeGuards.CheckSize(isGiven ? size : throw new ServiceException(ErrorCode.Invalid, "size is missing"));
 
     private static TimeSpan KeepOf(RemoveVolumeRequest request) =>
         !request.HasKeepSeconds ? s_usualKeep

@@ -48,7 +48,7 @@ public sealed class VolumeUsageService(ServiceContext context)
             ReadableVolumes.NamespaceOf(request.Namespace)
         );
         await context.Rights.RequireAsync(caller, pool, inside, Access.Read, cancellation);
-        long id = (await Store.FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id;
+        long id = (await Store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id;
         var capacity = new VolumeCapacity { LargestSize = VolumeInfo.LargestSize };
         bool readsPool = (await ReadableVolumes.OfAsync(context, caller, cancellation)).Contains(pool, null);
         if (inside is not null)

@@ -3,6 +3,7 @@ using Storage.Block;
 using Storage.Messaging;
 using Storage.Reactor;
 using Storage.Simulation.Running;
+using Storage.Volumes;
 
 namespace Storage.Simulation.Jobs;
 
@@ -33,7 +34,7 @@ internal sealed class ModelDisk(JobProcesses processes, VolumeName name, long[] 
             BinaryPrimitives.WriteInt64LittleEndian(buffer.Span, value);
             ResultCode result = await volume.WriteAsync((long)index << ObjectOrder, buffer.Slice(0, sizeof(long)));
             buffer.Release();
-            VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"write volume {name}");
+            ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"write volume {name}");
             return true;
         });
         Content[index] = value;
@@ -48,7 +49,7 @@ internal sealed class ModelDisk(JobProcesses processes, VolumeName name, long[] 
             for (int index = 0; index < Objects; index++)
             {
                 ResultCode result = await volume.ReadAsync((long)index << ObjectOrder, data);
-                VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"read volume {name}");
+                ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"read volume {name}");
                 numbers[index] = BinaryPrimitives.ReadInt64LittleEndian(data);
             }
 

@@ -1,5 +1,5 @@
-using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 
 namespace Storage.Simulation.Mirrors;
@@ -8,7 +8,7 @@ namespace Storage.Simulation.Mirrors;
 /// so reaches nothing of the other.</summary>
 internal sealed class SiteClient(IObjectClient client, string site, Func<bool> failsWrite) : ForwardingClient(client)
 {
-    public static IReadOnlyList<string> OwnObjects { get; } = [VolumeStore.Directory, "mirrors"];
+    public static IReadOnlyList<string> OwnObjects { get; } = [VolumeObjects.Directory, "mirrors"];
 
     public override ValueTask<OperationResult> ExecuteAsync(
         long pool,

@@ -43,8 +43,8 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
     public async ValueTask<VolumeAttachments> ReadAsync()
     {
         Head = await store.Openers.WaitForCommandAsync(_lock, Info.Name, cancellation);
-        Info = await store.RereadAsync(Info, cancellation);
-        VolumeStore.RefuseMoved(Info);
+        Info = await store.Headers.RereadAsync(Info, cancellation);
+        VolumeGuards.RefuseMoved(Info);
         return Info.Attachments;
     }
 
@@ -152,16 +152,16 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
                 UnflushedMark.Attribute,
                 HeaderNumber.Encode(Info.UnflushedBy)
             );
-        VolumeStore.Put(operation, VolumeOpeners.Attribute, Head.Openers.Without(evicted.Contains).Packed);
+        VolumeHeaders.Put(operation, VolumeOpeners.Attribute, Head.Openers.Without(evicted.Contains).Packed);
         if (broken is not null)
         {
-            VolumeStore.Put(operation, VolumeLockRecord.Attribute, []);
-            VolumeStore.Put(operation, VolumeLockRecord.WantedAttribute, []);
+            VolumeHeaders.Put(operation, VolumeLockRecord.Attribute, []);
+            VolumeHeaders.Put(operation, VolumeLockRecord.WantedAttribute, []);
         }
 
         if (dropsCache)
         {
-            VolumeStore.Put(operation, UnflushedMark.Attribute, []);
+            VolumeHeaders.Put(operation, UnflushedMark.Attribute, []);
         }
 
         return await TryStoreAsync(operation, after);
@@ -183,7 +183,11 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
 
         if (fresh.Length > 0)
         {
-            await store.ReachGroupsAsync(Info, await store.MoveBarrierAsync([Info], cancellation), cancellation);
+            await store.ReachGroupsAsync(
+                Info,
+                await store.Barriers.MoveBarrierAsync([Info], cancellation),
+                cancellation
+            );
         }
     }
 
@@ -198,10 +202,10 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
     private async ValueTask<bool> TryStoreAsync(ObjectOperation operation, VolumeAttachments after)
     {
         VolumeInfo changed = Info with { Attachments = after };
-        VolumeStore.Put(operation, VolumeAttachments.Attribute, after.Packed);
-        VolumeStore.Put(operation, VolumeInfo.HeaderAttribute, changed.EncodeHeader());
+        VolumeHeaders.Put(operation, VolumeAttachments.Attribute, after.Packed);
+        VolumeHeaders.Put(operation, VolumeInfo.HeaderAttribute, changed.EncodeHeader());
         VolumeHead.Stamp(operation, store.Client.Map, store.NewNumber());
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             Info.PoolId,
             Info.HeaderObject,
             operation,
@@ -213,7 +217,7 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
             return false;
         }
 
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the attachments of volume {Info.Name}");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the attachments of volume {Info.Name}");
         Info = changed;
         return true;
     }

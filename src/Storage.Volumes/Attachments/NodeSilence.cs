@@ -34,12 +34,12 @@ public sealed class NodeSilence
         CancellationToken cancellation
     )
     {
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         var silence = new NodeSilence(store, await store.GetAsync(name, cancellation), node);
         long began = store.Time.GetTimestamp();
         while (true)
         {
-            VolumeStore.RefuseMoved(silence._seen);
+            VolumeGuards.RefuseMoved(silence._seen);
             bool hasWaited = store.Time.GetElapsedTime(began) >= store.LockTimes.Patience;
             switch (await silence.LookAsync(silence._seen, cancellation))
             {
@@ -50,7 +50,7 @@ public sealed class NodeSilence
             }
 
             await Task.Delay(store.LockTimes.Poll, store.Time, cancellation);
-            silence._seen = await store.RereadAsync(silence._seen, cancellation);
+            silence._seen = await store.Headers.RereadAsync(silence._seen, cancellation);
         }
     }
 

@@ -33,7 +33,7 @@ public sealed class VolumeAttacher(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        await store.ExpectLevelAsync(FormatLevel.Attachments, cancellation);
+        await store.Guards.ExpectLevelAsync(FormatLevel.Attachments, cancellation);
         AttachmentSteps steps = await BeginAsync(name, cancellation);
         while (!await TryAttachAsync(steps, new(node, AttachmentState.Attached, isReadOnly, Now()), isMigration))
         {
@@ -48,7 +48,7 @@ public sealed class VolumeAttacher(VolumeStore store)
         }
 
         // A program that writes without a lock and without a gateway has to read the header before its next write.
-        await store.MoveBarrierAsync([steps.Info], cancellation);
+        await store.Barriers.MoveBarrierAsync([steps.Info], cancellation);
         return steps.Info;
     }
 
@@ -163,7 +163,7 @@ public sealed class VolumeAttacher(VolumeStore store)
 
     private async ValueTask<AttachmentSteps> BeginAsync(VolumeName name, CancellationToken cancellation)
     {
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         return new AttachmentSteps(store, await store.GetAsync(name, cancellation), cancellation);
     }
 
@@ -178,7 +178,7 @@ public sealed class VolumeAttacher(VolumeStore store)
             return true;
         }
 
-        store.RefuseUnlessWhole(steps.Info);
+        store.Guards.RefuseUnlessWhole(steps.Info);
         RefuseConflict(steps.Info, wanted, isMigration);
         VolumeAttachments after = before.With(wanted);
         VolumeOpener[] inTheWay =

@@ -66,7 +66,7 @@ internal sealed class DiffBase(Volume volume, Volume? snapshot)
                 if (stored > 0)
                 {
                     ResultCode result = await snapshot!.ReadAsync(offset, expected[..stored], cancellation);
-                    VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"read {snapshot.Info.Name} at {offset}");
+                    ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"read {snapshot.Info.Name} at {offset}");
                 }
 
                 if (

@@ -63,7 +63,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
 
         if (_reader.Note is { IsEncrypted: true })
         {
-            await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+            await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         }
 
         VolumeInfo? there = await Import.TryGetAsync(name, cancellation);
@@ -189,7 +189,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
         if (_reader.To is { } to && to != unfinished?.Name)
         {
             store.Mirrors.RefuseMirrorsSnapshot(info, to);
-            VolumeStore.RefuseTooManySnapshots(info);
+            VolumeGuards.RefuseTooManySnapshots(info);
             if (info.Snapshots.Find(to) is not null)
             {
                 throw new VolumeException(VolumeProblem.Exists, $"snapshot {name with { Snapshot = to }} exists");
@@ -401,7 +401,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
             Notice?.Invoke("a second stream follows the first and was not imported: import one stream at a time");
         }
 
-        return taken is null ? info : VolumeStore.AtSnapshot(info, taken.Name);
+        return taken is null ? info : SnapshotViews.AtSnapshot(info, taken.Name);
 
         static VolumeSnapshots Ready(VolumeSnapshots all, VolumeSnapshot taken) =>
             all.All.Any(one => one.Id == taken.Id && one.State == SnapshotState.Creating)
@@ -466,7 +466,7 @@ internal sealed class DiffImport(VolumeStore store, VolumeName name, Stream stre
             await SnapshotOrigins.AddAsync(store, volume, snapshot, note.To, _doubts.Count == 0, cancellation);
         }
 
-        await store.ReachGroupsAsync(info, await store.MoveBarrierAsync([info], cancellation), cancellation);
+        await store.ReachGroupsAsync(info, await store.Barriers.MoveBarrierAsync([info], cancellation), cancellation);
         return snapshot;
     }
 

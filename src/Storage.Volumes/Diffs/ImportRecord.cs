@@ -111,9 +111,9 @@ public sealed record ImportRecord(string From, string To, string Source, long Si
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
         foreach ((string name, byte[] value) in attributes)
         {
-            VolumeStore.Put(operation, name, value);
+            VolumeHeaders.Put(operation, name, value);
         }
 
-        await store.ChangeLockedHeaderAsync(volume, operation, cancellation);
+        await store.Headers.ChangeLockedHeaderAsync(volume, operation, cancellation);
     }
 }

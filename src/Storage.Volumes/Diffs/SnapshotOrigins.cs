@@ -66,7 +66,7 @@ internal sealed class SnapshotOrigins
             key: Encoding.UTF8.GetBytes(KeyOf(snapshot)),
             value: Encoding.UTF8.GetBytes(isConfirmed ? origin : Unconfirmed + origin)
         );
-        await store.ChangeLockedHeaderAsync(volume, operation, cancellation);
+        await store.Headers.ChangeLockedHeaderAsync(volume, operation, cancellation);
     }
 
     /// <summary>Whether an import has noted where a snapshot comes from.</summary>

@@ -44,7 +44,7 @@ internal static class VolumeSample
             );
             for (int i = 0; i < ranges.Length; i++)
             {
-                VolumeStore.ThrowUnless(results[i] == ResultCode.Ok, results[i], $"read volume {volume.Info.Name}");
+                ObjectCalls.ThrowUnless(results[i] == ResultCode.Ok, results[i], $"read volume {volume.Info.Name}");
                 checksum = Crc32C.Compute(buffers[i].AsSpan(0, ranges[i].Length), checksum);
             }
         }

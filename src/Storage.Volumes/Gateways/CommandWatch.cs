@@ -39,7 +39,7 @@ public sealed class CommandWatch
         }
 
         await store.RefreshAsync(volume);
-        store.RefuseUnlessWhole(volume.Info);
+        store.Guards.RefuseUnlessWhole(volume.Info);
         return new CommandWatch(store, volume) { _first = head };
     }
 
@@ -100,6 +100,9 @@ public sealed class CommandWatch
             && _volume.Info.Snapshots.All.All(snapshot => snapshot.State == SnapshotState.Ready)
             && VolumeObjects.TryParseId(_volume.Info.Id, out ulong id)
             && _store.Client.Map?.FindPool(_volume.Info.PoolId)?.BarrierOf(id) > _barrier
-            && (await _store.RereadAsync(_volume.Info, default)).Snapshots.Encode().AsSpan().SequenceEqual(_snapshots);
+            && (await _store.Headers.RereadAsync(_volume.Info, default))
+                .Snapshots.Encode()
+                .AsSpan()
+                .SequenceEqual(_snapshots);
     }
 }

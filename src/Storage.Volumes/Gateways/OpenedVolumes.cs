@@ -43,7 +43,7 @@ internal sealed class OpenedVolumes(VolumeStore store, long pool, string gateway
             operation,
             new OperationContext(EvenIfFull: true) { IsRepeatable = true }
         );
-        VolumeStore.ThrowUnless(result.IsOk, result.Result, $"note that gateway {gateway} opens {volume.Name}");
+        ObjectCalls.ThrowUnless(result.IsOk, result.Result, $"note that gateway {gateway} opens {volume.Name}");
     }
 
     /// <summary>Notes that a volume's header no longer has this entry of the gateway.</summary>
@@ -102,7 +102,7 @@ internal sealed class OpenedVolumes(VolumeStore store, long pool, string gateway
             }
 
             return await new VolumeNames(store).FindAsync(pool, id, cancellation) is (var renamed, false)
-                ? await store.ReadHeaderAsync(pool, renamed, id, cancellation)
+                ? await store.Headers.ReadHeaderAsync(pool, renamed, id, cancellation)
                 : null;
         }
         catch (Exception e) when (e is VolumeException or MalformedDataException)
@@ -118,7 +118,7 @@ internal sealed class OpenedVolumes(VolumeStore store, long pool, string gateway
         {
             ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
             Array.ForEach(some, key => operation.Add(OperationCode.RemoveOmap, key: Encoding.UTF8.GetBytes(key)));
-            _ = await store.TryRunAsync(pool, ObjectName, operation, default, evenIfFull: true);
+            _ = await store.Client.TryRunAsync(pool, ObjectName, operation, default, evenIfFull: true);
         }
     }
 }

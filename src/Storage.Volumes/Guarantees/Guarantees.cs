@@ -48,7 +48,7 @@ public sealed class Guarantees(VolumeStore store, long pool)
     public async ValueTask PromiseAsync(VolumeName name, long operations, CancellationToken cancellation = default)
     {
         VolumeInfo volume = await store.GetAsync(name, cancellation);
-        VolumeStore.RefuseMoved(volume);
+        VolumeGuards.RefuseMoved(volume);
         await store.Settings.ExpectSettingsAsync(name, cancellation);
         bool rises = operations > volume.GuaranteedOperations;
         while (rises && !await TryReserveAsync(volume, operations, cancellation))
@@ -91,7 +91,7 @@ public sealed class Guarantees(VolumeStore store, long pool)
             }
 
             string id = key[Volumes.Length..];
-            if (await store.ReadHeaderAsync(pool, volume.Name with { Name = id }, id, cancellation) is null)
+            if (await store.Headers.ReadHeaderAsync(pool, volume.Name with { Name = id }, id, cancellation) is null)
             {
                 Put(change, key, 0);
             }

@@ -24,7 +24,7 @@ internal sealed record InheritedBlocks(long Start, byte[]? Own)
             return new InheritedBlocks(start, []);
         }
 
-        VolumeStore.ThrowUnless(result.IsOk, result.Result, $"read volume {clone.Info.Name} at {offset}");
+        ObjectCalls.ThrowUnless(result.IsOk, result.Result, $"read volume {clone.Info.Name} at {offset}");
         return new InheritedBlocks(start, result.AttributesOf(0).GetValueOrDefault(OwnBlocks.Attribute));
     }
 

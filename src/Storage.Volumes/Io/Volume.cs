@@ -490,7 +490,7 @@ public sealed partial class Volume : IVolume
     {
         if (refused >= (_unchanged?.Barrier ?? 0))
         {
-            await _store!.LearnSnapshotsAsync(this, refused);
+            await _store!.Loader.LearnSnapshotsAsync(this, refused);
         }
     }
 
@@ -583,7 +583,7 @@ public sealed partial class Volume : IVolume
             stale.TrueForAll(part => part.Context.Snapshots is { } used && used.Barrier >= (Snapshots?.Barrier ?? 0))
         )
         {
-            await _store!.LearnSnapshotsAsync(this, Snapshots?.Barrier ?? 0);
+            await _store!.Loader.LearnSnapshotsAsync(this, Snapshots?.Barrier ?? 0);
         }
     }
 

@@ -116,7 +116,7 @@ internal sealed class VolumeLockSteps(IObjectClient client, VolumeInfo volume)
             operation.AddAttribute(OperationCode.CompareAttribute, VolumeHead.MaintenanceAttribute);
         }
 
-        VolumeStore.Put(operation, KeySlotLock.Attribute, after?.Encode() ?? []);
+        VolumeHeaders.Put(operation, KeySlotLock.Attribute, after?.Encode() ?? []);
         using OperationResult result = await ExecuteAsync(operation, cancellation);
         return Succeeded(result, "change");
     }

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Storage.Block;
+using Storage.Cluster;
 using Storage.Messaging;
 
 namespace Storage.Volumes;
@@ -45,7 +46,7 @@ internal static class FormerPlaces
             directory.Add(
                 OperationCode.SetOmap,
                 key: Encoding.UTF8.GetBytes(KeyOf(place)),
-                value: VolumeStore.EncodeEntry(volume.Id)
+                value: VolumeDirectory.EncodeEntry(volume.Id)
             );
         }
     }
@@ -58,16 +59,16 @@ internal static class FormerPlaces
         {
             byte[] key = Encoding.UTF8.GetBytes(KeyOf(place));
             ObjectOperation forget = new ObjectOperation()
-                .Add(OperationCode.CompareOmap, key: key, value: VolumeStore.EncodeEntry(volume.Id))
+                .Add(OperationCode.CompareOmap, key: key, value: VolumeDirectory.EncodeEntry(volume.Id))
                 .Add(OperationCode.RemoveOmap, key: key);
-            ResultCode result = await store.TryRunAsync(
+            ResultCode result = await store.Client.TryRunAsync(
                 volume.PoolId,
-                VolumeStore.Directory,
+                VolumeObjects.Directory,
                 forget,
                 cancellation,
                 evenIfFull: true
             );
-            VolumeStore.ThrowUnless(
+            ObjectCalls.ThrowUnless(
                 result is ResultCode.Ok or ResultCode.GuardFailed,
                 result,
                 $"forget where volume {volume.Name} came from"

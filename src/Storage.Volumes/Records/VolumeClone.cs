@@ -34,7 +34,7 @@ internal readonly record struct VolumeClone(ulong SnapshotId, long PoolId, strin
                 out ulong snapshot
             )
             && long.TryParse(parts[2], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long pool)
-            && parts[3].Length <= Block.VolumeStore.IdLength
+            && parts[3].Length <= VolumeDirectory.IdLength
             && new VolumeClone(snapshot, pool, parts[3]) is var clone
             && clone.Key == key // otherwise the key could not be removed
             ? clone

@@ -1,5 +1,4 @@
 using System.Text;
-using Storage.Block;
 
 namespace Storage.Volumes;
 
@@ -21,7 +20,7 @@ public sealed record VolumeMaker(VolumePlace? CopyOf)
 
     /// <summary>Whether a snapshot's name is that of some copy's.</summary>
     internal static bool IsSnapshotOfCopy(string name) =>
-        name.Length == SnapshotPrefix.Length + VolumeStore.IdLength
+        name.Length == SnapshotPrefix.Length + VolumeDirectory.IdLength
         && name.StartsWith(SnapshotPrefix, StringComparison.Ordinal)
         && name[SnapshotPrefix.Length..].All(char.IsAsciiHexDigitLower);
 

@@ -60,7 +60,7 @@ public sealed class VolumeNames(VolumeStore store)
         {
             var key = new VolumeName(poolName, candidate);
             if (
-                await store.TryFindEntryAsync(pool, key, cancellation) is { } entry
+                await store.Directory.TryFindEntryAsync(pool, key, cancellation) is { } entry
                 && Decode(key, entry) is { } found
                 && found.Id == id
             )
@@ -90,7 +90,7 @@ public sealed class VolumeNames(VolumeStore store)
         ObjectOperation note = new ObjectOperation()
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.SetAttribute, Attribute, Encoding.UTF8.GetBytes(name.Name));
-        _ = await store.TryRunAsync(pool, VolumeInfo.HeaderObjectOf(id), note, cancellation, evenIfFull: true);
+        _ = await store.Client.TryRunAsync(pool, VolumeInfo.HeaderObjectOf(id), note, cancellation, evenIfFull: true);
     }
 
     // Null for the entry of a group or a namespace.
@@ -104,7 +104,7 @@ public sealed class VolumeNames(VolumeStore store)
 
         return TrashedVolume.Decode(key, entry) is { } trashed ? (trashed.Id, trashed.Name, true)
             : key.Name.StartsWith('.') ? null
-            : (VolumeStore.DecodeEntry(key, entry), key, false);
+            : (VolumeDirectory.DecodeEntry(key, entry), key, false);
     }
 
     /// <summary>Reads a pool's directory: for each volume's id its name and whether that is a former one.</summary>

@@ -23,7 +23,7 @@ public sealed class ReservationStore(VolumeStore store)
     /// <exception cref="MalformedDataException">The record is damaged; <see cref="ClearAsync"/> replaces it.
     /// </exception>
     public async ValueTask<ReservationState> ReadAsync(VolumeInfo volume, CancellationToken cancellation = default) =>
-        volume.Snapshot is null ? Of(await store.RereadAsync(volume, cancellation)) : ReservationState.None;
+        volume.Snapshot is null ? Of(await store.Headers.RereadAsync(volume, cancellation)) : ReservationState.None;
 
     /// <summary>Removes all registrations and reservations for an operator, and tells the gateways, which tell the
     /// hosts. It follows a volume that is being moved.</summary>
@@ -39,7 +39,7 @@ public sealed class ReservationStore(VolumeStore store)
         await ClearHeaderAsync(volume, cancellation);
         await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, volume), volume.Name, cancellation);
         if (
-            (await store.RereadAsync(volume, cancellation)).MovedTo is { } place
+            (await store.Headers.RereadAsync(volume, cancellation)).MovedTo is { } place
             && await store.Moved.ReadAsync(place, cancellation) is { } moved
         )
         {
@@ -65,7 +65,7 @@ public sealed class ReservationStore(VolumeStore store)
     {
         while (true)
         {
-            volume = await store.RereadAsync(volume, cancellation);
+            volume = await store.Headers.RereadAsync(volume, cancellation);
             byte[] before = volume.PackedReservations.ToArray();
             byte[] after = ReservationRecord.Encode(Cleared(volume));
             if (before.AsSpan().SequenceEqual(after))
@@ -102,7 +102,7 @@ public sealed class ReservationStore(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        await store.ExpectLevelAsync(FormatLevel.Reservations, cancellation);
+        await store.Guards.ExpectLevelAsync(FormatLevel.Reservations, cancellation);
         ObjectOperation operation = new ObjectOperation()
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.CompareAttribute, ReservationRecord.Attribute, before)

@@ -29,7 +29,7 @@ public sealed class CloneFlattener(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         return await FlattenAsync((await store.OpenAsync(name, null, cancellation)).Info, progress, cancellation);
     }
 
@@ -46,7 +46,7 @@ public sealed class CloneFlattener(VolumeStore store)
         {
             var volume = new Volume(store.Client, clone, null, store);
             await store.RefreshAsync(volume, cancellation);
-            store.RefuseUnlessWhole(volume.Info);
+            store.Guards.RefuseUnlessWhole(volume.Info);
             VolumeInfo before = volume.Info;
             await store.Openers.WaitForCommandAsync(
                 new VolumeLockSteps(store.Client, before),
@@ -77,8 +77,8 @@ public sealed class CloneFlattener(VolumeStore store)
 
             // Somebody may have taken a snapshot meanwhile, and gone back to it: then some of what was filled in is
             // gone again.
-            VolumeInfo now = await store.RereadAsync(clone, cancellation);
-            store.RefuseUnlessWhole(now);
+            VolumeInfo now = await store.Headers.RereadAsync(clone, cancellation);
+            store.Guards.RefuseUnlessWhole(now);
             if (
                 now.Parent is { } same
                 && (same with { Overlap = 0 }) == (before.Parent with { Overlap = 0 })
@@ -86,7 +86,7 @@ public sealed class CloneFlattener(VolumeStore store)
             )
             {
                 // The next turn tells the parent, or whoever repeats this.
-                await store.TryReplaceHeaderAsync(
+                await store.Headers.TryReplaceHeaderAsync(
                     now,
                     now with
                     {
@@ -118,9 +118,9 @@ public sealed class CloneFlattener(VolumeStore store)
     private async ValueTask LeaveFormerParentAsync(Volume volume, CancellationToken cancellation)
     {
         // Whoever has it open looks for the parent no longer.
-        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Barriers.MakeAllLookAsync(volume, cancellation);
         await store.Clones.LeaveAsync(volume.Info, volume.Info.FormerParent!, cancellation);
-        await store.TryReplaceHeaderAsync(volume.Info, volume.Info with { FormerParent = null }, cancellation);
+        await store.Headers.TryReplaceHeaderAsync(volume.Info, volume.Info with { FormerParent = null }, cancellation);
     }
 
     // Makes the volume without a name that has what the parent has, or goes on with it.
@@ -131,7 +131,7 @@ public sealed class CloneFlattener(VolumeStore store)
     )
     {
         VolumeParent parent = clone.Parent!;
-        ulong barrier = (await store.FindPoolAsync(clone.Name, cancellation)).SnapshotBarrier;
+        ulong barrier = (await store.Directory.FindPoolAsync(clone.Name, cancellation)).SnapshotBarrier;
         long size = Math.Max(parent.Overlap, clone.Snapshots.All.Max(snapshot => snapshot.ParentOverlap));
         string id = CopyIdOf(clone, parent);
         var copy = new VolumeInfo(
@@ -147,11 +147,11 @@ public sealed class CloneFlattener(VolumeStore store)
         var header = new ObjectOperation()
             .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, copy.EncodeHeader())
             .AddAttribute(OperationCode.SetAttribute, VolumeSnapshots.Attribute, copy.Snapshots.Encode());
-        ResultCode result = await store.TryRunAsync(clone.PoolId, copy.HeaderObject, header, cancellation);
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"create a copy of the parent of volume {clone.Name}");
+        ResultCode result = await store.Client.TryRunAsync(clone.PoolId, copy.HeaderObject, header, cancellation);
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"create a copy of the parent of volume {clone.Name}");
         await CopyAsync(
             new ParentImage(store, parent with { Overlap = size }),
-            new Volume(store.Client, copy, await store.MakeContextAsync(copy, barrier, cancellation), store),
+            new Volume(store.Client, copy, await store.Loader.MakeContextAsync(copy, barrier, cancellation), store),
             OperationCode.Write,
             progress,
             cancellation
@@ -163,19 +163,19 @@ public sealed class CloneFlattener(VolumeStore store)
     // none.
     internal async ValueTask RemoveCopyAsync(long pool, string id, CancellationToken cancellation)
     {
-        if (await store.ReadHeaderAsync(pool, store.Clones.NameWithout(pool, id), id, cancellation) is { } copy)
+        if (await store.Headers.ReadHeaderAsync(pool, store.Clones.NameWithout(pool, id), id, cancellation) is { } copy)
         {
             await store.Objects.RemoveObjectsAsync(new Volume(store.Client, copy, null, store), null, cancellation);
             if (copy.MovedTo is null)
             {
-                await store.DropAsync(copy, cancellation);
+                await store.Removal.DropAsync(copy, cancellation);
                 return;
             }
 
             // Its old name still leads to the volume.
             await store.Maps.RemoveMapAsync(copy, cancellation);
             await store.Clones.LeaveParentsAsync(copy with { IsRemoving = true }, cancellation);
-            await store.TryReplaceHeaderAsync(
+            await store.Headers.TryReplaceHeaderAsync(
                 copy,
                 copy with
                 {
@@ -224,7 +224,7 @@ public sealed class CloneFlattener(VolumeStore store)
                     extents,
                     cancellation
                 );
-                VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"read the parent of volume {to.Info.Name}");
+                ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"read the parent of volume {to.Info.Name}");
                 foreach (
                     IGrouping<long, VolumeExtent> one in Split(extents, to.Info)
                         .GroupBy(extent => extent.Offset >> to.Info.ObjectOrder)
@@ -284,7 +284,7 @@ public sealed class CloneFlattener(VolumeStore store)
             result = await FillInheritedAsync(from, to, index, extents, cancellation);
         }
 
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result == ResultCode.Ok,
             result,
             $"copy the parent of volume {to.Info.Name} at {extents[0].Offset}"

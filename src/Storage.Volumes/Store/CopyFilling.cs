@@ -85,13 +85,13 @@ internal sealed class CopyFilling(
         switch (source.Snapshots.Find(name)?.State)
         {
             case SnapshotState.Ready:
-                return VolumeStore.AtSnapshot(source, name);
+                return SnapshotViews.AtSnapshot(source, name);
             case SnapshotState.Removing:
-                await store.RemoveSnapshotAsync(source, name, cancellation);
+                await store.Snapshots.RemoveSnapshotAsync(source, name, cancellation);
                 break;
         }
 
-        return await store.CreateSnapshotAsync(source.Name with { Snapshot = name }, source.Id, cancellation);
+        return await store.Snapshots.CreateSnapshotAsync(source.Name with { Snapshot = name }, source.Id, cancellation);
     }
 
     // If a snapshot that the position names is gone, nobody can tell what the copy holds, so it is emptied.
@@ -110,8 +110,8 @@ internal sealed class CopyFilling(
 
         foreach (VolumeSnapshot snapshot in copy.Info.Snapshots.Visible)
         {
-            await store.RemoveSnapshotAsync(
-                await store.RereadAsync(copy.Info, cancellation),
+            await store.Snapshots.RemoveSnapshotAsync(
+                await store.Headers.RereadAsync(copy.Info, cancellation),
                 snapshot.Name,
                 cancellation
             );
@@ -134,7 +134,7 @@ internal sealed class CopyFilling(
         // By ids: the source may get another name meanwhile, and its name another volume.
         var from = new Volume(
             store.Client,
-            VolumeStore.At(await store.RereadAsync(source, cancellation), stage),
+            SnapshotViews.At(await store.Headers.RereadAsync(source, cancellation), stage),
             null,
             store
         );
@@ -166,7 +166,10 @@ internal sealed class CopyFilling(
         );
         await writes.EndAsync();
         writes.ThrowIfFailed();
-        if (since is not null && !(await store.RereadAsync(source, cancellation)).Snapshots.Named().Contains(since.Id))
+        if (
+            since is not null
+            && !(await store.Headers.RereadAsync(source, cancellation)).Snapshots.Named().Contains(since.Id)
+        )
         {
             // What has changed since a snapshot is known only while that snapshot exists.
             throw new VolumeException(
@@ -193,8 +196,16 @@ internal sealed class CopyFilling(
         VolumeSnapshots snapshots = info.Snapshots.Add(
             new VolumeSnapshot(id, name, info.Size, now, SnapshotState.Ready)
         );
-        await store.ReplaceHeaderAsync(info, info with { Snapshots = snapshots }, copy.Maintenance, cancellation);
-        await store.MakeAllLookAsync(copy, cancellation);
+        await store.Headers.ReplaceHeaderAsync(
+            info,
+            info with
+            {
+                Snapshots = snapshots,
+            },
+            copy.Maintenance,
+            cancellation
+        );
+        await store.Barriers.MakeAllLookAsync(copy, cancellation);
         await store.RefreshAsync(copy, cancellation);
     }
 }

@@ -20,7 +20,7 @@ internal sealed class DataObjects(VolumeStore store)
             await volume.MarkAsync([size >> info.ObjectOrder], cancellation);
             var zero = new ObjectOperation().Add(OperationCode.Zero, within, info.ObjectSize - within);
             ResultCode result = await ChangeDataAsync(volume, size >> info.ObjectOrder, zero, cancellation);
-            VolumeStore.ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"trim volume {info.Name}");
+            ObjectCalls.ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"trim volume {info.Name}");
         }
 
         await RemoveObjectsAsync(volume, (size + info.ObjectSize - 1) >> info.ObjectOrder, null, cancellation);
@@ -94,7 +94,7 @@ internal sealed class DataObjects(VolumeStore store)
                 (long index, Task<ResultCode> oldest) = underWay.Peek();
                 ResultCode result = await oldest;
                 _ = underWay.Dequeue();
-                VolumeStore.ThrowUnless(
+                ObjectCalls.ThrowUnless(
                     result is ResultCode.Ok or ResultCode.NotFound,
                     result,
                     $"{verb} {volume.Info.DataObject(index)}"
@@ -189,7 +189,7 @@ internal sealed class DataObjects(VolumeStore store)
 
             if (ReferenceEquals(used, volume.Snapshots))
             {
-                await store.LearnSnapshotsAsync(volume, used?.Barrier ?? 0);
+                await store.Loader.LearnSnapshotsAsync(volume, used?.Barrier ?? 0);
             }
         }
     }

@@ -28,8 +28,8 @@ public static class FormerNames
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.SetAttribute, Attribute, Encoding.UTF8.GetBytes(former.Name));
         string header = VolumeInfo.HeaderObjectOf(volume.Id);
-        ResultCode result = await store.TryRunAsync(volume.PoolId, header, note, cancellation, evenIfFull: true);
-        VolumeStore.ThrowUnless(
+        ResultCode result = await store.Client.TryRunAsync(volume.PoolId, header, note, cancellation, evenIfFull: true);
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound,
             result,
             $"change the header of volume {former}"
@@ -54,8 +54,8 @@ public static class FormerNames
             Attribute,
             Encoding.UTF8.GetBytes(former.Name)
         );
-        ResultCode result = await store.TryRunAsync(info.PoolId, info.HeaderObject, compare, cancellation);
-        VolumeStore.ThrowUnless(
+        ResultCode result = await store.Client.TryRunAsync(info.PoolId, info.HeaderObject, compare, cancellation);
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed or ResultCode.NotFound,
             result,
             $"read the header of volume {present}"

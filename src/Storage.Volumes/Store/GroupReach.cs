@@ -92,7 +92,7 @@ internal static class GroupReach
             new OperationContext { Use = DataUsage.Background },
             cancellation
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result.Result is ResultCode.Ok or ResultCode.NotFound,
             result.Result,
             $"reach the OSDs of volume {volume.Name}"

@@ -56,7 +56,7 @@ public sealed class KeySlots(VolumeInfo volume, byte[] area)
         return new KeySlotChange(volume, [Header.GetSlot(slot)], null, true);
     }
 
-    private void RefuseSnapshot() => VolumeStore.RefuseSnapshot(volume.Name with { Snapshot = volume.Snapshot?.Name });
+    private void RefuseSnapshot() => VolumeGuards.RefuseSnapshot(volume.Name with { Snapshot = volume.Snapshot?.Name });
 
     private (byte[] Key, IReadOnlyList<LuksSlot> Slots) Open(byte[] passphrase, int most) =>
         Header.Unlock(passphrase, area, most)

@@ -55,14 +55,16 @@ public sealed class LostRangeRepair(VolumeStore store)
                 default,
                 cancellation
             );
-            volume = await store.RereadAsync(volume, cancellation);
+            volume = await store.Headers.RereadAsync(volume, cancellation);
             ObjectOperation forget = new ObjectOperation()
                 .Add(OperationCode.AssertVersion, (long)seen.Version.Number)
                 .Add(OperationCode.Zero, EndIn(volume), long.MaxValue - EndIn(volume));
-            result = seen.IsOk ? await store.TryRunAsync(volume.PoolId, name, forget, cancellation) : seen.Result;
+            result = seen.IsOk
+                ? await store.Client.TryRunAsync(volume.PoolId, name, forget, cancellation)
+                : seen.Result;
         }
 
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound,
             result,
             $"repair {name} of volume {volume.Name}"

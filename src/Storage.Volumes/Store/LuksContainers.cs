@@ -39,9 +39,9 @@ public sealed class LuksContainers(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        VolumeStore.CheckSize(size);
-        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.CheckSize(size);
+        await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        VolumeGuards.RefuseSnapshot(name);
         await store.Mirrors.EndRemovalAsync(name, cancellation);
         if (await store.GetAsync(name, cancellation).OrNullAsync() is { Maker.CopyOf: null } unfinished)
         {
@@ -50,7 +50,7 @@ public sealed class LuksContainers(VolumeStore store)
 
         long offset = container.Header.DataOffset;
         size = offset + WholeSectors(size);
-        VolumeInfo info = await store.CreateAsync(
+        VolumeInfo info = await store.Creation.CreateAsync(
             name,
             size,
             objectOrder,
@@ -88,8 +88,8 @@ public sealed class LuksContainers(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        VolumeStore.RefuseSnapshot(name);
-        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        VolumeGuards.RefuseSnapshot(name);
+        await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         Volume volume = await store.OpenAsync(name, null, cancellation);
         store.Mirrors.RefuseMirrored(volume.Info);
         if (volume.Info.DataOffset > 0)
@@ -98,7 +98,7 @@ public sealed class LuksContainers(VolumeStore store)
         }
 
         VolumeInfo after = volume.Info;
-        await store.RunLockedAsync(
+        await store.Locks.RunLockedAsync(
             volume,
             async () =>
             {
@@ -113,7 +113,7 @@ public sealed class LuksContainers(VolumeStore store)
                     await ExpectContainerAsync(past, header, cancellation);
                 }
 
-                after = await store.ReplaceHeaderAsync(
+                after = await store.Headers.ReplaceHeaderAsync(
                     volume.Info,
                     volume.Info with
                     {
@@ -140,7 +140,7 @@ public sealed class LuksContainers(VolumeStore store)
         if (header.DataOffset > 0 && header.DataOffset <= volume.Size)
         {
             ResultCode result = await volume.ReadAsync(0, start, cancellation);
-            VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"read volume {volume.Info.Name}");
+            ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"read volume {volume.Info.Name}");
             if (!volume.IsReadOnly || LuksHeader.HasMagic(start))
             {
                 return;

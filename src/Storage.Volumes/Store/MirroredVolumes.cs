@@ -18,29 +18,29 @@ public sealed class MirroredVolumes(VolumeStore store)
 
         if (mark.IsSome)
         {
-            VolumeStore.RefuseMoved(info);
+            VolumeGuards.RefuseMoved(info);
         }
 
         // No moment could be taken of such a volume, and a mirrored one cannot be removed to repeat its command.
         if (mark.IsSome && !info.Mirror.IsSome && (info.IsImporting || info.IsRemoving || info.Maker is not null))
         {
-            store.RefuseUnlessWhole(info);
+            store.Guards.RefuseUnlessWhole(info);
         }
 
         if (mark.IsCopy)
         {
             var volume = new Volume(store.Client, info, null, store);
-            await store.RunLockedAsync(
+            await store.Locks.RunLockedAsync(
                 volume,
                 async () =>
                 {
-                    await store.ChangeHeaderAsync(
+                    await store.Headers.ChangeHeaderAsync(
                         info.Name,
                         now => now with { Mirror = mark },
                         cancellation,
                         volume.Maintenance
                     );
-                    await store.MakeAllLookAsync(volume, cancellation);
+                    await store.Barriers.MakeAllLookAsync(volume, cancellation);
                 },
                 cancellation
             );
@@ -48,14 +48,23 @@ public sealed class MirroredVolumes(VolumeStore store)
         else if (info.Mirror != mark)
         {
             await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, info), info.Name, cancellation);
-            await store.ReplaceHeaderAsync(info, info with { Mirror = mark }, null, cancellation, unlessCommand: true);
+            await store.Headers.ReplaceHeaderAsync(
+                info,
+                info with
+                {
+                    Mirror = mark,
+                },
+                null,
+                cancellation,
+                unlessCommand: true
+            );
         }
     }
 
     /// <summary>Makes an empty copy, and its namespace if there is none.</summary>
     public async ValueTask CreateCopyAsync(VolumeInfo wanted, CancellationToken cancellation)
     {
-        PoolInfo pool = await store.FindPoolAsync(wanted.Name, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(wanted.Name, cancellation);
         if (!VolumeName.MayHoldVolumes(pool))
         {
             throw new VolumeException($"pool {pool.Name} is not for volumes here: its application is not 'block'");
@@ -63,7 +72,7 @@ public sealed class MirroredVolumes(VolumeStore store)
 
         if (
             wanted.Name.Namespace is { } inside
-            && await store.TryFindEntryAsync(
+            && await store.Directory.TryFindEntryAsync(
                 pool.Id,
                 new VolumeName(pool.Name, VolumeNamespace.Keys + inside),
                 cancellation
@@ -115,8 +124,14 @@ public sealed class MirroredVolumes(VolumeStore store)
     {
         if (
             store.Client.Map!.FindPool(name.Pool) is { } pool
-            && await store.TryFindEntryAsync(pool.Id, name, cancellation) is { } entry
-            && await store.ReadHeaderAsync(pool.Id, name, VolumeStore.DecodeEntry(name, entry), cancellation) is null
+            && await store.Directory.TryFindEntryAsync(pool.Id, name, cancellation) is { } entry
+            && await store.Headers.ReadHeaderAsync(
+                pool.Id,
+                name,
+                VolumeDirectory.DecodeEntry(name, entry),
+                cancellation
+            )
+                is null
         )
         {
             await store.RemoveAsync(name, null, cancellation);
@@ -154,8 +169,8 @@ public sealed class MirroredVolumes(VolumeStore store)
                 name,
                 cancellation
             );
-            VolumeInfo volume = await store.GetWholeAsync(name, cancellation);
-            VolumeStore.RefuseTooManySnapshots(volume);
+            VolumeInfo volume = await store.Directory.GetWholeAsync(name, cancellation);
+            VolumeGuards.RefuseTooManySnapshots(volume);
             volumes.Add(volume);
             parts.Add(
                 (
@@ -187,7 +202,7 @@ public sealed class MirroredVolumes(VolumeStore store)
         string to,
         CancellationToken cancellation
     ) =>
-        await store.ChangeHeaderAsync(
+        await store.Headers.ChangeHeaderAsync(
             volume,
             info =>
                 info.Snapshots.Find(from) is { } snapshot

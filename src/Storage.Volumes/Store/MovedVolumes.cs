@@ -84,19 +84,30 @@ public sealed class MovedVolumes(VolumeStore store)
         )
         {
             ObjectOperation note = new ObjectOperation().Add(OperationCode.AssertExists);
-            VolumeStore.Put(note, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(first.ToString()));
+            VolumeHeaders.Put(note, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(first.ToString()));
             string header = VolumeInfo.HeaderObjectOf(place.Id);
-            ResultCode result = await store.TryRunAsync(place.PoolId, header, note, cancellation, evenIfFull: true);
-            VolumeStore.ThrowUnless(
+            ResultCode result = await store.Client.TryRunAsync(
+                place.PoolId,
+                header,
+                note,
+                cancellation,
+                evenIfFull: true
+            );
+            ObjectCalls.ThrowUnless(
                 result is ResultCode.Ok or ResultCode.NotFound or ResultCode.NoSuchPool,
                 result,
                 $"note where volume {left.Name} came from"
             );
-            await store.TryReplaceHeaderAsync(earlier, earlier with { State = left.State }, cancellation);
+            await store.Headers.TryReplaceHeaderAsync(earlier, earlier with { State = left.State }, cancellation);
         }
     }
 
     /// <summary>Reads a header by its place; null if it is gone, or its pool is.</summary>
     public ValueTask<VolumeInfo?> ReadAsync(VolumePlace place, CancellationToken cancellation) =>
-        store.ReadHeaderAsync(place.PoolId, store.Clones.NameWithout(place.PoolId, place.Id), place.Id, cancellation);
+        store.Headers.ReadHeaderAsync(
+            place.PoolId,
+            store.Clones.NameWithout(place.PoolId, place.Id),
+            place.Id,
+            cancellation
+        );
 }

@@ -72,7 +72,7 @@ public sealed class ObjectMaps(VolumeStore store)
     /// <exception cref="VolumeException">No such volume, or somebody is changing it as a whole.</exception>
     internal async ValueTask<bool> CompleteMapAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        VolumeInfo info = await store.GetWholeAsync(name, cancellation);
+        VolumeInfo info = await store.Directory.GetWholeAsync(name, cancellation);
         if (info.Map == ObjectMapState.Whole || (await WithMapAsync(info, cancellation)).Map == ObjectMapState.None)
         {
             return false;
@@ -80,7 +80,7 @@ public sealed class ObjectMaps(VolumeStore store)
 
         if (info.Map == ObjectMapState.None)
         {
-            info = await store.ReplaceHeaderAsync(
+            info = await store.Headers.ReplaceHeaderAsync(
                 info,
                 info with
                 {
@@ -94,7 +94,7 @@ public sealed class ObjectMaps(VolumeStore store)
 
         // Whoever has the volume open marks what it changes from here on: OSDs refuse those who have not read the
         // header since. What was there before is found by looking.
-        ClusterMap map = await store.MoveBarrierAsync([info], cancellation);
+        ClusterMap map = await store.Barriers.MoveBarrierAsync([info], cancellation);
         await store.ReachGroupsAsync(info, map, cancellation);
         Volume volume = await store.OpenAsync(name, null, cancellation);
         await foreach (
@@ -117,12 +117,12 @@ public sealed class ObjectMaps(VolumeStore store)
             await volume.MarkAsync(found, cancellation);
         }
 
-        await store.ChangeHeaderAsync(
+        await store.Headers.ChangeHeaderAsync(
             name,
             now => now.Map == ObjectMapState.Growing ? now with { Map = ObjectMapState.Whole } : now,
             cancellation
         );
-        await store.MakeAllLookAsync(volume, cancellation); // who has it open uses the map from now on
+        await store.Barriers.MakeAllLookAsync(volume, cancellation); // who has it open uses the map from now on
         return true;
     }
 
@@ -152,14 +152,14 @@ public sealed class ObjectMaps(VolumeStore store)
         VolumeInfo now;
         do
         {
-            now = await store.RereadAsync(volume.Info, cancellation);
+            now = await store.Headers.RereadAsync(volume.Info, cancellation);
         } while (
             now.Map != ObjectMapState.None
-            && !await store.TryReplaceHeaderAsync(now, now with { Map = ObjectMapState.None }, cancellation)
+            && !await store.Headers.TryReplaceHeaderAsync(now, now with { Map = ObjectMapState.None }, cancellation)
         );
 
         // Nobody may go on believing the map once objects change without a mark.
-        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Barriers.MakeAllLookAsync(volume, cancellation);
         await store.RefreshAsync(volume, cancellation);
     }
 
@@ -170,7 +170,7 @@ public sealed class ObjectMaps(VolumeStore store)
         var look = new ObjectOperation().Add(OperationCode.AssertExists);
         if (
             info.Map == ObjectMapState.None
-            && await store.TryRunAsync(info.PoolId, name, look, cancellation) == ResultCode.NotFound
+            && await store.Client.TryRunAsync(info.PoolId, name, look, cancellation) == ResultCode.NotFound
         )
         {
             return;
@@ -189,7 +189,7 @@ public sealed class ObjectMaps(VolumeStore store)
                 volume.ContextOfMap,
                 cancellation
             );
-            VolumeStore.ThrowUnless(
+            ObjectCalls.ThrowUnless(
                 result.Result is ResultCode.Ok or ResultCode.NotFound or ResultCode.StaleSnapshots,
                 result.Result,
                 $"remove the object map of volume {info.Name}"
@@ -200,14 +200,14 @@ public sealed class ObjectMaps(VolumeStore store)
     // Of a volume that has no data any more.
     internal async ValueTask RemoveMapAsync(VolumeInfo info, CancellationToken cancellation)
     {
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             info.PoolId,
             ObjectMap.NameOf(info.Id),
             new ObjectOperation().Add(OperationCode.Remove),
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound,
             result,
             $"remove the object map of volume {info.Name}"

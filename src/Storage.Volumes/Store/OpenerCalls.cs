@@ -50,7 +50,7 @@ public sealed class OpenerCalls(VolumeStore store)
     internal async ValueTask AnnounceChangeAsync(VolumeInfo info, CancellationToken cancellation)
     {
         // Read anew: a gateway may have opened the volume just before the change.
-        VolumeInfo? now = await store.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation);
+        VolumeInfo? now = await store.Headers.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation);
         foreach (VolumeOpener opener in now?.Openers.All.Where(opener => opener.Snapshot == 0) ?? [])
         {
             try

@@ -143,7 +143,7 @@ public sealed class RangeReaders(VolumeStore store)
         {
             (VolumeName Name, bool IsFormer)? known = await _names.FindAsync(place.PoolId, place.Id, cancellation);
             VolumeName name = known?.Name ?? store.Clones.NameWithout(place.PoolId, place.Id);
-            VolumeInfo? info = await store.ReadHeaderAsync(place.PoolId, name, place.Id, cancellation);
+            VolumeInfo? info = await store.Headers.ReadHeaderAsync(place.PoolId, name, place.Id, cancellation);
             _members[place] = member = info is null ? null : new Member(info, info.MovedTo is null ? known : null);
         }
 
@@ -160,7 +160,7 @@ public sealed class RangeReaders(VolumeStore store)
         public (VolumeName Name, bool IsFormer)? Known => known;
 
         public IEnumerable<VolumeInfo> Images =>
-            info.Snapshots.All.Select(snapshot => VolumeStore.At(info, snapshot)).Prepend(info);
+            info.Snapshots.All.Select(snapshot => SnapshotViews.At(info, snapshot)).Prepend(info);
 
         public List<Member>? Heirs { get; set; }
     }

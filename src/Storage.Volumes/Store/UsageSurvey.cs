@@ -47,7 +47,7 @@ public sealed class UsageSurvey(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        PoolInfo info = await store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         areAll &= !store.Tenant.IsConfined(info.Id, Access.Read);
         var incomplete = new List<VolumeRange>();
         Dictionary<ulong, Count> counts =

@@ -49,9 +49,9 @@ public sealed class VolumeClones(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        string wanted = VolumeStore.NeedSnapshot(parent);
-        VolumeStore.RefuseSnapshot(name);
-        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        string wanted = VolumeGuards.NeedSnapshot(parent);
+        VolumeGuards.RefuseSnapshot(name);
+        PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         if (map.Level < FormatLevel.GrowingMap)
         {
@@ -63,7 +63,7 @@ public sealed class VolumeClones(VolumeStore store)
         }
 
         VolumeInfo origin = await store.GetAsync(parent with { Snapshot = null }, cancellation);
-        VolumeSnapshot snapshot = VolumeStore.AtSnapshot(origin, wanted).Snapshot!;
+        VolumeSnapshot snapshot = SnapshotViews.AtSnapshot(origin, wanted).Snapshot!;
         var clone = new VolumeInfo(
             name,
             await store.Tags.NewIdAsync(pool.Id, name, cancellation),
@@ -90,7 +90,7 @@ public sealed class VolumeClones(VolumeStore store)
                 origin = await store.GetAsync(parent with { Snapshot = null }, cancellation);
                 if (
                     origin.Id != clone.Parent!.VolumeId
-                    || VolumeStore.AtSnapshot(origin, wanted).Snapshot!.Id != snapshot.Id
+                    || SnapshotViews.AtSnapshot(origin, wanted).Snapshot!.Id != snapshot.Id
                 )
                 {
                     throw new VolumeException(
@@ -208,7 +208,7 @@ public sealed class VolumeClones(VolumeStore store)
 
         VolumeName name = (await new VolumeNames(store).FindAsync(parent.PoolId, parent.VolumeId, cancellation))?.Name
             ?? NameWithout(parent.PoolId, parent.VolumeId);
-        VolumeInfo? info = await store.ReadHeaderAsync(parent.PoolId, name, parent.VolumeId, cancellation);
+        VolumeInfo? info = await store.Headers.ReadHeaderAsync(parent.PoolId, name, parent.VolumeId, cancellation);
         VolumeSnapshot? snapshot = info?.Snapshots.All.FirstOrDefault(known => known.Id == parent.SnapshotId);
         return (name with { Snapshot = snapshot?.FormerName }, snapshot is null or { IsKept: true });
     }
@@ -234,11 +234,11 @@ public sealed class VolumeClones(VolumeStore store)
             ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, default);
             ulong barrier = map.FindPool(parent.PoolId)?.SnapshotBarrier ?? 0;
             VolumeName name = NameWithout(parent.PoolId, parent.VolumeId);
-            VolumeInfo info = await store.ReadHeaderAsync(parent.PoolId, name, parent.VolumeId, default)
+            VolumeInfo info = await store.Headers.ReadHeaderAsync(parent.PoolId, name, parent.VolumeId, default)
                 ?? throw new VolumeException(VolumeProblem.NotFound, $"volume {name}, which clones need, is gone");
             if (!parent.IsOwnCopy)
             {
-                info = VolumeStore.At(
+                info = SnapshotViews.At(
                     info,
                     info.Snapshots.All.FirstOrDefault(snapshot =>
                         snapshot.Id == parent.SnapshotId && snapshot.State == SnapshotState.Ready
@@ -261,7 +261,7 @@ public sealed class VolumeClones(VolumeStore store)
                 throw new VolumeException(VolumeProblem.Invalid, $"volume {name} is older than its parent");
             }
 
-            return new Volume(store.Client, info, await store.MakeContextAsync(info, barrier, default), store);
+            return new Volume(store.Client, info, await store.Loader.MakeContextAsync(info, barrier, default), store);
         }
     }
 
@@ -292,14 +292,14 @@ public sealed class VolumeClones(VolumeStore store)
             operation.AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, after.EncodeHeader());
         }
 
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             origin.PoolId,
             origin.HeaderObject,
             operation,
             cancellation,
             owner: maker
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed or ResultCode.NotFound,
             result,
             $"enter clone {clone.Name} at volume {origin.Name}"
@@ -353,7 +353,7 @@ public sealed class VolumeClones(VolumeStore store)
         VolumeClone clone,
         CancellationToken cancellation
     ) =>
-        await store.ReadHeaderAsync(
+        await store.Headers.ReadHeaderAsync(
             clone.PoolId,
             NameWithout(clone.PoolId, clone.VolumeId),
             clone.VolumeId,
@@ -383,7 +383,7 @@ public sealed class VolumeClones(VolumeStore store)
                     null,
                     cancellation
                 );
-                await store.DropAsync(clone, cancellation);
+                await store.Removal.DropAsync(clone, cancellation);
                 return true;
             }
 
@@ -432,8 +432,14 @@ public sealed class VolumeClones(VolumeStore store)
         var operation = new ObjectOperation()
             .Add(OperationCode.AssertExists)
             .Add(OperationCode.RemoveOmap, key: Encoding.UTF8.GetBytes(clone.Key));
-        ResultCode result = await store.TryRunAsync(pool, headerObject, operation, cancellation, evenIfFull: true);
-        VolumeStore.ThrowUnless(
+        ResultCode result = await store.Client.TryRunAsync(
+            pool,
+            headerObject,
+            operation,
+            cancellation,
+            evenIfFull: true
+        );
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound or ResultCode.NoSuchPool,
             result,
             $"forget clone {clone.VolumeId}"
@@ -503,7 +509,7 @@ public sealed class VolumeClones(VolumeStore store)
     {
         VolumeName name = NameWithout(pool, id);
         if (
-            await store.ReadHeaderAsync(pool, name, id, cancellation) is not { } info
+            await store.Headers.ReadHeaderAsync(pool, name, id, cancellation) is not { } info
             || await HasKeptAsync(info, cancellation)
         )
         {
@@ -512,7 +518,7 @@ public sealed class VolumeClones(VolumeStore store)
 
         byte[] key = Encoding.UTF8.GetBytes(KeptKeys + id);
         var look = new ObjectOperation().Add(OperationCode.GetOmap, key: key);
-        if (await store.TryRunAsync(pool, VolumeStore.Directory, look, cancellation) != ResultCode.Ok)
+        if (await store.Client.TryRunAsync(pool, VolumeObjects.Directory, look, cancellation) != ResultCode.Ok)
         {
             await ForgetClonesAsync(info, cancellation);
             return; // it still has its name
@@ -521,16 +527,16 @@ public sealed class VolumeClones(VolumeStore store)
         info = info with { IsRemoving = true };
         var volume = new Volume(store.Client, info, null, store);
         await store.Objects.RemoveObjectsAsync(volume, null, cancellation);
-        await store.DropAsync(info, cancellation);
+        await store.Removal.DropAsync(info, cancellation);
         var forget = new ObjectOperation().Add(OperationCode.RemoveOmap, key: key);
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             pool,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             forget,
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"forget volume {name}");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"forget volume {name}");
         await store.Release.AfterRemovalAsync(info.Place, cancellation);
     }
 
@@ -543,14 +549,14 @@ public sealed class VolumeClones(VolumeStore store)
             .Add(OperationCode.AssertNoOmap, key: Encoding.UTF8.GetBytes(VolumeClone.AllKeys))
             .AddAttribute(OperationCode.CompareAttribute, VolumeInfo.HeaderAttribute, info.EncodeHeader())
             .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, after.EncodeHeader());
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             info.PoolId,
             info.HeaderObject,
             operation,
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed or ResultCode.NotFound,
             result,
             $"change the header of volume {info.Name}"
@@ -572,14 +578,14 @@ public sealed class VolumeClones(VolumeStore store)
             bool isMarked = kept.State == SnapshotState.Removing;
             while (
                 !isMarked
-                && await store.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation) is { } now
+                && await store.Headers.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation) is { } now
                 && now.Snapshots.Find(kept.Name) is { State: SnapshotState.Ready } same
             )
             {
-                isMarked = await store.TryMarkAsync(now, same, cancellation);
+                isMarked = await store.Snapshots.TryMarkAsync(now, same, cancellation);
             }
 
-            await store.ForgetAsync(info, kept.Id, cancellation);
+            await store.Snapshots.ForgetAsync(info, kept.Id, cancellation);
         }
 
         return has;
@@ -601,17 +607,17 @@ public sealed class VolumeClones(VolumeStore store)
             .Add(
                 OperationCode.SetOmap,
                 key: Encoding.UTF8.GetBytes(KeptKeys + info.Id),
-                value: [VolumeStore.EntryVersion, .. name]
+                value: [VolumeDirectory.EntryVersion, .. name]
             )
             .Add(OperationCode.RemoveOmap, key: key);
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             info.PoolId,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             operation,
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed,
             result,
             $"remove volume {info.Name} from the directory"
@@ -627,7 +633,7 @@ public sealed class VolumeClones(VolumeStore store)
     {
         if (volume.Info.Parent is { } parent && parent.Overlap > size)
         {
-            await store.ReplaceHeaderAsync(
+            await store.Headers.ReplaceHeaderAsync(
                 volume.Info,
                 volume.Info with
                 {

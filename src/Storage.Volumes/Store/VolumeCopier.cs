@@ -20,18 +20,18 @@ public sealed class VolumeCopier(VolumeStore store)
     {
         if (source.DataOffset > 0)
         {
-            await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+            await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         }
 
         await ClearTargetAsync(source, target, cancellation);
         if (source.Snapshot is null)
         {
-            VolumeStore.RefuseTooManySnapshots(await store.RereadAsync(source, cancellation));
+            VolumeGuards.RefuseTooManySnapshots(await store.Headers.RereadAsync(source, cancellation));
         }
 
         // A caller that gave up in these few steps would not know the volume that it has to remove.
         cancellation.ThrowIfCancellationRequested();
-        return await store.CreateAsync(
+        return await store.Creation.CreateAsync(
             target,
             source.Size,
             VolumeInfo.DefaultObjectOrder,
@@ -117,7 +117,7 @@ public sealed class VolumeCopier(VolumeStore store)
             && source.Snapshots.Find(snapshot) is not null
         )
         {
-            await store.RemoveSnapshotAsync(source, snapshot, cancellation);
+            await store.Snapshots.RemoveSnapshotAsync(source, snapshot, cancellation);
         }
     }
 

@@ -1,6 +1,7 @@
 using System.Text;
 using Storage.Block;
 using Storage.Client;
+using Storage.Cluster;
 using Storage.Messaging;
 
 namespace Storage.Volumes;
@@ -11,13 +12,55 @@ namespace Storage.Volumes;
 /// it enters the name, in one operation that needs the intent and removes it. Whoever finds the name taken, by its own
 /// volume or another, revokes the other intents for that name, removes their headers, and forgets them.
 /// </summary>
-internal sealed class VolumeCreation(VolumeStore store)
+public sealed class VolumeCreation(VolumeStore store)
 {
     /// <summary>How the keys of intents begin.</summary>
     internal const string Keys = ".creating/";
 
-    private static readonly byte[] s_valid = [VolumeStore.EntryVersion, 0];
-    private static readonly byte[] s_revoked = [VolumeStore.EntryVersion, 1];
+    private static readonly byte[] s_valid = [VolumeDirectory.EntryVersion, 0];
+    private static readonly byte[] s_revoked = [VolumeDirectory.EntryVersion, 1];
+
+    /// <summary>Creates a volume that has a container's header before its data, a state or notes from its first
+    /// moment.</summary>
+    public async ValueTask<VolumeInfo> CreateAsync(
+        VolumeName name,
+        long size,
+        int objectOrder,
+        long dataOffset,
+        VolumeState state,
+        CancellationToken cancellation,
+        IReadOnlyDictionary<string, string>? metadata = null
+    )
+    {
+        VolumeGuards.CheckSize(size);
+        VolumeGuards.RefuseSnapshot(name);
+        if (objectOrder is < VolumeInfo.SmallestObjectOrder or > VolumeInfo.LargestObjectOrder)
+        {
+            throw new VolumeException(
+                VolumeProblem.Invalid,
+                $"object order {objectOrder} is outside {VolumeInfo.SmallestObjectOrder} to "
+                    + $"{VolumeInfo.LargestObjectOrder}"
+            );
+        }
+
+        PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
+        var info = new VolumeInfo(
+            name,
+            await store.Tags.NewIdAsync(pool.Id, name, cancellation),
+            pool.Id,
+            size,
+            objectOrder,
+            store.Time.GetUtcNow().ToUnixTimeMilliseconds(),
+            false
+        )
+        {
+            DataOffset = dataOffset,
+            State = state,
+        };
+        info = await store.Maps.WithMapAsync(info, cancellation);
+        await CreateAsync(info, cancellation, metadata);
+        return info;
+    }
 
     /// <summary>Creates a volume that needs nothing between its header and its name.</summary>
     /// <exception cref="VolumeException">The name is taken, or its namespace is missing or full.</exception>
@@ -43,15 +86,15 @@ internal sealed class VolumeCreation(VolumeStore store)
         ObjectOperation note = new ObjectOperation()
             .Add(OperationCode.CompareOmap, key: Encoding.UTF8.GetBytes(info.Name.Name))
             .Add(OperationCode.SetOmap, key: KeyOf(info.Name.Name, info.Id), value: s_valid);
-        ResultCode result = await store.TryRunAsync(info.PoolId, VolumeStore.Directory, note, cancellation);
+        ResultCode result = await store.Client.TryRunAsync(info.PoolId, VolumeObjects.Directory, note, cancellation);
         if (result == ResultCode.GuardFailed)
         {
             await RemoveAbandonedAsync(info.PoolId, info.Name, cancellation);
             throw Exists(info.Name);
         }
 
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"create volume {info.Name}");
-        await store.WriteHeaderAsync(info, cancellation, maker, metadata);
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"create volume {info.Name}");
+        await store.Headers.WriteHeaderAsync(info, cancellation, maker, metadata);
     }
 
     /// <summary>Enters the name. If that is refused, the volume is removed.</summary>
@@ -74,7 +117,7 @@ internal sealed class VolumeCreation(VolumeStore store)
     /// <summary>Removes what <see cref="BeginAsync"/> has made.</summary>
     internal async ValueTask GiveUpAsync(VolumeInfo info, CancellationToken cancellation)
     {
-        await store.DropAsync(info, cancellation);
+        await store.Removal.DropAsync(info, cancellation);
         await ForgetAsync(info.PoolId, info.Name.Name, info.Id, cancellation);
     }
 
@@ -102,7 +145,7 @@ internal sealed class VolumeCreation(VolumeStore store)
             foreach (
                 (string key, byte[] state) in await store.Client.ReadOmapAsync(
                     pool,
-                    VolumeStore.Directory,
+                    VolumeObjects.Directory,
                     $"list the unfinished volumes named {name}",
                     cancellation,
                     prefix
@@ -112,7 +155,7 @@ internal sealed class VolumeCreation(VolumeStore store)
                 string id = key[prefix.Length..];
                 if (
                     only is null
-                    || await store.ReadHeaderAsync(pool, name, id, cancellation) is not { } header
+                    || await store.Headers.ReadHeaderAsync(pool, name, id, cancellation) is not { } header
                     || header.Mirror == only
                 )
                 {
@@ -135,7 +178,7 @@ internal sealed class VolumeCreation(VolumeStore store)
             new ObjectOperation().Add(OperationCode.RemoveOmap, key: KeyOf(name, id)),
             cancellation
         );
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"forget the unfinished volume {name}");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"forget the unfinished volume {name}");
     }
 
     private static byte[] KeyOf(string name, string id) => Encoding.UTF8.GetBytes($"{Keys}{name}@{id}");
@@ -160,10 +203,10 @@ internal sealed class VolumeCreation(VolumeStore store)
             return; // Its command has entered the name or given up, or another command is removing it.
         }
 
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"revoke the unfinished volume {name}");
-        if (await store.ReadHeaderAsync(pool, name, id, cancellation) is { } header)
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"revoke the unfinished volume {name}");
+        if (await store.Headers.ReadHeaderAsync(pool, name, id, cancellation) is { } header)
         {
-            await store.DropAsync(header, cancellation);
+            await store.Removal.DropAsync(header, cancellation);
         }
 
         await ForgetAsync(pool, name.Name, id, cancellation);
@@ -176,7 +219,7 @@ internal sealed class VolumeCreation(VolumeStore store)
         {
             ObjectOperation entry = new ObjectOperation()
                 .Add(OperationCode.CompareOmap, key: key)
-                .Add(OperationCode.SetOmap, key: key, value: VolumeStore.EncodeEntry(info.Id));
+                .Add(OperationCode.SetOmap, key: key, value: VolumeDirectory.EncodeEntry(info.Id));
             if (intent is not null)
             {
                 entry
@@ -186,16 +229,16 @@ internal sealed class VolumeCreation(VolumeStore store)
 
             FormerPlaces.Enter(entry, info);
             await store.Namespaces.AddToNamespaceAsync(entry, info, cancellation);
-            ResultCode result = await store.TryRunAsync(
+            ResultCode result = await store.Client.TryRunAsync(
                 info.PoolId,
-                VolumeStore.Directory,
+                VolumeObjects.Directory,
                 entry,
                 cancellation,
                 owner: owner
             );
             if (result != ResultCode.GuardFailed)
             {
-                VolumeStore.ThrowUnless(
+                ObjectCalls.ThrowUnless(
                     result == ResultCode.Ok,
                     result,
                     $"enter volume {info.Name} into the directory"
@@ -204,9 +247,9 @@ internal sealed class VolumeCreation(VolumeStore store)
             }
 
             // An operation that was sent again may find its own work in the way.
-            if (await store.TryFindEntryAsync(info.PoolId, info.Name, cancellation) is { } there)
+            if (await store.Directory.TryFindEntryAsync(info.PoolId, info.Name, cancellation) is { } there)
             {
-                if (VolumeStore.DecodeEntry(info.Name, there) == info.Id)
+                if (VolumeDirectory.DecodeEntry(info.Name, there) == info.Id)
                 {
                     return;
                 }
@@ -230,7 +273,7 @@ internal sealed class VolumeCreation(VolumeStore store)
     }
 
     private async ValueTask<bool> IsValidAsync(VolumeInfo info, byte[] intent, CancellationToken cancellation) =>
-        await store.TryFindEntryAsync(
+        await store.Directory.TryFindEntryAsync(
             info.PoolId,
             info.Name with
             {
@@ -242,5 +285,5 @@ internal sealed class VolumeCreation(VolumeStore store)
         && state.AsSpan().SequenceEqual(s_valid);
 
     private ValueTask<ResultCode> ChangeAsync(long pool, ObjectOperation operation, CancellationToken cancellation) =>
-        store.TryRunAsync(pool, VolumeStore.Directory, operation, cancellation, evenIfFull: true);
+        store.Client.TryRunAsync(pool, VolumeObjects.Directory, operation, cancellation, evenIfFull: true);
 }

@@ -92,7 +92,7 @@ public sealed class VolumeExport(VolumeStore store)
     )
     {
         VolumeName name = volume.Info.Name with { Snapshot = volume.Info.Snapshot?.Name };
-        VolumeSnapshot? since = from is null ? null : VolumeStore.AtSnapshot(volume.Info, from).Snapshot;
+        VolumeSnapshot? since = from is null ? null : SnapshotViews.AtSnapshot(volume.Info, from).Snapshot;
         if (since?.Id >= volume.Info.Snapshot?.Id)
         {
             throw new VolumeException(
@@ -158,7 +158,12 @@ public sealed class VolumeExport(VolumeStore store)
         catch (ObjectOperationException failure) when (failure.Result != ResultCode.Blocklisted)
         {
             VolumeName name = volume.Info.Name with { Snapshot = null };
-            VolumeInfo? now = await store.ReadHeaderAsync(volume.Info.PoolId, name, volume.Info.Id, cancellation);
+            VolumeInfo? now = await store.Headers.ReadHeaderAsync(
+                volume.Info.PoolId,
+                name,
+                volume.Info.Id,
+                cancellation
+            );
             VolumeSnapshot? gone = new[] { volume.Info.Snapshot, since }.FirstOrDefault(needed =>
                 needed is not null && now?.Snapshots.Named().Contains(needed.Id) != true
             );

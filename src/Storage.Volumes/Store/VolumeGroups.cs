@@ -37,9 +37,9 @@ public sealed class VolumeGroups(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         var group = new VolumeGroup(name, await FindMembersAsync(volumes, cancellation), []);
-        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
         return await TryReplaceGroupAsync(pool.Id, name, null, group, cancellation)
             ? group
             : throw new VolumeException(VolumeProblem.Exists, $"group {name} exists");
@@ -49,11 +49,11 @@ public sealed class VolumeGroups(VolumeStore store)
     /// <exception cref="VolumeException">There is none.</exception>
     public async ValueTask<VolumeGroup> GetGroupAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
         var operation = new ObjectOperation().Add(OperationCode.GetOmap, key: VolumeGroup.KeyOf(name));
         using OperationResult result = await store.Client.ExecuteAsync(
             pool.Id,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             operation,
             cancellation
         );
@@ -132,7 +132,7 @@ public sealed class VolumeGroups(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         VolumeGroupMember[] more = await FindMembersAsync(added, cancellation);
         HashSet<VolumeGroupMember> less = [.. await FindMembersAsync(removed, cancellation)];
         if (less.Count > 0)
@@ -206,7 +206,7 @@ public sealed class VolumeGroups(VolumeStore store)
             );
         }
 
-        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
         while (!await TryReplaceGroupAsync(pool.Id, name, await GetGroupAsync(name, cancellation), null, cancellation))
         {
             // Somebody else changed it: look again.
@@ -226,8 +226,8 @@ public sealed class VolumeGroups(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        string wanted = VolumeStore.NeedSnapshot(name);
-        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        string wanted = VolumeGuards.NeedSnapshot(name);
+        await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         for (int attempt = 1; ; attempt++)
         {
             VolumeGroup group = await GetGroupAsync(name, cancellation);
@@ -258,7 +258,7 @@ public sealed class VolumeGroups(VolumeStore store)
             // Written down first, so that whoever repeats this knows what was begun.
             long now = store.Time.GetUtcNow().ToUnixTimeMilliseconds();
             var snapshot = new VolumeGroupSnapshot(wanted, now, false, parts);
-            PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+            PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
             if (!await TryReplaceGroupAsync(pool.Id, name, group, group.With(snapshot), cancellation))
             {
                 continue;
@@ -291,7 +291,7 @@ public sealed class VolumeGroups(VolumeStore store)
     /// open.</exception>
     public async ValueTask RemoveGroupSnapshotAsync(VolumeName name, CancellationToken cancellation = default)
     {
-        string wanted = VolumeStore.NeedSnapshot(name);
+        string wanted = VolumeGuards.NeedSnapshot(name);
         VolumeGroupSnapshot known = (await GetGroupAsync(name, cancellation)).Find(wanted)
             ?? throw NoGroupSnapshot(name);
         if (CheckVolume is not null)
@@ -346,7 +346,7 @@ public sealed class VolumeGroups(VolumeStore store)
                 && volume.Snapshots.All.FirstOrDefault(one => one.Id == id && !one.IsKept) is { } snapshot
             )
             {
-                await store.RemoveSnapshotAsync(volume, snapshot.Name, cancellation);
+                await store.Snapshots.RemoveSnapshotAsync(volume, snapshot.Name, cancellation);
             }
         }
 
@@ -373,7 +373,7 @@ public sealed class VolumeGroups(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        string wanted = VolumeStore.NeedSnapshot(name);
+        string wanted = VolumeGuards.NeedSnapshot(name);
         VolumeGroup group = await GetGroupAsync(name, cancellation);
         VolumeGroupSnapshot snapshot = group.Find(wanted) is { IsWhole: true } known
             ? known
@@ -438,7 +438,7 @@ public sealed class VolumeGroups(VolumeStore store)
                 {
                     All = [.. info.Snapshots.All.Select(snapshot => snapshot with { IsGathering = false })],
                 };
-                await store.TryReplaceHeaderAsync(info, info with { Snapshots = given }, default);
+                await store.Headers.TryReplaceHeaderAsync(info, info with { Snapshots = given }, default);
                 continue;
             }
 
@@ -449,7 +449,7 @@ public sealed class VolumeGroups(VolumeStore store)
 
     private async ValueTask<IReadOnlyList<VolumeGroup>> ListAllAsync(string pool, CancellationToken cancellation)
     {
-        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        PoolInfo info = await store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         List<KeyValuePair<string, byte[]>> entries = (
             await store.Tenant.ReadDirectoryAsync(
                 info.Id,
@@ -476,7 +476,7 @@ public sealed class VolumeGroups(VolumeStore store)
         foreach (VolumeInfo there in await ReadGroupAsync(group, cancellation))
         {
             await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, there), there.Name, cancellation);
-            VolumeInfo volume = await store.GetWholeAsync(there.Name, cancellation);
+            VolumeInfo volume = await store.Directory.GetWholeAsync(there.Name, cancellation);
             if (volume.Snapshots.Find(wanted) is not null)
             {
                 throw new VolumeException(
@@ -486,7 +486,7 @@ public sealed class VolumeGroups(VolumeStore store)
             }
 
             store.Mirrors.RefuseMirrorsSnapshot(volume, wanted);
-            VolumeStore.RefuseTooManySnapshots(volume);
+            VolumeGuards.RefuseTooManySnapshots(volume);
             volumes.Add(volume);
         }
 
@@ -510,7 +510,7 @@ public sealed class VolumeGroups(VolumeStore store)
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
         foreach (IGrouping<long, VolumeInfo> pool in volumes.GroupBy(volume => volume.PoolId))
         {
-            map = await store.MoveBarrierAsync([.. pool], cancellation);
+            map = await store.Barriers.MoveBarrierAsync([.. pool], cancellation);
         }
 
         await Task.WhenAll(volumes.Select(volume => store.ReachGroupsAsync(volume, map, cancellation).AsTask()));
@@ -538,14 +538,19 @@ public sealed class VolumeGroups(VolumeStore store)
                 IsGathering = true,
             };
             VolumeInfo after = volume with { Snapshots = volume.Snapshots.Add(part) };
-            return await store.TryReplaceHeaderAsync(volume, after, cancellation, unlessCommand: true);
+            return await store.Headers.TryReplaceHeaderAsync(volume, after, cancellation, unlessCommand: true);
         }
 
         async Task<bool> TryEndAsync(VolumeInfo volume, ulong id)
         {
             while (true)
             {
-                VolumeInfo? now = await store.ReadHeaderAsync(volume.PoolId, volume.Name, volume.Id, cancellation);
+                VolumeInfo? now = await store.Headers.ReadHeaderAsync(
+                    volume.PoolId,
+                    volume.Name,
+                    volume.Id,
+                    cancellation
+                );
                 VolumeSnapshot? part = now?.Snapshots.All.FirstOrDefault(one => one.Id == id);
                 if (part is not { IsGathering: true })
                 {
@@ -554,7 +559,7 @@ public sealed class VolumeGroups(VolumeStore store)
 
                 VolumeSnapshot taken = part with { State = SnapshotState.Ready, IsGathering = false };
                 VolumeInfo after = now! with { Snapshots = now.Snapshots.With(taken) };
-                if (await store.TryReplaceHeaderAsync(now, after, cancellation))
+                if (await store.Headers.TryReplaceHeaderAsync(now, after, cancellation))
                 {
                     return true;
                 }
@@ -595,18 +600,18 @@ public sealed class VolumeGroups(VolumeStore store)
                 VolumeName whole = target with { Snapshot = null };
                 VolumeInfo before = await store.GetAsync(whole, cancellation);
                 var volume = new Volume(store.Client, before, null, store);
-                await store.RunLockedAsync(
+                await store.Locks.RunLockedAsync(
                     volume,
                     async () =>
                     {
-                        await store.ReserveForRollbackAsync(before, target.Snapshot!, cancellation);
-                        await store.ChangeHeaderAsync(
+                        await store.Rollbacks.ReserveForRollbackAsync(before, target.Snapshot!, cancellation);
+                        await store.Headers.ChangeHeaderAsync(
                             whole,
                             info =>
                                 info with
                                 {
                                     State = new VolumeState.RollingBack(
-                                        VolumeStore.AtSnapshot(info, target.Snapshot!).Snapshot!.Name
+                                        SnapshotViews.AtSnapshot(info, target.Snapshot!).Snapshot!.Name
                                     ),
                                 },
                             cancellation,
@@ -627,7 +632,7 @@ public sealed class VolumeGroups(VolumeStore store)
             {
                 VolumeInfo info = await store.GetAsync(whole, cancellation);
                 await store.Namespaces.ReserveAsync(info, 0, cancellation);
-                await store.TryReplaceHeaderAsync(
+                await store.Headers.TryReplaceHeaderAsync(
                     info,
                     info with
                     {
@@ -651,7 +656,7 @@ public sealed class VolumeGroups(VolumeStore store)
         var members = new VolumeGroupMember[volumes.Count];
         for (int i = 0; i < members.Length; i++)
         {
-            VolumeStore.RefuseSnapshot(volumes[i]);
+            VolumeGuards.RefuseSnapshot(volumes[i]);
             VolumeInfo info = await store.GetAsync(volumes[i], cancellation);
             while (info.MovedTo is { } place)
             {
@@ -710,7 +715,7 @@ public sealed class VolumeGroups(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
         while (true)
         {
             VolumeGroup before = await GetGroupAsync(name, cancellation);
@@ -753,9 +758,9 @@ public sealed class VolumeGroups(VolumeStore store)
         _ = value is null
             ? operation.Add(OperationCode.RemoveOmap, key: key)
             : operation.Add(OperationCode.SetOmap, key: key, value: value);
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             pool,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             operation,
             cancellation,
             evenIfFull: true
@@ -764,10 +769,10 @@ public sealed class VolumeGroups(VolumeStore store)
         {
             // What was sent again after an OSD had forgotten it finds its own work in the way.
             var look = new ObjectOperation().Add(OperationCode.CompareOmap, key: key, value: value);
-            return await store.TryRunAsync(pool, VolumeStore.Directory, look, cancellation) == ResultCode.Ok;
+            return await store.Client.TryRunAsync(pool, VolumeObjects.Directory, look, cancellation) == ResultCode.Ok;
         }
 
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change group {name}");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change group {name}");
         return true;
     }
 

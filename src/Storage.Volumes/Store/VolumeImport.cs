@@ -239,8 +239,8 @@ public sealed class VolumeImport(VolumeStore store)
     /// <summary>Finds a volume; null if its pool has none of that name.</summary>
     public async ValueTask<VolumeInfo?> TryGetAsync(VolumeName name, CancellationToken cancellation)
     {
-        VolumeStore.RefuseSnapshot(name);
-        _ = await store.FindPoolAsync(name, cancellation);
+        VolumeGuards.RefuseSnapshot(name);
+        _ = await store.Directory.FindPoolAsync(name, cancellation);
         try
         {
             return await store.GetAsync(name, cancellation);
@@ -258,7 +258,7 @@ public sealed class VolumeImport(VolumeStore store)
         long dataOffset,
         CancellationToken cancellation
     ) =>
-        store.CreateAsync(
+        store.Creation.CreateAsync(
             name,
             size,
             VolumeInfo.DefaultObjectOrder,
@@ -301,16 +301,21 @@ public sealed class VolumeImport(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        ulong barrier = (await store.FindPoolAsync(info.Name, cancellation)).SnapshotBarrier;
-        info = await store.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation)
+        ulong barrier = (await store.Directory.FindPoolAsync(info.Name, cancellation)).SnapshotBarrier;
+        info = await store.Headers.ReadHeaderAsync(info.PoolId, info.Name, info.Id, cancellation)
             ?? throw new VolumeException(VolumeProblem.Conflict, $"volume {info.Name} was removed meanwhile");
-        var volume = new Volume(store.Client, info, await store.MakeContextAsync(info, barrier, cancellation), store);
-        await store.RunLockedAsync(
+        var volume = new Volume(
+            store.Client,
+            info,
+            await store.Loader.MakeContextAsync(info, barrier, cancellation),
+            store
+        );
+        await store.Locks.RunLockedAsync(
             volume,
             async () =>
             {
                 await store.RefreshAsync(volume, cancellation);
-                store.RefuseUnlessWhole(
+                store.Guards.RefuseUnlessWhole(
                     volume.Info.IsImporting ? volume.Info with { State = VolumeState.Idle } : volume.Info
                 );
                 info = await work(volume);
@@ -338,7 +343,7 @@ public sealed class VolumeImport(VolumeStore store)
         // The record goes first: it counts only beside the mark, and the mark must never stand beside an older record.
         await record.WriteAsync(store, volume, cancellation);
         await ChangeAsync(volume, now => now with { State = new VolumeState.Importing(now.Maker) }, cancellation);
-        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Barriers.MakeAllLookAsync(volume, cancellation);
         await store.RefreshAsync(volume, cancellation);
     }
 
@@ -381,7 +386,7 @@ public sealed class VolumeImport(VolumeStore store)
         Volume volume,
         Func<VolumeInfo, VolumeInfo> change,
         CancellationToken cancellation
-    ) => store.ChangeHeaderAsync(volume.Info.Name, change, cancellation, volume.Maintenance);
+    ) => store.Headers.ChangeHeaderAsync(volume.Info.Name, change, cancellation, volume.Maintenance);
 
     // Snapshots tell that somebody still needs the volume.
     private static void RefuseUnlessReplaceable(VolumeInfo there)
@@ -401,10 +406,10 @@ public sealed class VolumeImport(VolumeStore store)
         Func<ImportRecord?, ImportRecord>? chooseRecord = null
     )
     {
-        VolumeStore.CheckSize(size);
+        VolumeGuards.CheckSize(size);
         if (dataOffset > 0)
         {
-            await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+            await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
         }
 
         VolumeInfo? there = await FindInterruptedAsync(name, cancellation);
@@ -445,14 +450,14 @@ public sealed class VolumeImport(VolumeStore store)
     {
         if (size < volume.Size)
         {
-            await store.CutAsync(volume, size, cancellation);
+            await store.Resizer.CutAsync(volume, size, cancellation);
         }
         else if (size > volume.Size)
         {
-            VolumeStore.CheckSize(size);
+            VolumeGuards.CheckSize(size);
             VolumeInfo after = volume.Info with { Size = size };
             await store.Namespaces.GrowInNamespaceAsync(after, cancellation);
-            await store.ReplaceHeaderAsync(volume.Info, after, volume.Maintenance, cancellation);
+            await store.Headers.ReplaceHeaderAsync(volume.Info, after, volume.Maintenance, cancellation);
         }
 
         await store.RefreshAsync(volume, cancellation);

@@ -40,7 +40,7 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
 
         var unfinished = await store.Client.ReadOmapAsync(
             pool.Id,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             $"list the unfinished volumes of pool {pool.Name}",
             cancellation,
             VolumeCreation.Keys
@@ -65,7 +65,7 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
             }
         }
 
-        await RestoreNamesAsync(isAffected(VolumeStore.Directory) ? nameless : [], cancellation);
+        await RestoreNamesAsync(isAffected(VolumeObjects.Directory) ? nameless : [], cancellation);
     }
 
     /// <summary>The data objects in those PGs that a volume or its snapshots may have had, some at a time.</summary>
@@ -90,7 +90,7 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
                     marked,
                     cancellation
                 );
-                VolumeStore.ThrowUnless(
+                ObjectCalls.ThrowUnless(
                     result == ResultCode.Ok,
                     result,
                     $"read the object map of volume {volume.Name}"
@@ -119,8 +119,14 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
                 length == long.MaxValue
                     ? new ObjectOperation().Add(OperationCode.Zero)
                     : new ObjectOperation().Add(OperationCode.Zero, length, long.MaxValue - length);
-            ResultCode result = await store.TryRunAsync(pool.Id, name, behindEnd, cancellation, evenIfFull: true);
-            VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"find out whether {name} is lost");
+            ResultCode result = await store.Client.TryRunAsync(
+                pool.Id,
+                name,
+                behindEnd,
+                cancellation,
+                evenIfFull: true
+            );
+            ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"find out whether {name} is lost");
             return result;
         });
 
@@ -129,7 +135,7 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
         VolumeInfo? volume;
         try
         {
-            volume = await store.ReadHeaderAsync(pool.Id, new VolumeName(pool.Name, id), id, cancellation);
+            volume = await store.Headers.ReadHeaderAsync(pool.Id, new VolumeName(pool.Name, id), id, cancellation);
         }
         catch (Wire.MalformedDataException)
         {
@@ -194,18 +200,18 @@ public sealed class VolumeInventory(VolumeStore store, PoolInfo pool, Func<strin
 
     private async Task<bool> TryEnterAsync(string name, string id, CancellationToken cancellation)
     {
-        (byte[] key, byte[] entry) = (Encoding.UTF8.GetBytes(name), VolumeStore.EncodeEntry(id));
+        (byte[] key, byte[] entry) = (Encoding.UTF8.GetBytes(name), VolumeDirectory.EncodeEntry(id));
         ObjectOperation enter = new ObjectOperation()
             .Add(OperationCode.CompareOmap, key: key)
             .Add(OperationCode.SetOmap, key: key, value: entry);
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             pool.Id,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             enter,
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed,
             result,
             $"enter volume {name} into the directory"

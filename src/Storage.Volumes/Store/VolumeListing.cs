@@ -18,6 +18,21 @@ public sealed class VolumeListing(VolumeStore store)
 {
     private const int UnderWay = 128;
 
+    /// <summary>Lists the volumes of a pool whose names have a prefix, in bytewise order.</summary>
+    public async ValueTask<IReadOnlyList<VolumeName>> ListBeginningWithAsync(
+        string pool,
+        string prefix,
+        CancellationToken cancellation
+    )
+    {
+        PoolInfo info = await store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        List<KeyValuePair<string, byte[]>> entries = (
+            await store.Tenant.ReadDirectoryAsync(info.Id, $"list the volumes of pool {pool}", prefix, cancellation)
+        ).Entries;
+        // No volume's name begins with a dot: later releases may keep other things there.
+        return [.. entries.Where(entry => !entry.Key.StartsWith('.')).Select(entry => new VolumeName(pool, entry.Key))];
+    }
+
     /// <summary>Reads the volumes of a pool.</summary>
     /// <param name="pool">The pool's name.</param>
     /// <param name="prefix">How the names of interest begin: empty, or a namespace and a slash.</param>
@@ -48,7 +63,7 @@ public sealed class VolumeListing(VolumeStore store)
     {
         // The keys of the trash, groups and namespaces begin with a dot. A slash sorts between them and all names.
         const string BeforeAllNames = "/";
-        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        PoolInfo info = await store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Tenant.ReadDirectoryAsync(
             info.Id,
             $"list the volumes of pool {pool}",
@@ -89,10 +104,10 @@ public sealed class VolumeListing(VolumeStore store)
         try
         {
             // Without a header, the directory tells whether the volume is gone, or its name was given to another one.
-            VolumeInfo info = await store.ReadHeaderAsync(
+            VolumeInfo info = await store.Headers.ReadHeaderAsync(
                 pool,
                 name,
-                VolumeStore.DecodeEntry(name, entry),
+                VolumeDirectory.DecodeEntry(name, entry),
                 cancellation
             ) ?? await store.GetAsync(name, cancellation);
             return new ListedVolume(name, info);

@@ -88,7 +88,14 @@ public sealed class VolumeLookup(VolumeStore store)
             : null;
 
     private async ValueTask<bool> IsInTrashAsync(VolumeInfo info, CancellationToken cancellation) =>
-        await store.TryFindEntryAsync(info.PoolId, info.Name with { Name = TrashedVolume.Keys + info.Id }, cancellation)
+        await store.Directory.TryFindEntryAsync(
+            info.PoolId,
+            info.Name with
+            {
+                Name = TrashedVolume.Keys + info.Id,
+            },
+            cancellation
+        )
             is not null;
 
     private async Task<FoundVolume?> FindArrivedAsync(PoolInfo pool, VolumePlace from, CancellationToken cancellation)
@@ -96,8 +103,8 @@ public sealed class VolumeLookup(VolumeStore store)
         var key = new VolumeName(pool.Name, FormerPlaces.KeyOf(from));
         try
         {
-            return await store.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
-                ? await FollowAsync(new VolumePlace(pool.Id, VolumeStore.DecodeEntry(key, entry)), cancellation)
+            return await store.Directory.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
+                ? await FollowAsync(new VolumePlace(pool.Id, VolumeDirectory.DecodeEntry(key, entry)), cancellation)
                 : null;
         }
         catch (ObjectOperationException e) when (e.Result is ResultCode.NotPermitted or ResultCode.NoSuchPool)

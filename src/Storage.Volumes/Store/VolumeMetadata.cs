@@ -106,7 +106,7 @@ public sealed class VolumeMetadata(VolumeStore store)
         }
 
         VolumeInfo info = await store.GetAsync(name with { Snapshot = null }, cancellation);
-        VolumeStore.RefuseMoved(info);
+        VolumeGuards.RefuseMoved(info);
         if (set.Count > 0)
         {
             (List<KeyValuePair<string, string>> notes, _) = await ReadPageAsync(info, "", int.MaxValue, cancellation);
@@ -127,8 +127,8 @@ public sealed class VolumeMetadata(VolumeStore store)
             operation.Add(OperationCode.RemoveOmap, key: Encoding.UTF8.GetBytes(MetadataKeys + key));
         }
 
-        ResultCode result = await store.TryRunAsync(info.PoolId, info.HeaderObject, operation, cancellation);
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"note something about volume {name}");
+        ResultCode result = await store.Client.TryRunAsync(info.PoolId, info.HeaderObject, operation, cancellation);
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"note something about volume {name}");
     }
 
     /// <summary>Checks notes that are to be written in one step.</summary>

@@ -35,8 +35,8 @@ public sealed class VolumeMover(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        VolumeStore.RefuseSnapshot(name);
-        VolumeStore.RefuseSnapshot(target);
+        VolumeGuards.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(target);
         VolumeInfo moved = await RelocateAsync(await store.GetAsync(name, cancellation), target, cancellation);
         return await store.Flattener.FlattenAsync(moved, progress, cancellation);
     }
@@ -68,11 +68,11 @@ public sealed class VolumeMover(VolumeStore store)
         if (await IsUnnamedAsync(source))
         {
             var volume = new Volume(store.Client, source, null, store);
-            await store.RunLockedAsync(
+            await store.Locks.RunLockedAsync(
                 volume,
                 async () =>
                 {
-                    VolumeInfo locked = await store.RereadAsync(source, cancellation);
+                    VolumeInfo locked = await store.Headers.RereadAsync(source, cancellation);
                     if (await IsUnnamedAsync(locked))
                     {
                         await SwitchBackAsync(volume, locked, cancellation);
@@ -116,8 +116,8 @@ public sealed class VolumeMover(VolumeStore store)
     /// <summary>Refuses a move that cannot succeed, before a guest is disturbed.</summary>
     public async ValueTask CheckAsync(VolumeInfo source, VolumeName target, CancellationToken cancellation)
     {
-        store.RefuseUnlessWhole(source);
-        PoolInfo pool = await store.FindPoolAsync(target, cancellation);
+        store.Guards.RefuseUnlessWhole(source);
+        PoolInfo pool = await store.Directory.FindPoolAsync(target, cancellation);
         if (pool.Id == source.PoolId)
         {
             throw new VolumeException(
@@ -126,8 +126,8 @@ public sealed class VolumeMover(VolumeStore store)
             );
         }
 
-        await store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
-        if (await store.TryFindEntryAsync(pool.Id, target, cancellation) is not null)
+        await store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        if (await store.Directory.TryFindEntryAsync(pool.Id, target, cancellation) is not null)
         {
             throw new VolumeException(VolumeProblem.Exists, $"volume {target} exists");
         }
@@ -168,7 +168,7 @@ public sealed class VolumeMover(VolumeStore store)
         {
             try
             {
-                await store.RunLockedAsync(
+                await store.Locks.RunLockedAsync(
                     volume,
                     async () => source = await SwitchAndNameAsync(volume, target, cancellation),
                     cancellation,
@@ -190,7 +190,7 @@ public sealed class VolumeMover(VolumeStore store)
 
     private void RefuseWithPast(VolumeInfo volume)
     {
-        store.RefuseWithDependents(volume);
+        store.Guards.RefuseWithDependents(volume);
         if (volume.Snapshots.All.Count > 0)
         {
             throw new VolumeException(
@@ -208,13 +208,13 @@ public sealed class VolumeMover(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        VolumeInfo source = await store.RereadAsync(volume.Info, cancellation);
+        VolumeInfo source = await store.Headers.RereadAsync(volume.Info, cancellation);
         if (await FindTargetAsync(source, target, cancellation) is not null)
         {
             return source;
         }
 
-        long pool = (await store.FindPoolAsync(target, cancellation)).Id;
+        long pool = (await store.Directory.FindPoolAsync(target, cancellation)).Id;
         if (source.MovedTo is { } begun && begun.PoolId != pool)
         {
             source = await SwitchBackAsync(volume, source, cancellation); // an interrupted call had another target
@@ -224,12 +224,12 @@ public sealed class VolumeMover(VolumeStore store)
         {
             await CheckAsync(source, target, cancellation);
             await store.Release.BeforeLeavingAsync(volume, target, cancellation);
-            source = await store.RereadAsync(source, cancellation);
+            source = await store.Headers.RereadAsync(source, cancellation);
             RefuseWithPast(source);
             source = await LeadOnAsync(volume, source, target, pool, cancellation);
         }
 
-        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Barriers.MakeAllLookAsync(volume, cancellation);
         VolumeInfo moved = await ReadMovedAsync(source, cancellation) with { Name = target };
         try
         {
@@ -247,7 +247,7 @@ public sealed class VolumeMover(VolumeStore store)
     }
 
     private async ValueTask<VolumeInfo> ReadMovedAsync(VolumeInfo source, CancellationToken cancellation) =>
-        await store.ReadHeaderAsync(source.MovedTo!.PoolId, source.Name, source.MovedTo.Id, cancellation)
+        await store.Headers.ReadHeaderAsync(source.MovedTo!.PoolId, source.Name, source.MovedTo.Id, cancellation)
         ?? throw MovedVolumes.Gone(source.Name);
 
     // While the volume has no name in its new place, nobody can have written to it there.
@@ -258,7 +258,7 @@ public sealed class VolumeMover(VolumeStore store)
     )
     {
         VolumeInfo unnamed = await ReadMovedAsync(source, cancellation);
-        source = await store.ReplaceHeaderAsync(
+        source = await store.Headers.ReplaceHeaderAsync(
             source,
             source with
             {
@@ -275,7 +275,7 @@ public sealed class VolumeMover(VolumeStore store)
     // Only the header goes: its parent is the source, which stays.
     private async ValueTask RemoveUnnamedAsync(VolumeInfo unnamed, ulong owner, CancellationToken cancellation)
     {
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             unnamed.PoolId,
             unnamed.HeaderObject,
             new ObjectOperation().Add(OperationCode.Remove),
@@ -283,7 +283,7 @@ public sealed class VolumeMover(VolumeStore store)
             evenIfFull: true,
             owner: owner
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.NotFound,
             result,
             $"clear the place of volume {unnamed.Name}"
@@ -319,12 +319,12 @@ public sealed class VolumeMover(VolumeStore store)
 
         ulong owner = volume.Maintenance?.Owner ?? 0;
         await RemoveUnnamedAsync(after, owner, cancellation); // what an earlier try has left
-        await store.WriteHeaderAsync(after, cancellation, owner);
+        await store.Headers.WriteHeaderAsync(after, cancellation, owner);
         await CopyNotesAsync(before, after, owner, cancellation);
         await store.Targets.CopyAsync(before, after, cancellation);
 
         // From this step on the volume is there.
-        return await store.ReplaceHeaderAsync(
+        return await store.Headers.ReplaceHeaderAsync(
             before,
             before with
             {
@@ -339,10 +339,10 @@ public sealed class VolumeMover(VolumeStore store)
     private async ValueTask CopyNotesAsync(VolumeInfo from, VolumeInfo to, ulong owner, CancellationToken cancellation)
     {
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        VolumeStore.Put(operation, VolumeLimits.Attribute, from.Limits.Packed);
-        VolumeStore.Put(operation, VolumeInfo.CacheAttribute, HeaderNumber.Encode((ulong)from.CacheBytes));
-        VolumeStore.Put(operation, ReservationRecord.Attribute, from.PackedReservations.ToArray());
-        VolumeStore.Put(operation, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(from.Place.ToString()));
+        VolumeHeaders.Put(operation, VolumeLimits.Attribute, from.Limits.Packed);
+        VolumeHeaders.Put(operation, VolumeInfo.CacheAttribute, HeaderNumber.Encode((ulong)from.CacheBytes));
+        VolumeHeaders.Put(operation, ReservationRecord.Attribute, from.PackedReservations.ToArray());
+        VolumeHeaders.Put(operation, VolumeInfo.MovedFromAttribute, Encoding.UTF8.GetBytes(from.Place.ToString()));
         foreach (
             (string key, byte[] value) in await store.Client.ReadOmapAsync(
                 from.PoolId,
@@ -366,14 +366,14 @@ public sealed class VolumeMover(VolumeStore store)
 
         async ValueTask SendAsync()
         {
-            ResultCode result = await store.TryRunAsync(
+            ResultCode result = await store.Client.TryRunAsync(
                 to.PoolId,
                 to.HeaderObject,
                 operation,
                 cancellation,
                 owner: owner
             );
-            VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"copy the notes about volume {from.Name}");
+            ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"copy the notes about volume {from.Name}");
         }
     }
 

@@ -178,16 +178,16 @@ public sealed class VolumeNamespaces(VolumeStore store)
             {
                 var operation = new ObjectOperation();
                 await AddToNamespaceAsync(operation, after, cancellation);
-                result = await store.TryRunAsync(
+                result = await store.Client.TryRunAsync(
                     after.PoolId,
-                    VolumeStore.Directory,
+                    VolumeObjects.Directory,
                     operation,
                     cancellation,
                     evenIfFull: true
                 );
             } while (result == ResultCode.GuardFailed);
 
-            VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the namespace of volume {after.Name}");
+            ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the namespace of volume {after.Name}");
         }
         catch (VolumeException)
         {
@@ -200,15 +200,15 @@ public sealed class VolumeNamespaces(VolumeStore store)
     internal async ValueTask ReserveAsync(VolumeInfo volume, long size, CancellationToken cancellation)
     {
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        VolumeStore.Put(operation, VolumeInfo.GrowthAttribute, HeaderNumber.Encode((ulong)size));
-        ResultCode result = await store.TryRunAsync(
+        VolumeHeaders.Put(operation, VolumeInfo.GrowthAttribute, HeaderNumber.Encode((ulong)size));
+        ResultCode result = await store.Client.TryRunAsync(
             volume.PoolId,
             volume.HeaderObject,
             operation,
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {volume.Name}");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {volume.Name}");
     }
 
     // 8192 thin volumes of the largest size have more bytes than a long can count.
@@ -219,8 +219,8 @@ public sealed class VolumeNamespaces(VolumeStore store)
     public async ValueTask<VolumeNamespace> GetNamespaceAsync(string pool, string name, CancellationToken cancellation)
     {
         var key = new VolumeName(pool, VolumeNamespace.Keys + name);
-        PoolInfo info = await store.FindPoolAsync(key, cancellation);
-        return await store.TryFindEntryAsync(info.Id, key, cancellation) is { } entry
+        PoolInfo info = await store.Directory.FindPoolAsync(key, cancellation);
+        return await store.Directory.TryFindEntryAsync(info.Id, key, cancellation) is { } entry
             ? VolumeNamespace.Decode(pool, key.Name, entry)
             : throw new VolumeException(
                 VolumeProblem.NotFound,
@@ -233,10 +233,10 @@ public sealed class VolumeNamespaces(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        PoolInfo pool = await store.FindPoolAsync(new VolumeName(of.Pool, ""), cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(new VolumeName(of.Pool, ""), cancellation);
         List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
             pool.Id,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             $"list the volumes of namespace {of}",
             cancellation,
             of.Name + "/"
@@ -246,7 +246,12 @@ public sealed class VolumeNamespaces(VolumeStore store)
             {
                 var name = new VolumeName(of.Pool, entry.Key);
                 return store
-                    .ReadHeaderAsync(pool.Id, name, VolumeStore.DecodeEntry(name, entry.Value), cancellation)
+                    .Headers.ReadHeaderAsync(
+                        pool.Id,
+                        name,
+                        VolumeDirectory.DecodeEntry(name, entry.Value),
+                        cancellation
+                    )
                     .AsTask();
             })
         );
@@ -260,7 +265,7 @@ public sealed class VolumeNamespaces(VolumeStore store)
     )
     {
         VolumeNamespace known = (before ?? after)!;
-        PoolInfo pool = await store.FindPoolAsync(new VolumeName(known.Pool, ""), cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(new VolumeName(known.Pool, ""), cancellation);
         byte[] key = Encoding.UTF8.GetBytes(known.Key);
         var operation = new ObjectOperation().Add(OperationCode.CompareOmap, key: key, value: before?.Encode() ?? []);
         _ = after is null
@@ -270,14 +275,14 @@ public sealed class VolumeNamespaces(VolumeStore store)
                 key: key,
                 value: (after with { Changes = known.Changes + 1 }).Encode()
             );
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             pool.Id,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             operation,
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(result is ResultCode.Ok or ResultCode.GuardFailed, result, $"change namespace {known}");
+        ObjectCalls.ThrowUnless(result is ResultCode.Ok or ResultCode.GuardFailed, result, $"change namespace {known}");
         return result == ResultCode.Ok;
     }
 }

@@ -47,7 +47,7 @@ public sealed class VolumePassphrases(VolumeStore store)
         try
         {
             await store.RefreshAsync(volume, cancellation);
-            store.RefuseUnlessWhole(volume.Info);
+            store.Guards.RefuseUnlessWhole(volume.Info);
             LuksHeader header = LuksHeader.Read(await LuksContainers.ReadContainerAsync(volume, cancellation));
             int[] known = [.. change.Known.Where(header.Has).Select(slot => slot.Number)];
             if (known.Length == 0)

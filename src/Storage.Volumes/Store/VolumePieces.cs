@@ -78,7 +78,7 @@ public static class VolumePieces
         {
             (VolumeExtent[] ranges, VolumeRead read, Task<ResultCode> reading) = underWay.Peek();
             ResultCode result = await reading;
-            VolumeStore.ThrowUnless(
+            ObjectCalls.ThrowUnless(
                 result == ResultCode.Ok,
                 result,
                 $"read volume {volume.Info.Name} at {ranges[0].Offset}"
@@ -119,7 +119,7 @@ public static class VolumePieces
                     ? volume.ListExtentsAsync(at, length, extents, cancellation)
                     : volume.ListChangesAsync(at, length, since, extents, cancellation)
             );
-            VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"list what volume {volume.Info.Name} holds");
+            ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"list what volume {volume.Info.Name} holds");
             yield return extents;
         }
     }

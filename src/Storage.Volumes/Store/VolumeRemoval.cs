@@ -10,6 +10,13 @@ namespace Storage.Volumes;
 /// is being removed, and from there on any later call goes on with the removal. The name goes last.</summary>
 public sealed class VolumeRemoval(VolumeStore store)
 {
+    /// <inheritdoc cref="VolumeStore.RemoveAsync"/>
+    internal async ValueTask RemoveAsync(VolumeName name, Action<double>? progress, CancellationToken cancellation)
+    {
+        VolumeGuards.RefuseSnapshot(name);
+        await RemoveAsync(name, withSnapshots: false, progress, cancellation);
+    }
+
     /// <summary>Removes a volume with all its data. May be called again after it was interrupted.</summary>
     /// <param name="name">Its name, or the <see cref="TrashedVolume.Key"/> of one in the trash.</param>
     /// <param name="withSnapshots">Also if it has snapshots, which go too.</param>
@@ -29,21 +36,21 @@ public sealed class VolumeRemoval(VolumeStore store)
         bool onlyUnfinished = false
     )
     {
-        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
         byte[] entry = await ReadEntryAsync(pool.Id, name, expected, cancellation);
         bool isKept = false;
-        string id = VolumeStore.DecodeEntry(name, entry);
-        VolumeInfo? info = await store.ReadHeaderAsync(pool.Id, name, id, cancellation);
+        string id = VolumeDirectory.DecodeEntry(name, entry);
+        VolumeInfo? info = await store.Headers.ReadHeaderAsync(pool.Id, name, id, cancellation);
         if (info is not null)
         {
             await CheckAsync(info, withSnapshots, cancellation);
             var volume = new Volume(store.Client, info, null, store);
-            await store.RunLockedAsync(
+            await store.Locks.RunLockedAsync(
                 volume,
                 async () =>
                 {
                     await ReadEntryAsync(pool.Id, name, entry, cancellation);
-                    if (onlyUnfinished && !(await store.RereadAsync(info, cancellation)).IsImporting)
+                    if (onlyUnfinished && !(await store.Headers.RereadAsync(info, cancellation)).IsImporting)
                     {
                         throw new VolumeException(
                             VolumeProblem.Exists,
@@ -68,14 +75,14 @@ public sealed class VolumeRemoval(VolumeStore store)
             ObjectOperation forget = new ObjectOperation()
                 .Add(OperationCode.CompareOmap, key: key, value: entry)
                 .Add(OperationCode.RemoveOmap, key: key);
-            ResultCode result = await store.TryRunAsync(
+            ResultCode result = await store.Client.TryRunAsync(
                 pool.Id,
-                VolumeStore.Directory,
+                VolumeObjects.Directory,
                 forget,
                 cancellation,
                 evenIfFull: true
             );
-            VolumeStore.ThrowUnless(
+            ObjectCalls.ThrowUnless(
                 result is ResultCode.Ok or ResultCode.GuardFailed,
                 result,
                 $"remove volume {name} from the directory"
@@ -99,9 +106,29 @@ public sealed class VolumeRemoval(VolumeStore store)
             withSnapshots: false,
             null,
             cancellation,
-            VolumeStore.EncodeEntry(volume.Id),
+            VolumeDirectory.EncodeEntry(volume.Id),
             onlyUnfinished: true
         );
+
+    // Removes a volume that has no data.
+    internal async ValueTask DropAsync(VolumeInfo info, CancellationToken cancellation)
+    {
+        await store.Clones.LeaveParentsAsync(info, cancellation);
+        await store.Maps.RemoveMapAsync(info, cancellation);
+        await FormerPlaces.ForgetAsync(store, info, cancellation);
+        ResultCode result = await store.Client.TryRunAsync(
+            info.PoolId,
+            info.HeaderObject,
+            new ObjectOperation().Add(OperationCode.Remove),
+            cancellation,
+            evenIfFull: true
+        );
+        ObjectCalls.ThrowUnless(
+            result is ResultCode.Ok or ResultCode.NotFound,
+            result,
+            $"remove the header of volume {info.Name}"
+        );
+    }
 
     // The header may have been lost with its PG, and then the data is still there.
     private async ValueTask RemoveLeftoversAsync(long pool, string id, CancellationToken cancellation)
@@ -127,8 +154,8 @@ public sealed class VolumeRemoval(VolumeStore store)
         async Task<ResultCode> RemoveOneAsync(string name)
         {
             var remove = new ObjectOperation().Add(OperationCode.Remove);
-            ResultCode result = await store.TryRunAsync(pool, name, remove, cancellation, evenIfFull: true);
-            VolumeStore.ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"remove {name}");
+            ResultCode result = await store.Client.TryRunAsync(pool, name, remove, cancellation, evenIfFull: true);
+            ObjectCalls.ThrowUnless(result is ResultCode.Ok or ResultCode.NotFound, result, $"remove {name}");
             return result;
         }
     }
@@ -141,7 +168,7 @@ public sealed class VolumeRemoval(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        byte[] entry = await store.FindEntryAsync(pool, name, cancellation);
+        byte[] entry = await store.Directory.FindEntryAsync(pool, name, cancellation);
         return expected is null || entry.AsSpan().SequenceEqual(expected)
             ? entry
             : throw new VolumeException(
@@ -156,7 +183,7 @@ public sealed class VolumeRemoval(VolumeStore store)
         TargetMarks.RefuseAnyOf(info);
         if (!withSnapshots && info is { IsRemoving: false, Maker: null })
         {
-            store.RefuseWithDependents(info);
+            store.Guards.RefuseWithDependents(info);
         }
 
         await store.Moved.RefuseWhileNeededAsync(info, cancellation);
@@ -167,7 +194,7 @@ public sealed class VolumeRemoval(VolumeStore store)
     private async ValueTask MarkAsync(Volume volume, bool withSnapshots, CancellationToken cancellation)
     {
         var gateways = new GatewayWatch(store.Client, volume.Info.PoolId, store.Time, store.LockTimes);
-        while (await store.RereadAsync(volume.Info, cancellation) is { IsRemoving: false } info)
+        while (await store.Headers.RereadAsync(volume.Info, cancellation) is { IsRemoving: false } info)
         {
             await CheckAsync(info, withSnapshots, cancellation);
             bool isUnused = true;
@@ -185,7 +212,7 @@ public sealed class VolumeRemoval(VolumeStore store)
 
             await store.Moved.HandOverAsync(info, cancellation);
             VolumeInfo marked = info with { IsRemoving = true };
-            if (await store.TryReplaceHeaderAsync(info, marked, cancellation, volume.Maintenance))
+            if (await store.Headers.TryReplaceHeaderAsync(info, marked, cancellation, volume.Maintenance))
             {
                 return;
             }
@@ -200,21 +227,21 @@ public sealed class VolumeRemoval(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        VolumeInfo info = await store.RereadAsync(locked.Info, cancellation);
+        VolumeInfo info = await store.Headers.RereadAsync(locked.Info, cancellation);
         await store.Copier.RemoveSourceSnapshotAsync(info, cancellation);
         foreach (VolumeSnapshot snapshot in info.Snapshots.Visible)
         {
             await DataObjects.KeepLockAsync(locked, cancellation);
-            await store.RemoveSnapshotAsync(info, snapshot.Name, cancellation);
-            info = await store.RereadAsync(info, cancellation);
+            await store.Snapshots.RemoveSnapshotAsync(info, snapshot.Name, cancellation);
+            info = await store.Headers.RereadAsync(info, cancellation);
         }
 
         // Snapshots that clones need keep their data.
-        ulong barrier = (await store.FindPoolAsync(info.Name, cancellation)).SnapshotBarrier;
+        ulong barrier = (await store.Directory.FindPoolAsync(info.Name, cancellation)).SnapshotBarrier;
         SnapshotContext? kept =
-            info.Snapshots.All.Count == 0 ? null : await store.MakeContextAsync(info, barrier, cancellation);
+            info.Snapshots.All.Count == 0 ? null : await store.Loader.MakeContextAsync(info, barrier, cancellation);
         var volume = new Volume(store.Client, info, kept, store) { Maintenance = locked.Maintenance };
-        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Barriers.MakeAllLookAsync(volume, cancellation);
         await store.Objects.RemoveObjectsAsync(volume, progress, cancellation);
         await store.Wishes.ForgetAsync(info.Place, cancellation);
         if (await store.Clones.TryKeepAsync(info, entry, cancellation))
@@ -225,7 +252,7 @@ public sealed class VolumeRemoval(VolumeStore store)
         await store.Clones.LeaveParentsAsync(info, cancellation);
         await store.Maps.RemoveMapAsync(info, cancellation);
         await FormerPlaces.ForgetAsync(store, info, cancellation);
-        ResultCode removed = await store.TryRunAsync(
+        ResultCode removed = await store.Client.TryRunAsync(
             info.PoolId,
             info.HeaderObject,
             new ObjectOperation().Add(OperationCode.Remove),
@@ -233,7 +260,7 @@ public sealed class VolumeRemoval(VolumeStore store)
             evenIfFull: true,
             volume.Maintenance
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             removed is ResultCode.Ok or ResultCode.NotFound,
             removed,
             $"remove the header of volume {info.Name}"

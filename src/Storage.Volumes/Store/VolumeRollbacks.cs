@@ -21,9 +21,9 @@ public sealed class VolumeRollbacks(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        string wanted = VolumeStore.NeedSnapshot(name);
+        string wanted = VolumeGuards.NeedSnapshot(name);
         VolumeInfo before = await store.GetAsync(name with { Snapshot = null }, cancellation);
-        VolumeStore.RefuseRollback(before, wanted);
+        RefuseRollback(before, wanted);
         VolumeInfo after = before;
         await RunLockedAsync(
             before,
@@ -88,7 +88,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
             {
                 if (MarkOf(locked) is { } wanted)
                 {
-                    await store.ReserveForRollbackAsync(locked, wanted, cancellation);
+                    await ReserveForRollbackAsync(locked, wanted, cancellation);
                     after = await FinishAsync(volume, locked, wanted, progress, beforeLastStep, cancellation);
                 }
             },
@@ -102,6 +102,29 @@ public sealed class VolumeRollbacks(VolumeStore store)
                 : null;
     }
 
+    /// <summary>Refuses the rollback of a volume that is being removed or made, or lacks the snapshot.</summary>
+    public static void RefuseRollback(VolumeInfo info, string wanted)
+    {
+        if (info.IsRemoving)
+        {
+            throw new VolumeException(VolumeProblem.Removing, $"volume {info.Name} is being removed");
+        }
+
+        VolumeGuards.RefuseUnfinished(info);
+        VolumeGuards.RefuseSizeBelowKeys(SnapshotViews.AtSnapshot(info, wanted));
+    }
+
+    // Before the first change. A volume that was shrunk grows by a rollback, and needs room in its namespace for that.
+    internal async ValueTask ReserveForRollbackAsync(VolumeInfo info, string wanted, CancellationToken cancellation)
+    {
+        RefuseRollback(info, wanted);
+        long size = SnapshotViews.AtSnapshot(info, wanted).Size;
+        if (size > info.Size)
+        {
+            await store.Namespaces.GrowInNamespaceAsync(info with { Size = size }, cancellation);
+        }
+    }
+
     private static VolumeException Removed(VolumeInfo info) =>
         new(VolumeProblem.NotFound, $"the snapshot of volume {info.Name} was removed meanwhile");
 
@@ -112,17 +135,17 @@ public sealed class VolumeRollbacks(VolumeStore store)
     )
     {
         // The barrier before the snapshots: none that was published up to it is left out.
-        PoolInfo pool = await store.FindPoolAsync(info.Name, cancellation);
-        info = await store.RereadAsync(info, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(info.Name, cancellation);
+        info = await store.Headers.RereadAsync(info, cancellation);
         var volume = new Volume(
             store.Client,
             info,
-            await store.MakeContextAsync(info, pool.SnapshotBarrier, cancellation),
+            await store.Loader.MakeContextAsync(info, pool.SnapshotBarrier, cancellation),
             store
         );
-        await store.RunLockedAsync(
+        await store.Locks.RunLockedAsync(
             volume,
-            async () => await work(volume, await store.RereadAsync(info, cancellation)),
+            async () => await work(volume, await store.Headers.RereadAsync(info, cancellation)),
             cancellation
         );
     }
@@ -135,11 +158,11 @@ public sealed class VolumeRollbacks(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        await store.ReserveForRollbackAsync(locked, wanted, cancellation);
-        return await store.ChangeHeaderAsync(
+        await ReserveForRollbackAsync(locked, wanted, cancellation);
+        return await store.Headers.ChangeHeaderAsync(
             locked.Name,
             info =>
-                VolumeStore.AtSnapshot(info, wanted).Snapshot!.Id is var id && id == (snapshotId ?? id)
+                SnapshotViews.AtSnapshot(info, wanted).Snapshot!.Id is var id && id == (snapshotId ?? id)
                     ? info with
                     {
                         State = new VolumeState.RollingBack(wanted),
@@ -160,7 +183,7 @@ public sealed class VolumeRollbacks(VolumeStore store)
     )
     {
         VolumeSnapshot snapshot = marked.Snapshots.Find(wanted)!;
-        await store.MakeAllLookAsync(volume, cancellation);
+        await store.Barriers.MakeAllLookAsync(volume, cancellation);
         await store.Objects.ForEachObjectAsync(
             volume,
             0,
@@ -171,13 +194,13 @@ public sealed class VolumeRollbacks(VolumeStore store)
             cancellation
         );
         await (beforeLastStep?.Invoke() ?? default);
-        return await store.ChangeHeaderAsync(
+        return await store.Headers.ChangeHeaderAsync(
             marked.Name,
             info =>
                 info with
                 {
                     Size = snapshot.Size,
-                    Parent = VolumeStore.ParentAt(info, snapshot),
+                    Parent = SnapshotViews.ParentAt(info, snapshot),
                     State = VolumeState.Idle,
                 },
             cancellation,

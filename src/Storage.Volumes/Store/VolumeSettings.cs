@@ -25,7 +25,7 @@ public sealed class VolumeSettings(VolumeStore store)
         while (true)
         {
             VolumeInfo info = await store.GetAsync(name, cancellation);
-            VolumeStore.RefuseMoved(info);
+            VolumeGuards.RefuseMoved(info);
             VolumeLimits after = change(info.Limits);
             ObjectOperation operation = new ObjectOperation()
                 .Add(OperationCode.AssertExists)
@@ -34,7 +34,7 @@ public sealed class VolumeSettings(VolumeStore store)
                 after.Packed.Length == 0
                     ? operation.AddAttribute(OperationCode.RemoveAttribute, VolumeLimits.Attribute)
                     : operation.AddAttribute(OperationCode.SetAttribute, VolumeLimits.Attribute, after.Packed);
-            ResultCode result = await store.TryRunAsync(
+            ResultCode result = await store.Client.TryRunAsync(
                 info.PoolId,
                 info.HeaderObject,
                 operation,
@@ -48,7 +48,7 @@ public sealed class VolumeSettings(VolumeStore store)
             }
 
             // Somebody else changed them, or removed the volume: look again.
-            VolumeStore.ThrowUnless(
+            ObjectCalls.ThrowUnless(
                 result is ResultCode.GuardFailed or ResultCode.NotFound,
                 result,
                 $"change the limits of volume {name}"
@@ -102,8 +102,8 @@ public sealed class VolumeSettings(VolumeStore store)
     /// <summary>Refuses what can have no settings: a snapshot, or a volume that older gateways may serve.</summary>
     public ValueTask ExpectSettingsAsync(VolumeName name, CancellationToken cancellation)
     {
-        VolumeStore.RefuseSnapshot(name);
-        return store.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
+        VolumeGuards.RefuseSnapshot(name);
+        return store.Guards.ExpectLevelAsync(FormatLevel.VolumeSettings, cancellation);
     }
 
     private async ValueTask PutNumberAsync(
@@ -115,17 +115,17 @@ public sealed class VolumeSettings(VolumeStore store)
     {
         await ExpectSettingsAsync(name, cancellation);
         VolumeInfo info = await store.GetAsync(name, cancellation);
-        VolumeStore.RefuseMoved(info);
+        VolumeGuards.RefuseMoved(info);
         ObjectOperation operation = new ObjectOperation().Add(OperationCode.AssertExists);
-        VolumeStore.Put(operation, attribute, HeaderNumber.Encode((ulong)number));
-        ResultCode result = await store.TryRunAsync(
+        VolumeHeaders.Put(operation, attribute, HeaderNumber.Encode((ulong)number));
+        ResultCode result = await store.Client.TryRunAsync(
             info.PoolId,
             info.HeaderObject,
             operation,
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {name}");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {name}");
     }
 
     /// <summary>Reads what clients did with a pool's volumes during about the last second, as gateways have reported
@@ -141,7 +141,7 @@ public sealed class VolumeSettings(VolumeStore store)
     ) =>
         await VolumeActivity.ListAsync(
             store.Client,
-            (await store.FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id,
+            (await store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id,
             cancellation
         );
 }

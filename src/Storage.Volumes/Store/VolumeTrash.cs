@@ -39,7 +39,7 @@ public sealed class VolumeTrash(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         VolumeInfo? info = await store.GetAsync(name, cancellation).OrNullAsync();
         LookUps.ExpectId(name, info, id);
         if (keep is { } time && info is not null && IsWorthKeeping(info))
@@ -48,7 +48,7 @@ public sealed class VolumeTrash(VolumeStore store)
         }
 
         // Only the volume that was looked at skips the trash, and only if its import has not ended meanwhile.
-        byte[]? entry = info is null ? null : VolumeStore.EncodeEntry(info.Id);
+        byte[]? entry = info is null ? null : VolumeDirectory.EncodeEntry(info.Id);
         bool onlyUnfinished = keep is not null && info is { IsImporting: true };
         await store.Removal.RemoveAsync(name, withSnapshots, progress, cancellation, entry, onlyUnfinished);
         return null;
@@ -73,7 +73,7 @@ public sealed class VolumeTrash(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         return await TrashAsync(await store.GetAsync(name, cancellation), keep, withSnapshots, cancellation);
     }
 
@@ -88,11 +88,11 @@ public sealed class VolumeTrash(VolumeStore store)
         DateTimeOffset now = store.Time.GetUtcNow();
         var trashed = new TrashedVolume(info.Name, info.Id, now, now + keep);
         var volume = new Volume(store.Client, info, null, store);
-        await store.RunLockedAsync(
+        await store.Locks.RunLockedAsync(
             volume,
             async () =>
             {
-                Check(await store.RereadAsync(info, cancellation));
+                Check(await store.Headers.RereadAsync(info, cancellation));
                 await MoveEntryAsync(volume, trashed.Key, trashed.Encode(), cancellation);
             },
             cancellation
@@ -103,14 +103,14 @@ public sealed class VolumeTrash(VolumeStore store)
         {
             if (!IsWorthKeeping(found))
             {
-                store.RefuseUnlessWhole(found);
+                store.Guards.RefuseUnlessWhole(found);
             }
 
             store.Mirrors.RefuseMirrored(found);
             TargetMarks.RefuseAnyOf(found);
             if (!withSnapshots)
             {
-                store.RefuseWithDependents(found);
+                store.Guards.RefuseWithDependents(found);
             }
         }
     }
@@ -139,7 +139,7 @@ public sealed class VolumeTrash(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        PoolInfo info = await store.FindPoolAsync(new VolumeName(pool, ""), cancellation);
+        PoolInfo info = await store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation);
         (List<KeyValuePair<string, byte[]>> entries, bool more) = await store.Tenant.ReadDirectoryAsync(
             info.Id,
             $"list the trash of pool {pool}",
@@ -157,11 +157,11 @@ public sealed class VolumeTrash(VolumeStore store)
     /// <exception cref="VolumeException">There is no such pool.</exception>
     public async ValueTask<IReadOnlyList<TrashedVolume>> FindAsync(VolumeName wanted, CancellationToken cancellation)
     {
-        PoolInfo pool = await store.FindPoolAsync(wanted, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(wanted, cancellation);
         var key = new VolumeName(wanted.Pool, TrashedVolume.Keys + wanted.Name);
         return
             VolumeObjects.TryParseId(wanted.Name, out _)
-            && await store.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
+            && await store.Directory.TryFindEntryAsync(pool.Id, key, cancellation) is { } entry
             ? [TrashedVolume.Decode(key, entry)!]
             : [.. (await ListTrashAsync(wanted.Pool, cancellation)).Where(volume => volume.Name == wanted)];
     }
@@ -180,7 +180,7 @@ public sealed class VolumeTrash(VolumeStore store)
     )
     {
         name ??= trashed.Name;
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
         if (name.Pool != trashed.Name.Pool)
         {
             throw new VolumeException(VolumeProblem.Invalid, $"the volume belongs to pool {trashed.Name.Pool}");
@@ -188,14 +188,14 @@ public sealed class VolumeTrash(VolumeStore store)
 
         // With the lock, so that no purge goes on to remove a volume that has its name back. An attach or export that
         // raced with the removal and was cut off may have left a mark, which only a volume with a name can lose.
-        PoolInfo pool = await store.FindPoolAsync(name, cancellation);
+        PoolInfo pool = await store.Directory.FindPoolAsync(name, cancellation);
         var volume = new Volume(store.Client, await ReadWholeAsync(), null, store);
-        await store.RunLockedAsync(
+        await store.Locks.RunLockedAsync(
             volume,
             async () =>
             {
                 await ReadWholeAsync();
-                await MoveEntryAsync(volume, name, VolumeStore.EncodeEntry(trashed.Id), cancellation);
+                await MoveEntryAsync(volume, name, VolumeDirectory.EncodeEntry(trashed.Id), cancellation);
             },
             cancellation,
             evenIfAttached: true,
@@ -204,10 +204,11 @@ public sealed class VolumeTrash(VolumeStore store)
         await new VolumeNames(store).NoteAsync(pool.Id, trashed.Id, name, cancellation);
         await store.Creation.RemoveAbandonedAsync(pool.Id, name, cancellation);
         await store.Wishes.RefreshAsync(volume.Info with { Name = name }, cancellation);
-        return await store.RereadAsync(volume.Info with { Name = name }, cancellation);
+        return await store.Headers.RereadAsync(volume.Info with { Name = name }, cancellation);
 
         async ValueTask<VolumeInfo> ReadWholeAsync() =>
-            await store.ReadHeaderAsync(pool.Id, trashed.Key, trashed.Id, cancellation) is { IsRemoving: false } info
+            await store.Headers.ReadHeaderAsync(pool.Id, trashed.Key, trashed.Id, cancellation)
+                is { IsRemoving: false } info
                 ? info
                 : throw new VolumeException(
                     VolumeProblem.Removing,
@@ -285,7 +286,7 @@ public sealed class VolumeTrash(VolumeStore store)
         (long pool, VolumeName from) = (volume.Info.PoolId, volume.Info.Name);
         byte[] oldKey = Encoding.UTF8.GetBytes(from.Name),
             newKey = Encoding.UTF8.GetBytes(to.Name);
-        byte[] there = await store.FindEntryAsync(pool, from, cancellation);
+        byte[] there = await store.Directory.FindEntryAsync(pool, from, cancellation);
         var operation = new ObjectOperation()
             .Add(OperationCode.CompareOmap, key: newKey)
             .Add(OperationCode.CompareOmap, key: oldKey, value: there)
@@ -293,7 +294,8 @@ public sealed class VolumeTrash(VolumeStore store)
             .Add(OperationCode.RemoveOmap, key: oldKey);
         if (
             to.Namespace is not null
-            && await store.ReadHeaderAsync(pool, to, VolumeStore.DecodeEntry(to, entry), cancellation) is { } info
+            && await store.Headers.ReadHeaderAsync(pool, to, VolumeDirectory.DecodeEntry(to, entry), cancellation)
+                is { } info
         )
         {
             await store.Namespaces.AddToNamespaceAsync(operation, info, cancellation);
@@ -304,9 +306,9 @@ public sealed class VolumeTrash(VolumeStore store)
             await store.Release.BeforeLeavingAsync(volume, to, cancellation);
         }
 
-        ResultCode result = await store.TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             pool,
-            VolumeStore.Directory,
+            VolumeObjects.Directory,
             operation,
             cancellation,
             evenIfFull: true,
@@ -314,7 +316,7 @@ public sealed class VolumeTrash(VolumeStore store)
         );
         if (result == ResultCode.GuardFailed)
         {
-            byte[]? taken = await store.TryFindEntryAsync(pool, to, cancellation);
+            byte[]? taken = await store.Directory.TryFindEntryAsync(pool, to, cancellation);
             if (taken is null)
             {
                 throw new VolumeException(
@@ -332,6 +334,6 @@ public sealed class VolumeTrash(VolumeStore store)
             throw new VolumeException(VolumeProblem.Exists, $"volume {to} exists");
         }
 
-        VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"move volume {from} to {to}");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"move volume {from} to {to}");
     }
 }

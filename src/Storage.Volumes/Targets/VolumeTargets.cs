@@ -99,7 +99,7 @@ public sealed class VolumeTargets(VolumeStore store)
         CancellationToken cancellation
     )
     {
-        await store.ExpectLevelAsync(FormatLevel.BlockTargets, cancellation);
+        await store.Guards.ExpectLevelAsync(FormatLevel.BlockTargets, cancellation);
         var id = TargetId.Of(volume);
         var table = new TargetTable(store, volume.PoolId);
         volume = volume with { Name = volume.Name with { Snapshot = null } };
@@ -219,7 +219,7 @@ public sealed class VolumeTargets(VolumeStore store)
         return id.Snapshot == 0 ? new StoredTarget(volume, record)
             : FindSnapshot(volume, id) is { } snapshot
                 ? new StoredTarget(
-                    VolumeStore.At(volume, snapshot) with
+                    SnapshotViews.At(volume, snapshot) with
                     {
                         Name = volume.Name with { Snapshot = snapshot.Name },
                     },
@@ -242,7 +242,7 @@ public sealed class VolumeTargets(VolumeStore store)
 
     private async ValueTask CheckExportableAsync(VolumeInfo volume, TargetId id, CancellationToken cancellation)
     {
-        store.RefuseUnlessWhole(volume);
+        store.Guards.RefuseUnlessWhole(volume);
         store.Mirrors.RefuseCopy(volume);
         if (id.Snapshot != 0)
         {
@@ -276,7 +276,7 @@ public sealed class VolumeTargets(VolumeStore store)
     private async ValueTask<VolumeInfo> ReadSettledAsync(VolumeInfo volume, CancellationToken cancellation)
     {
         await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, volume), volume.Name, cancellation);
-        VolumeInfo now = await store.RereadAsync(volume, cancellation);
+        VolumeInfo now = await store.Headers.RereadAsync(volume, cancellation);
         return now.MovedTo is null
             ? now
             : throw new VolumeException(
@@ -320,15 +320,15 @@ public sealed class VolumeTargets(VolumeStore store)
             .AddAttribute(OperationCode.CompareAttribute, VolumeSnapshots.Attribute, volume.Snapshots.Encode())
             .AddAttribute(OperationCode.CompareAttribute, TargetMarks.Attribute, volume.Targets.Packed)
             .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, after.EncodeHeader());
-        VolumeStore.Put(operation, TargetMarks.Attribute, after.Targets.Packed);
-        ResultCode result = await store.TryRunAsync(
+        VolumeHeaders.Put(operation, TargetMarks.Attribute, after.Targets.Packed);
+        ResultCode result = await store.Client.TryRunAsync(
             volume.PoolId,
             volume.HeaderObject,
             operation,
             cancellation,
             evenIfFull: true
         );
-        VolumeStore.ThrowUnless(
+        ObjectCalls.ThrowUnless(
             result is ResultCode.Ok or ResultCode.GuardFailed or ResultCode.NotFound,
             result,
             $"change the targets of volume {volume.Name}"

@@ -27,7 +27,7 @@ internal sealed class VolumeRelease(VolumeStore store)
             return;
         }
 
-        long targetPool = (await store.FindPoolAsync(target, cancellation)).Id;
+        long targetPool = (await store.Directory.FindPoolAsync(target, cancellation)).Id;
         ClusterMap map = await store.Client.ConfirmMapAsync(cancellation);
         if (
             map.Tenants.OriginOf(info.PoolId, id) is not { } origin
@@ -42,7 +42,7 @@ internal sealed class VolumeRelease(VolumeStore store)
             throw VolumeTenant.Refusal($"volume {target} would be in another namespace");
         }
 
-        if (await store.TryFindEntryAsync(targetPool, target, cancellation) is not null)
+        if (await store.Directory.TryFindEntryAsync(targetPool, target, cancellation) is not null)
         {
             throw new VolumeException(VolumeProblem.Exists, $"volume {target} exists");
         }
@@ -55,9 +55,9 @@ internal sealed class VolumeRelease(VolumeStore store)
             throw new VolumeException(VolumeProblem.InUse, $"volume {info.Name} was opened meanwhile: try again");
         }
 
-        info = await store.RereadAsync(info, cancellation);
+        info = await store.Headers.RereadAsync(info, cancellation);
         await authority.ReleaseAsync(info.PoolId, id, info.Snapshots.All.Select(one => one.Id), cancellation);
-        await store.MakeAllLookAsync(locked, cancellation);
+        await store.Barriers.MakeAllLookAsync(locked, cancellation);
         await RemoveOtherNamesAsync(info, origin.Name, cancellation);
     }
 
@@ -96,13 +96,13 @@ internal sealed class VolumeRelease(VolumeStore store)
     // Gateways go by names. A second name in the old namespace would let its identities reach the volume through them.
     private async ValueTask RemoveOtherNamesAsync(VolumeInfo info, string origin, CancellationToken cancellation)
     {
-        byte[] entry = VolumeStore.EncodeEntry(info.Id);
+        byte[] entry = VolumeDirectory.EncodeEntry(info.Id);
         List<string> keys = [TrashedVolume.Keys + info.Id, VolumeClones.KeptKeys + info.Id];
         foreach (string prefix in (string[])[origin + "/", VolumeCreation.Keys + origin + "/"])
         {
             List<KeyValuePair<string, byte[]>> entries = await store.Client.ReadOmapAsync(
                 info.PoolId,
-                VolumeStore.Directory,
+                VolumeObjects.Directory,
                 $"list the volumes of namespace {origin}",
                 cancellation,
                 prefix
@@ -121,14 +121,14 @@ internal sealed class VolumeRelease(VolumeStore store)
         {
             var operation = new ObjectOperation();
             Array.ForEach(some, key => operation.Add(OperationCode.RemoveOmap, key: Encoding.UTF8.GetBytes(key)));
-            ResultCode result = await store.TryRunAsync(
+            ResultCode result = await store.Client.TryRunAsync(
                 info.PoolId,
-                VolumeStore.Directory,
+                VolumeObjects.Directory,
                 operation,
                 cancellation,
                 evenIfFull: true
             );
-            VolumeStore.ThrowUnless(result == ResultCode.Ok, result, $"remove other names of volume {info.Name}");
+            ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"remove other names of volume {info.Name}");
         }
     }
 }

@@ -23,7 +23,7 @@ internal sealed class VolumeTags(VolumeStore store)
             string id = VolumeObjects.IdOf(number);
             if (
                 !store.Client.Map!.Tenants.IsReleased(number)
-                && await store.ReadHeaderAsync(pool, name, id, cancellation) is null
+                && await store.Headers.ReadHeaderAsync(pool, name, id, cancellation) is null
             )
             {
                 return id;

@@ -62,7 +62,7 @@ public sealed class VolumeTenant(VolumeStore store)
                     ? (await ReadKeyAsync(pool, part, after, cancellation), false)
                     : await store.Client.ReadOmapPageAsync(
                         pool,
-                        VolumeStore.Directory,
+                        VolumeObjects.Directory,
                         action,
                         part,
                         after,
@@ -168,7 +168,14 @@ public sealed class VolumeTenant(VolumeStore store)
         CancellationToken cancellation
     ) =>
         string.CompareOrdinal(key, after) > 0
-        && await store.TryFindEntryAsync(pool, store.Clones.NameWithout(pool, "") with { Name = key }, cancellation)
+        && await store.Directory.TryFindEntryAsync(
+            pool,
+            store.Clones.NameWithout(pool, "") with
+            {
+                Name = key,
+            },
+            cancellation
+        )
             is { } value
             ? [new(key, value)]
             : [];

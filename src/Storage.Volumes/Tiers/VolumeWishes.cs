@@ -48,7 +48,7 @@ public sealed class VolumeWishes(VolumeStore store)
     public async ValueTask SetOfNamespaceAsync(string pool, string name, TierWish wish, CancellationToken cancellation)
     {
         _ = await store.Namespaces.GetNamespaceAsync(pool, name, cancellation);
-        long id = (await store.FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id;
+        long id = (await store.Directory.FindPoolAsync(new VolumeName(pool, ""), cancellation)).Id;
         await ChangeAsync([new WishChange(new WishSubject(WishKind.Namespace, id, name), wish)], cancellation);
         await ImplyAsync(id, await ListMembersAsync(pool, name, cancellation), cancellation);
     }
@@ -103,7 +103,7 @@ public sealed class VolumeWishes(VolumeStore store)
         async ValueTask ReadVolumeAsync(string id)
         {
             VolumeName name = (await names.FindAsync(pool.Id, id, cancellation))?.Name ?? new(pool.Name, id);
-            if (await store.ReadHeaderAsync(pool.Id, name, id, cancellation) is { IsRemoving: false } volume)
+            if (await store.Headers.ReadHeaderAsync(pool.Id, name, id, cancellation) is { IsRemoving: false } volume)
             {
                 volumes[id] = volume;
             }

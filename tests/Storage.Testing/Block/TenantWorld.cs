@@ -73,7 +73,7 @@ internal sealed class TenantWorld
 
     public static async Task<bool> MayAsync(VolumeStore store, string objectName, ObjectOperation operation)
     {
-        ResultCode result = await store.TryRunAsync(OsdCluster.Pool, objectName, operation, default);
+        ResultCode result = await store.Client.TryRunAsync(OsdCluster.Pool, objectName, operation, default);
         operation.Clear();
         return result != ResultCode.NotPermitted;
     }

@@ -15,7 +15,7 @@ internal static class VolumeCopies
         Action<double>? progress = null
     )
     {
-        VolumeInfo source = await store.GetWholeAsync(name, default);
+        VolumeInfo source = await store.Directory.GetWholeAsync(name, default);
         VolumeInfo copy = await store.Copier.CreateAsync(source, target, default);
         try
         {
@@ -23,7 +23,10 @@ internal static class VolumeCopies
         }
         catch (VolumeException)
         {
-            if (await store.ReadHeaderAsync(copy.PoolId, copy.Name, copy.Id, default) is { Maker: not null } unfinished)
+            if (
+                await store.Headers.ReadHeaderAsync(copy.PoolId, copy.Name, copy.Id, default) is
+                { Maker: not null } unfinished
+            )
             {
                 await store.Removal.RemoveUnfinishedAsync(unfinished, default);
             }

@@ -4,6 +4,7 @@ using Storage.Cluster;
 using Storage.Messaging;
 using Storage.Tests.Kit.Client;
 using Storage.Tests.Kit.Osd;
+using Storage.Volumes;
 using Xunit;
 
 namespace Storage.Tests.Kit.Block;
@@ -141,7 +142,10 @@ internal sealed class VolumeWorld
 
     /// <summary>Changes a volume's header object behind the store's back.</summary>
     public async Task ChangeHeaderAsync(VolumeInfo volume, ObjectOperation change) =>
-        Assert.Equal(ResultCode.Ok, await Store.TryRunAsync(volume.PoolId, volume.HeaderObject, change, default));
+        Assert.Equal(
+            ResultCode.Ok,
+            await Store.Client.TryRunAsync(volume.PoolId, volume.HeaderObject, change, default)
+        );
 
     public void Run(Func<Task> test) => Cluster.Loop.Run(test, TimeSpan.FromHours(1));
 

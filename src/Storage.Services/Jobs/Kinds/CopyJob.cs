@@ -37,7 +37,7 @@ public sealed class CopyJob(ServiceContext context) : JobKind<CopyVolumeRequest,
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, access, cancellation);
         var target = VolumeName.Parse(request.Target);
         await context.Rights.RequireAsync(caller, request.Target, Access.All, cancellation);
-        VolumeStore.RefuseSnapshot(target);
+        VolumeGuards.RefuseSnapshot(target);
         if (request.Encrypt && (name.Snapshot is null || request.WithSnapshots))
         {
             throw new ServiceException(
@@ -82,8 +82,8 @@ public sealed class CopyJob(ServiceContext context) : JobKind<CopyVolumeRequest,
             Passphrases.Check(request.NewPassphrase, "new_passphrase");
         }
 
-        source = snapshot is null ? source : VolumeStore.AtSnapshot(source, snapshot);
-        context.Store.RefuseUnlessWhole(source);
+        source = snapshot is null ? source : SnapshotViews.AtSnapshot(source, snapshot);
+        context.Store.Guards.RefuseUnlessWhole(source);
         return new CopyState { Source = VolumeReferences.Of(source), SnapshotId = source.Snapshot?.Id ?? 0 };
     }
 
@@ -191,7 +191,7 @@ public sealed class CopyJob(ServiceContext context) : JobKind<CopyVolumeRequest,
                 ErrorCode.NotFound,
                 $"the snapshot of volume {source.Name} was removed while it was being read"
             );
-        return VolumeStore.AtSnapshot(
+        return SnapshotViews.AtSnapshot(
             source with
             {
                 Name = source.Name with { Snapshot = snapshot.Name },

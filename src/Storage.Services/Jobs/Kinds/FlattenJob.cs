@@ -28,7 +28,7 @@ public sealed class FlattenJob(ServiceContext context) : JobKind<FlattenVolumeRe
     )
     {
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
-        VolumeStore.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(name);
 
         // The old name of a moved volume leads on, and the result shows where.
         VolumeName[] moved = [];
@@ -50,7 +50,7 @@ public sealed class FlattenJob(ServiceContext context) : JobKind<FlattenVolumeRe
     {
         (VolumeInfo clone, _) = await context.ResolveAsync(caller, request.Volume, Access.All, cancellation);
         clone = clone.MovedTo is null ? clone : (await context.Store.OpenAsync(clone.Name, null, cancellation)).Info;
-        context.Store.RefuseUnlessWhole(clone);
+        context.Store.Guards.RefuseUnlessWhole(clone);
         return new FlattenState { Volume = VolumeReferences.Of(clone) };
     }
 

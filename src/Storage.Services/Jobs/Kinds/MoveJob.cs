@@ -30,8 +30,8 @@ public sealed class MoveJob(ServiceContext context) : JobKind<MoveVolumeRequest,
         VolumeName name = await context.Rights.RequireAsync(caller, request.Volume, Access.All, cancellation);
         var target = VolumeName.Parse(request.Target);
         await context.Rights.RequireAsync(caller, request.Target, Access.All, cancellation);
-        VolumeStore.RefuseSnapshot(name);
-        VolumeStore.RefuseSnapshot(target);
+        VolumeGuards.RefuseSnapshot(name);
+        VolumeGuards.RefuseSnapshot(target);
         return new JobScope(target, JobScope.Making(target), $"{name} to {target}", name);
     }
 

@@ -31,7 +31,7 @@ public sealed class RollbackJob(ServiceContext context) : JobKind<RollBackVolume
     )
     {
         VolumeName name = await context.Rights.RequireAsync(caller, request.Snapshot, Access.All, cancellation);
-        string snapshot = VolumeStore.NeedSnapshot(name);
+        string snapshot = VolumeGuards.NeedSnapshot(name);
         return new JobScope(name, $"rollback {name.Name}", $"{name with { Snapshot = null }} to snapshot {snapshot}");
     }
 
@@ -48,7 +48,7 @@ public sealed class RollbackJob(ServiceContext context) : JobKind<RollBackVolume
             Access.All,
             cancellation
         );
-        VolumeStore.RefuseRollback(volume, snapshot!);
+        VolumeRollbacks.RefuseRollback(volume, snapshot!);
         return new RollbackState
         {
             Volume = VolumeReferences.Of(volume),

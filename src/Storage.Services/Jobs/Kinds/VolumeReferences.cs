@@ -41,7 +41,7 @@ internal static class VolumeReferences
         CancellationToken cancellation
     ) =>
         await new VolumeNames(store).FindAsync(volume.PoolId, volume.Id, cancellation) is (VolumeName name, false)
-            ? await store.ReadHeaderAsync(volume.PoolId, name, volume.Id, cancellation)
+            ? await store.Headers.ReadHeaderAsync(volume.PoolId, name, volume.Id, cancellation)
             : null;
 
     /// <summary>Reads a job's volume under its present name, which may lie in another namespace by now.</summary>

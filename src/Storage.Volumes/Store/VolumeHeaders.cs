@@ -1,91 +1,15 @@
-using System.Diagnostics.CodeAnalysis;
 using System.Text;
+using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
-using Storage.Invariants;
 using Storage.Messaging;
-using Storage.Volumes;
 
-namespace Storage.Block;
+namespace Storage.Volumes;
 
-// Headers of volumes: read as a whole, changed only from what was read.
-public sealed partial class VolumeStore
+/// <summary>The headers of volumes. A header is read as a whole, and changed only from what was read.</summary>
+public sealed class VolumeHeaders(VolumeStore store)
 {
-    /// <summary>Reads the header again.</summary>
-    /// <param name="volume">An open volume; knows its new size afterwards.</param>
-    /// <param name="cancellation">Gives up.</param>
-    /// <returns>When it is done.</returns>
-    /// <exception cref="VolumeException">The volume was or is being removed, or this gateway was taken for dead and
-    /// shut out.</exception>
-    public async ValueTask RefreshAsync(Volume volume, CancellationToken cancellation = default)
-    {
-        try
-        {
-            await ReadAgainAsync(volume, cancellation);
-        }
-        catch (VolumeException)
-        {
-            volume.Lose();
-            throw;
-        }
-    }
-
-    private async ValueTask ReadAgainAsync(Volume volume, CancellationToken cancellation)
-    {
-        VolumeInfo now = volume.Info;
-        ulong session = volume.Session;
-        ClusterMap map = await _client.WaitForMapAsync(Epoch.None, cancellation);
-        if (map.FindPool(now.PoolId) is not { } pool)
-        {
-            throw new VolumeException(VolumeProblem.NotFound, $"the pool of volume {now.Name} is gone");
-        }
-
-        VolumeInfo info = await ReadHeaderAsync(pool.Id, now.Name, now.Id, cancellation)
-            ?? throw new VolumeException(VolumeProblem.NotFound, $"volume {now.Name} is gone");
-        if (info.IsRemoving && volume.Maintenance is null && now.Snapshot is null)
-        {
-            throw new VolumeException(VolumeProblem.Removing, $"volume {now.Name} is being removed");
-        }
-
-        if (info.MovedTo is not null && now.MovedTo is null && volume.Maintenance is null)
-        {
-            throw new VolumeException(VolumeProblem.NotFound, $"volume {now.Name} was moved meanwhile: open it again");
-        }
-
-        if (now.Snapshot is null)
-        {
-            Mirrors.RefuseCopy(info);
-        }
-
-        if (session != 0 && !info.Openers.Contains(session))
-        {
-            throw new VolumeException(
-                VolumeProblem.InUse,
-                $"volume {now.Name} was changed as a whole while this gateway seemed dead"
-            );
-        }
-
-        if (now.Snapshot is { } snapshot)
-        {
-            VolumeSnapshot? same = info.Snapshots.All.FirstOrDefault(other =>
-                other.Id == snapshot.Id && other.State == SnapshotState.Ready
-            );
-            info = At(info, same ?? throw new VolumeException(VolumeProblem.NotFound, $"snapshot {now.Name} is gone"));
-        }
-
-        if (now.Name.Namespace is { } inside)
-        {
-            info = info with
-            {
-                GroupLimits = (await Namespaces.GetNamespaceAsync(pool.Name, inside, cancellation)).Limits,
-            };
-        }
-
-        volume.Update(info, await MakeContextAsync(info, pool.SnapshotBarrier, cancellation));
-    }
-
     /// <summary>Reads a header by the volume's id; null if there is none, or if its pool was removed.</summary>
-    [Experimental(NoPromise.Id)]
     public async ValueTask<VolumeInfo?> ReadHeaderAsync(
         long pool,
         VolumeName name,
@@ -94,7 +18,7 @@ public sealed partial class VolumeStore
     )
     {
         var operation = new ObjectOperation().Add(OperationCode.GetAttributes);
-        using OperationResult result = await _client.ExecuteAsync(
+        using OperationResult result = await store.Client.ExecuteAsync(
             pool,
             VolumeInfo.HeaderObjectOf(id),
             operation,
@@ -105,7 +29,7 @@ public sealed partial class VolumeStore
             return null;
         }
 
-        if (result.Result == ResultCode.NotPermitted && Tenant.IsConfined(pool, Access.Read))
+        if (result.Result == ResultCode.NotPermitted && store.Tenant.IsConfined(pool, Access.Read))
         {
             throw VolumeTenant.Refusal($"volume {name} was not created in its namespace by this release");
         }
@@ -141,16 +65,92 @@ public sealed partial class VolumeStore
             FormerPlaces = FormerPlaces.Decode(attributes.GetValueOrDefault(FormerPlaces.Attribute)),
             State = VolumeState.Decode(attributes),
         };
-        TenantHeaders.Check(info, attributes, _client.Map);
+        TenantHeaders.Check(info, attributes, store.Client.Map);
         return info;
     }
 
     /// <summary>Reads a header again by the volume's id, whatever has become of its name.</summary>
     /// <exception cref="VolumeException">The volume is gone.</exception>
-    [Experimental(NoPromise.Id)]
     public async ValueTask<VolumeInfo> RereadAsync(VolumeInfo volume, CancellationToken cancellation) =>
         await ReadHeaderAsync(volume.PoolId, volume.Name, volume.Id, cancellation)
         ?? throw new VolumeException(VolumeProblem.NotFound, $"volume {volume.Name} is gone");
+
+    internal async ValueTask WriteHeaderAsync(
+        VolumeInfo info,
+        CancellationToken cancellation,
+        ulong maker = 0,
+        IReadOnlyDictionary<string, string>? metadata = null
+    )
+    {
+        var header = new ObjectOperation()
+            .Add(OperationCode.AssertMissing)
+            .AddAttribute(OperationCode.SetAttribute, VolumeNames.Attribute, Encoding.UTF8.GetBytes(info.Name.Name))
+            .AddAttribute(OperationCode.SetAttribute, VolumeInfo.HeaderAttribute, info.EncodeHeader())
+            .AddAttribute(OperationCode.SetAttribute, VolumeSnapshots.Attribute, info.Snapshots.Encode());
+        if (info.DataOffset > 0)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, VolumeInfo.EncryptionAttribute, info.EncodeEncryption());
+        }
+
+        if (info.Parent is not null)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, VolumeParent.Attribute, VolumeParent.Encode(info.Parent));
+        }
+
+        if (!info.IsIdle)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, VolumeState.Attribute, info.State.Encode());
+        }
+
+        if (info.Maker is { } command)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, VolumeMaker.Attribute, command.Encode());
+        }
+
+        if (info.Attachments.Any)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, VolumeAttachments.Attribute, info.Attachments.Packed);
+        }
+
+        if (info.Targets.Any)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, TargetMarks.Attribute, info.Targets.Packed);
+        }
+
+        if (info.Mirror.IsSome)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, MirrorMark.Attribute, info.Mirror.Encode());
+        }
+
+        if (info.FormerPlaces.Count > 0)
+        {
+            Put(header, FormerPlaces.Attribute, FormerPlaces.Encode(info.FormerPlaces));
+        }
+
+        if (maker != 0)
+        {
+            header.AddAttribute(OperationCode.SetAttribute, VolumeClones.MakerAttribute, HeaderNumber.Encode(maker));
+        }
+
+        VolumeMetadata.AddTo(header, metadata);
+        ResultCode result = await store.Client.TryRunAsync(
+            info.PoolId,
+            info.HeaderObject,
+            header,
+            cancellation,
+            owner: maker
+        );
+        ObjectCalls.ThrowUnless(
+            result == ResultCode.Ok || (result == ResultCode.Exists && await IsOursAsync(info, cancellation)),
+            result,
+            $"create the header of volume {info.Name}"
+        );
+    }
+
+    // An OSD remembers what it was asked for some time only. What was sent again after that finds its own work in the
+    // way.
+    private async ValueTask<bool> IsOursAsync(VolumeInfo made, CancellationToken cancellation) =>
+        await ReadHeaderAsync(made.PoolId, made.Name, made.Id, cancellation) is { } there && there.SaysTheSameAs(made);
 
     // For steps that need no other guard than the command's lock. They begin with AssertExists.
     internal async ValueTask ChangeLockedHeaderAsync(
@@ -160,7 +160,7 @@ public sealed partial class VolumeStore
     )
     {
         VolumeInfo info = volume.Info;
-        ResultCode result = await TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             info.PoolId,
             info.HeaderObject,
             operation,
@@ -168,20 +168,7 @@ public sealed partial class VolumeStore
             evenIfFull: true,
             volume.Maintenance
         );
-        ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {info.Name}");
-    }
-
-    // What gateways of an older release would misunderstand is made only when none can come back.
-    internal async ValueTask ExpectLevelAsync(byte level, CancellationToken cancellation)
-    {
-        if ((await _client.WaitForMapAsync(Epoch.None, cancellation)).Level < level)
-        {
-            throw new VolumeException(
-                VolumeProblem.Invalid,
-                "gateways of an older release may still serve this cluster, and would not obey this: end the upgrade "
-                    + "first, with 'storage cluster finish-upgrade'"
-            );
-        }
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {info.Name}");
     }
 
     // With a command's lock, or while no command may hold one, or whoever holds it.
@@ -193,8 +180,8 @@ public sealed partial class VolumeStore
         bool unlessCommand = false
     )
     {
-        RefuseSizeBelowKeys(after);
-        after = Maps.FitsInPool(after) ? after : after with { Map = ObjectMapState.None };
+        VolumeGuards.RefuseSizeBelowKeys(after);
+        after = store.Maps.FitsInPool(after) ? after : after with { Map = ObjectMapState.None };
         var operation = new ObjectOperation()
             .Add(OperationCode.AssertExists)
             .AddAttribute(OperationCode.CompareAttribute, VolumeState.Attribute, before.State.Encode())
@@ -252,7 +239,7 @@ public sealed partial class VolumeStore
             Put(operation, VolumeInfo.GrowthAttribute, []);
         }
 
-        ResultCode result = await TryRunAsync(
+        ResultCode result = await store.Client.TryRunAsync(
             before.PoolId,
             before.HeaderObject,
             operation,
@@ -277,21 +264,8 @@ public sealed partial class VolumeStore
             );
         }
 
-        ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {before.Name}");
+        ObjectCalls.ThrowUnless(result == ResultCode.Ok, result, $"change the header of volume {before.Name}");
         return after;
-    }
-
-    // Such a header could not be read again.
-    internal static void RefuseSizeBelowKeys(VolumeInfo info)
-    {
-        if (info.Size < info.DataOffset)
-        {
-            throw new VolumeException(
-                VolumeProblem.Invalid,
-                $"volume {info.Name} is encrypted, and cannot have {info.Size} bytes: its first {info.DataOffset} "
-                    + "bytes hold its keys"
-            );
-        }
     }
 
     // An attribute that is missing where there is nothing to say.
@@ -310,7 +284,7 @@ public sealed partial class VolumeStore
     {
         while (true)
         {
-            VolumeInfo before = await GetAsync(volume, cancellation);
+            VolumeInfo before = await store.GetAsync(volume, cancellation);
             VolumeInfo after = change(before);
             if (await TryReplaceHeaderAsync(before, after, cancellation, held))
             {

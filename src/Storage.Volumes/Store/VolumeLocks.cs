@@ -1,35 +1,24 @@
-using System.Diagnostics.CodeAnalysis;
+using Storage.Block;
 using Storage.Client;
-using Storage.Invariants;
 using Storage.Messaging;
-using Storage.Volumes;
 
-namespace Storage.Block;
+namespace Storage.Volumes;
 
-// Exclusive locks of volumes.
-public sealed partial class VolumeStore
+/// <summary>Shows and breaks the exclusive locks of volumes, and runs the work of commands under them.</summary>
+public sealed class VolumeLocks(VolumeStore store)
 {
-    /// <summary>Says who holds a volume's exclusive lock.</summary>
-    /// <param name="name">The volume.</param>
-    /// <param name="cancellation">Gives up.</param>
-    /// <returns>The owner, which may be dead; null if nobody holds it.</returns>
-    /// <exception cref="VolumeException">No such volume.</exception>
-    public async ValueTask<VolumeLockRecord?> GetLockAsync(VolumeName name, CancellationToken cancellation = default)
+    /// <inheritdoc cref="VolumeStore.GetLockAsync"/>
+    internal async ValueTask<VolumeLockRecord?> GetLockAsync(VolumeName name, CancellationToken cancellation)
     {
-        VolumeInfo info = await GetAsync(name with { Snapshot = null }, cancellation);
-        return (await new VolumeLockSteps(_client, info).ReadAsync(cancellation)).Lock;
+        VolumeInfo info = await store.GetAsync(name with { Snapshot = null }, cancellation);
+        return (await new VolumeLockSteps(store.Client, info).ReadAsync(cancellation)).Lock;
     }
 
-    /// <summary>Takes a volume's lock away from its owner, who is fenced first: of what it writes from then on nothing
-    /// takes effect.</summary>
-    /// <param name="name">The volume.</param>
-    /// <param name="cancellation">Gives up.</param>
-    /// <returns>The owner that was; null if nobody held it.</returns>
-    /// <exception cref="VolumeException">No such volume.</exception>
-    public async ValueTask<VolumeLockRecord?> BreakLockAsync(VolumeName name, CancellationToken cancellation = default)
+    /// <inheritdoc cref="VolumeStore.BreakLockAsync"/>
+    internal async ValueTask<VolumeLockRecord?> BreakLockAsync(VolumeName name, CancellationToken cancellation)
     {
-        VolumeInfo info = await GetAsync(name with { Snapshot = null }, cancellation);
-        var steps = new VolumeLockSteps(_client, info);
+        VolumeInfo info = await store.GetAsync(name with { Snapshot = null }, cancellation);
+        var steps = new VolumeLockSteps(store.Client, info);
         while (true)
         {
             VolumeLockRecord? held = (await steps.ReadAsync(cancellation)).Lock;
@@ -38,7 +27,7 @@ public sealed partial class VolumeStore
                 return null;
             }
 
-            await steps.FenceAsync(Authority, held, cancellation);
+            await steps.FenceAsync(store.Authority, held, cancellation);
             if (await steps.TryReplaceAsync(held, null, cancellation))
             {
                 return held;
@@ -46,34 +35,21 @@ public sealed partial class VolumeStore
         }
     }
 
-    /// <summary>A store for one attempt at a job; see <see cref="JobClient"/>.</summary>
-    /// <param name="owner">The attempt's number.</param>
-    /// <param name="holder">How others see the attempt's locks.</param>
-    /// <param name="waiting">Told whom the attempt waits for.</param>
-    [Experimental(NoPromise.Id)]
-    public VolumeStore ForJob(ulong owner, string holder, Action<string> waiting) =>
-        new(new JobClient(_client, owner, holder), _time, _random, _authority)
-        {
-            LockTimes = LockTimes,
-            Waiting = waiting,
-        };
-
     /// <summary>Gives up a lock that an earlier life of this process left behind, if somebody wants it.</summary>
     /// <param name="info">The volume.</param>
     /// <param name="holder">The process's name.</param>
     /// <param name="isOurs">Whether an owner belongs to its present life.</param>
     /// <returns>When it is done, or could not be done: whoever wants the lock then waits for as long as for any dead
     /// owner.</returns>
-    [Experimental(NoPromise.Id)]
     public async Task GiveUpLeftLockAsync(VolumeInfo info, string holder, Func<ulong, bool> isOurs)
     {
         try
         {
-            var steps = new VolumeLockSteps(_client, info);
+            var steps = new VolumeLockSteps(store.Client, info);
             VolumeHead head = await steps.ReadAsync(default);
             if (head.IsWanted && head.Lock is { } held && held.Holder == holder && !isOurs(held.Owner))
             {
-                await steps.FenceAsync(Authority, held, default);
+                await steps.FenceAsync(store.Authority, held, default);
                 await steps.TryReplaceAsync(held, null, default);
             }
         }
@@ -96,21 +72,23 @@ public sealed partial class VolumeStore
         bool evenIfExported = false
     )
     {
-        Mirrors.RefuseCopy(volume.Info);
-        if (_authority is null)
+        store.Mirrors.RefuseCopy(volume.Info);
+        if (!store.HasAuthority)
         {
             await work();
             return;
         }
 
         MaintenanceLock held = await MaintenanceLock.TakeAsync(
-            new VolumeLockSteps(_client, volume.Info),
+            new VolumeLockSteps(store.Client, volume.Info),
             volume.Info,
-            _authority,
-            _time,
-            LockTimes,
-            MirrorOwner != 0 ? MirrorOwner : (_client as JobClient)?.Owner ?? Tags.NewOwner(volume.Info),
-            Waiting,
+            store.Authority,
+            store.Time,
+            store.LockTimes,
+            store.MirrorOwner != 0
+                ? store.MirrorOwner
+                : (store.Client as JobClient)?.Owner ?? store.Tags.NewOwner(volume.Info),
+            store.Waiting,
             evenIfAttached,
             evenIfExported,
             cancellation
@@ -121,7 +99,7 @@ public sealed partial class VolumeStore
             await ExpectNameAsync(volume.Info, cancellation);
             await work();
         }
-        catch (ObjectOperationException e) when (e.Result == ResultCode.Blocklisted && MirrorOwner == 0)
+        catch (ObjectOperationException e) when (e.Result == ResultCode.Blocklisted && store.MirrorOwner == 0)
         {
             throw new ObjectOperationException(
                 e.Result,
@@ -142,7 +120,7 @@ public sealed partial class VolumeStore
     // or change the volume that has taken over the old name. Under the lock the name stays as it is.
     private async ValueTask ExpectNameAsync(VolumeInfo info, CancellationToken cancellation)
     {
-        if (DecodeEntry(info.Name, await FindEntryAsync(info.PoolId, info.Name, cancellation)) != info.Id)
+        if (await store.Directory.FindIdAsync(info.PoolId, info.Name, cancellation) != info.Id)
         {
             throw new VolumeException(
                 VolumeProblem.Conflict,
@@ -150,18 +128,4 @@ public sealed partial class VolumeStore
             );
         }
     }
-
-    // Who has read the header before this has to read it again before the next operation on the volume: whoever was
-    // shut out, or is no gateway and has the volume open unseen, finds out instead of taking removed objects for holes.
-    internal async ValueTask MakeAllLookAsync(Volume volume, CancellationToken cancellation)
-    {
-        if (_authority is not null)
-        {
-            await MoveBarrierAsync([volume.Info], cancellation);
-        }
-    }
-
-    /// <summary>A number that nobody else draws.</summary>
-    [Experimental(NoPromise.Id)]
-    public ulong NewNumber() => (ulong)_random.NextInt64(1, long.MaxValue);
 }

@@ -1,0 +1,116 @@
+using Storage.Block;
+
+namespace Storage.Volumes;
+
+/// <summary>Grows and shrinks volumes.</summary>
+public sealed class VolumeResizer(VolumeStore store)
+{
+    /// <inheritdoc cref="VolumeStore.ResizeAsync"/>
+    internal async ValueTask<VolumeInfo> ResizeAsync(
+        VolumeName name,
+        long size,
+        bool allowShrink,
+        CancellationToken cancellation
+    )
+    {
+        VolumeGuards.CheckSize(size);
+        VolumeGuards.RefuseSnapshot(name);
+        return await ResizeFoundAsync(await store.GetAsync(name, cancellation), size, allowShrink, cancellation);
+    }
+
+    /// <summary>Resizes the very volume that was read, and never another one that has taken over its name.</summary>
+    public async ValueTask<VolumeInfo> ResizeFoundAsync(
+        VolumeInfo info,
+        long size,
+        bool allowShrink,
+        CancellationToken cancellation
+    )
+    {
+        VolumeName name = info.Name;
+        store.Guards.RefuseUnlessWhole(info);
+        VolumeGuards.RefuseSizeBelowKeys(info with { Size = size });
+        size = info.SizeFor(size - info.DataOffset);
+        VolumeGuards.CheckSize(size);
+        if (size < info.Size)
+        {
+            if (!allowShrink)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Invalid,
+                    $"volume {name} has {info.Size} bytes; shrinking it to {size} loses data: pass allowShrink "
+                        + "if that is meant"
+                );
+            }
+
+            return await ShrinkAsync(new Volume(store.Client, info, null, store), size, cancellation);
+        }
+
+        if (store.HasAuthority)
+        {
+            // It may be one that shrinks the volume.
+            await store.Openers.WaitForCommandAsync(new VolumeLockSteps(store.Client, info), name, cancellation);
+        }
+
+        VolumeInfo after = info with { Size = size };
+        await store.Namespaces.GrowInNamespaceAsync(after, cancellation);
+        after = await store.Headers.ReplaceHeaderAsync(info, after, null, cancellation, unlessCommand: true);
+        await store.Openers.AnnounceChangeAsync(after, cancellation);
+        return after;
+    }
+
+    private async ValueTask<VolumeInfo> ShrinkAsync(Volume volume, long size, CancellationToken cancellation)
+    {
+        VolumeInfo after = volume.Info;
+        await store.Locks.RunLockedAsync(
+            volume,
+            async () =>
+            {
+                // Another command may have rolled the volume back, or shrunk it further, while this one waited.
+                await store.RefreshAsync(volume, cancellation);
+                store.Guards.RefuseUnlessWhole(volume.Info);
+                if (size > volume.Size)
+                {
+                    await store.Namespaces.GrowInNamespaceAsync(volume.Info with { Size = size }, cancellation);
+                }
+
+                after = await CutAsync(volume, size, cancellation);
+            },
+            cancellation
+        );
+        return after;
+    }
+
+    // With a command's lock.
+    internal async ValueTask<VolumeInfo> CutAsync(Volume volume, long size, CancellationToken cancellation)
+    {
+        await store.Clones.CutParentAsync(volume, size, cancellation);
+        await store.Barriers.MakeAllLookAsync(volume, cancellation);
+        await store.RefreshAsync(volume, cancellation);
+
+        // Before the header changes: if it were after, a crash in between and a later growth would bring old data back.
+        await store.Objects.TrimAsync(volume, size, cancellation);
+
+        // The data is gone, so this must not be refused. The lock does not keep others from changing the header: they
+        // may clone or remove a snapshot meanwhile.
+        VolumeInfo info = volume.Info;
+        while (
+            !await store.Headers.TryReplaceHeaderAsync(
+                info,
+                info with
+                {
+                    Size = size,
+                },
+                cancellation,
+                volume.Maintenance
+            )
+        )
+        {
+            info = await store.Headers.RereadAsync(info, cancellation);
+        }
+
+        return info with
+        {
+            Size = size,
+        };
+    }
+}
