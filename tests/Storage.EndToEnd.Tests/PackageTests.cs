@@ -30,7 +30,7 @@ public sealed partial class PackageTests(ClusterFixture cluster)
                 "-v",
                 "q",
                 "-nologo",
-                "-p:TranslateLess=true"
+                "-p:Translate=most"
             );
         }
 
