@@ -112,12 +112,7 @@ internal sealed class BulletinExchange(
         sender.WasContradicted |= Contradicts(bulletin);
         if (sender.IsForked && !wasForked)
         {
-            context.Log.LogError(
-                "mon.{Name} and mon.{Other} have different histories, because monitors have run from older copies "
-                    + "of their folders. 'storage health' says what to do",
-                context.Name,
-                roster.NameOf(from.Id)
-            );
+            LogFork(from.Id);
             Tick(); // only the monitor that is ahead can see it
         }
         else if (!sender.IsForked)
@@ -132,6 +127,30 @@ internal sealed class BulletinExchange(
             .MaxBy(position => position.Index);
         EndAbstentionIfDue();
         driver.SchedulePump();
+    }
+
+    // A monitor that is no member is heard too, because it may have been added after this one's folder was copied.
+    // Health knows only the members, though.
+    private void LogFork(ulong other)
+    {
+        if (roster.IsMember(other))
+        {
+            context.Log.LogError(
+                "mon.{Name} and mon.{Other} have different histories, because monitors have run from older copies "
+                    + "of their folders. 'storage health' says what to do",
+                context.Name,
+                roster.NameOf(other)
+            );
+        }
+        else
+        {
+            context.Log.LogWarning(
+                "mon.{Name} ignores a monitor with the id {Other}, which is no member and has a different history. "
+                    + "Stop that monitor, unless 'storage health' says that these monitors' state is old",
+                context.Name,
+                other
+            );
+        }
     }
 
     private bool IsAwaited(MonitorPeer peer) =>
