@@ -53,6 +53,15 @@ public sealed class ProofServiceTests
         Assert.Empty(report.Unknown);
     }
 
+    [Fact]
+    public async Task ALossCountsUnderTheOldNameOfAMovedVolume()
+    {
+        VolumeInfo old = await CreateAsync("pool/old");
+        VolumeInfo moved = await _store.Mover.MoveAsync(old.Name, VolumeName.Parse("other/vm"));
+        _monitor.Lose(moved, () => AnswerWith(moved.DataObject(0)));
+        Assert.Equal("other/vm", Assert.Single((await ProveAsync(ProofSubject.Volume, "pool/old")).Losses).Volume);
+    }
+
     [Theory]
     [InlineData(ProofSubject.Volume, "pool/vm")]
     [InlineData(ProofSubject.Pool, "pool")]

@@ -46,6 +46,12 @@ public sealed class ProofService(ServiceContext context, LossService losses)
     )
     {
         await context.Rights.RequireOperatorAsync(caller, cancellation);
+        if (subject == ProofSubject.Volume)
+        {
+            // The old name of a moved volume leads to it, but its losses bear the new one.
+            name = (await context.Store.OpenAsync(VolumeName.Parse(name), null, cancellation)).Info.Name.ToString();
+        }
+
         var proofs = new PgProofs(
             context.Admin(),
             subject switch
@@ -169,11 +175,10 @@ public sealed class ProofService(ServiceContext context, LossService losses)
             .Select(pg => pg.ToString());
     }
 
-    private async Task<HashSet<string>> FindPgsOfVolumeAsync(string text, CancellationToken cancellation)
+    private async Task<HashSet<string>> FindPgsOfVolumeAsync(string name, CancellationToken cancellation)
     {
         VolumeStore store = context.Store;
-        VolumeName name = (await store.OpenAsync(VolumeName.Parse(text), null, cancellation)).Info.Name;
-        VolumeInfo? volume = await store.GetAsync(name with { Snapshot = null }, cancellation);
+        VolumeInfo? volume = await store.GetAsync(VolumeName.Parse(name) with { Snapshot = null }, cancellation);
         var all = new HashSet<string>();
         while (volume is not null)
         {
