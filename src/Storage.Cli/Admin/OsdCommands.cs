@@ -49,7 +49,7 @@ internal static class OsdCommands
             ),
             Change(
                 "trust",
-                "Takes back OSDs that the monitors have set aside as sick.",
+                "Takes back OSDs that the monitors have marked down as sick.",
                 (admin, request, cancellation) => admin.OsdTrustAsync(request, cancellationToken: cancellation)
             ),
             OsdMaintenance.OkToStop(),

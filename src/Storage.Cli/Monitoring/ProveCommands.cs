@@ -52,7 +52,7 @@ internal static class ProveCommands
         var group = new Argument<string>("PG") { Description = "The PG, as in 1.2a." };
         return new Verb(
             "pg",
-            "A PG's newest receipts, each chained to the one before. Exit code 1 if there is a gap.",
+            "A PG's newest comparisons (receipts), each chained to the one before. Exit code 1 if there is a gap.",
             "storage prove pg 1.2a"
         )
         {

@@ -80,7 +80,7 @@ internal static class VolumeNamespaceCommands
         Option<string?> tier = VolumeSetCommand.Tier("Where the data of its volumes without a wish should lie.");
         return new Verb(
             "set",
-            "Changes a namespace's limits or its wish for a tier. Volumes that are beyond the limits stay.",
+            "Changes a namespace's limits or its tier preference. Volumes that are beyond the limits stay.",
             "storage volume namespace set fast/shop --max-size 1TiB",
             "storage volume namespace set vms/archive --tier slow"
         )

@@ -55,7 +55,7 @@ public static class HealthCodes
             "MON_DISK_FULL",
             Monitors,
             """
-            A monitor's file system has less room than 16 MiB and two snapshots of its state. The monitor gives way as
+            A monitor's file system has less room than 16 MiB and two snapshots of its state. The monitor resigns as
             for `MON_DISK_SLOW`, and waits if a write finds no room.
             """,
             "Make room, but delete nothing in the monitor's folder. The monitor then goes on by itself."
@@ -175,7 +175,7 @@ public static class HealthCodes
             name the host, the device and its serial number.
             """,
             """
-            Read the kernel's log there, and [replace the disk](../operate/nodes.md#disks) or mend its connection. The
+            Read the kernel's log there, and [replace the disk](../operate/nodes.md#disks) or repair its connection. The
             OSD [comes back by itself](../operate/operations.md#hanging-and-slow-disks) when the device answers again.
             """
         );
