@@ -301,6 +301,7 @@ public sealed class CompressionTests
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public void DamagedBlobIsNeverReturnedAsData()
     {
         using var kit = new StoreKit(inMemory: true) { Compression = PoolCompression.Lz4 };

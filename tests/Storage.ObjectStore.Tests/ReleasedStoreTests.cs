@@ -15,6 +15,7 @@ public sealed class ReleasedStoreTests : IDisposable
     private readonly string _folder = Directory.CreateTempSubdirectory("released-").FullName;
 
     [Fact]
+    [Trait("Length", "long")]
     public void AStoreOfTheFirstReleaseIsWholeAndTakesWhatIsNew()
     {
         Unpack("v1", "osd.0");

@@ -133,6 +133,7 @@ public sealed class BucketCounterTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task ACountOfManyPagesIsExactWhileEntriesChangeBeforeAndBehindIt()
     {
         S3Options options = _world.Options with { IndexShards = 1 };

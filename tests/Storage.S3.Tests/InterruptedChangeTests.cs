@@ -217,7 +217,7 @@ public sealed class InterruptedChangeTests
                 int step = 0;
                 while (await RunAsync(change, step, fate, smallObjectBytes))
                 {
-                    step += Effort.Stride(2);
+                    step += Effort.Stride(3);
                 }
 
                 Assert.True(step > 0, "the change writes nothing");

@@ -128,6 +128,7 @@ public sealed class JobTakeoverTests
         });
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public void ARollbackThatIsTakenOverNeverUndoesWhatAGuestHasWrittenSince(bool isReplaced) =>
@@ -183,6 +184,7 @@ public sealed class JobTakeoverTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void APausedRunnerChangesNothingAfterTheTakeover() =>
         _world.Run(async () =>
         {
@@ -285,6 +287,7 @@ public sealed class JobTakeoverTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void ACopyThatIsInterruptedAtAnyStepLeavesNoVolumeSnapshotOrJob() =>
         _world.Run(async () =>
         {

@@ -8,6 +8,7 @@ namespace Storage.Services.Tests;
 public sealed class RehearsalSimulationTests
 {
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("3")]
     [InlineData("2+2")]
     public void OneMoreFaultDoesNotStopAPoolThatOnlyMovesData(string redundancy)

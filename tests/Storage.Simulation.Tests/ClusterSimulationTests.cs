@@ -64,6 +64,7 @@ public sealed class ClusterSimulationTests
 
     [Theory]
     [Sweep]
+    [Trait("Length", "long")]
     [InlineData("calm", 4)]
     [InlineData("network", 10)]
     [InlineData("crashes", 10)]
@@ -74,13 +75,18 @@ public sealed class ClusterSimulationTests
     [InlineData("full", 6)]
     [InlineData("beyond", 8)]
     [InlineData("monitors", 10)]
+    public void EachKindOfFaultLosesNothingAndEverythingConverges(string name, int seeds) =>
+        SeedSweep.Run(Scenario.Load(name), 1, seeds);
+
+    [Theory]
+    [Sweep]
     [InlineData("clones", 4)]
     [InlineData("groups", 4)]
     [InlineData("jobs", 20)]
     [InlineData("sites", 4)]
     [InlineData("mirrors", 2)]
     [InlineData("s3", 8)]
-    public void NothingIsLostAndEverythingConverges(string name, int seeds) =>
+    public void EachWorkloadLosesNothingAndEverythingConverges(string name, int seeds) =>
         SeedSweep.Run(Scenario.Load(name), 1, seeds);
 
     [Fact]

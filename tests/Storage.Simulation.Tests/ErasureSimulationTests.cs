@@ -34,6 +34,7 @@ public sealed class ErasureSimulationTests
         );
 
     [Fact]
+    [Trait("Length", "long")]
     public void ADrawnRunReplaysFromItsFile()
     {
         Scenario erasure = Scenario.Load("erasure");

@@ -34,6 +34,7 @@ public sealed class GatewaySimulationTests
     }
 
     [Fact]
+    [Trait("Length", "long")]
     public void TheMapTellsWhichGatewaysLiveAfterFaultsAndUpgrades()
     {
         SimulationResult[] results =

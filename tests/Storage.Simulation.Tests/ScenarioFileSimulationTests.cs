@@ -8,6 +8,7 @@ namespace Storage.Simulation.Tests;
 public sealed class ScenarioFileSimulationTests
 {
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("destroyed-blocks", "fault.DestroyBlock")]
     [InlineData("forgetful-disks", "fault.LostWrites")]
     [InlineData("filling-disks", "fault.FullDisk")]
@@ -56,6 +57,7 @@ public sealed class ScenarioFileSimulationTests
     }
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(11000712)] // a listing asks the directory, where only a copy that was arriving is damaged
     [InlineData(11000531)] // a mover meets the damage after the clients have ended
     public void DamageBesideAMoveWaitsForTheOperatorAndStopsNobodyElse(ulong seed) =>

@@ -8,6 +8,7 @@ namespace Storage.Simulation.Tests;
 public sealed class SickDiskSimulationTests
 {
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(FaultKind.HungDisk, 0, "check.hung_disk_named")] // everything hangs
     [InlineData(FaultKind.HungDisk, 1, "check.hung_disk_named")] // reads
     [InlineData(FaultKind.HungDisk, 2, "check.progress_under_fault")] // writes

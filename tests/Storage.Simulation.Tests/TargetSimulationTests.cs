@@ -6,6 +6,7 @@ namespace Storage.Simulation.Tests;
 public sealed class TargetSimulationTests
 {
     [Fact]
+    [Trait("Length", "long")]
     public void HostsCountAndFenceEachOtherWhileGatewaysFailAndASeedRepeatsItself()
     {
         SimulationResult Run(int seed) => new SimulationRun((ulong)seed, Scenario.Load("targets")).Execute();

@@ -26,6 +26,7 @@ public sealed class TieringSimulationTests
         );
 
     [Fact]
+    [Trait("Length", "long")]
     public void ADrawnRunReplaysFromItsFile()
     {
         Scenario tiering = Scenario.Load("tiering");

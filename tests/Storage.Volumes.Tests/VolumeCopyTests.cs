@@ -64,6 +64,7 @@ public sealed class VolumeCopyTests
         });
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public void ACopyWhoseSourceGoesMeanwhileIsWholeOrLeavesNothing(bool isNameUsedAgain) =>
@@ -104,6 +105,7 @@ public sealed class VolumeCopyTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void OfTwoCopiesToOneNameExactlyOneIsConfirmedAndHasItsData() =>
         _world.Run(async () =>
         {

@@ -162,6 +162,7 @@ public sealed class VolumeInterruptionTests
         );
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public void AFlatteningThatWasInterruptedCanBeRepeated(bool hasSnapshot) =>

@@ -141,6 +141,7 @@ public sealed class VolumePassphraseTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void ARollbackBesideAKeyCommandLeavesAHeaderThatOpens() =>
         _world.Run(async () =>
         {

@@ -68,6 +68,7 @@ public sealed class VolumeUsageTests
         });
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]

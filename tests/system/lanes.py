@@ -22,16 +22,21 @@ from pathlib import Path
 RESULTS = Path("artifacts/tests")
 END_TO_END = "Storage.EndToEnd.Tests"
 SHORT, LONG = "Length!=long", "(Length=long|Length=sweep)"
+QUICK = f"{SHORT}&Needs!=programs"
 # The projects that take longest begin first, so that no lane is left alone with one of them.
 LONGEST = [f"Storage.{name}.Tests" for name in ("Simulation", "S3", "Volumes", "Services", "ObjectStore")]
 LANES = 3
 
-# Tests make much garbage that dies at once, and threads that spin would take the cores from other lanes.
+# Tests make much garbage that dies at once, and threads that spin would take the cores from other lanes. The runtime
+# usually optimizes hot code only after a pause in which no new code was called, and tests never make that pause.
 IN_PROCESS = {
+    "DOTNET_TC_CallCountingDelayMs": "0",
+    "DOTNET_TC_CallCountThreshold": "0x400",
     "DOTNET_gcConcurrent": "0",
     "DOTNET_GCgen0size": "0x4000000",
     "DOTNET_ThreadPool_UnfairSemaphoreSpinLimit": "0",
 }
+FULL = {"STORAGE_TEST_EFFORT": "full"}
 # Daemons are precompiled: only their hottest code is compiled again.
 WITH_DAEMONS = {"DOTNET_TC_CallCountThreshold": "0x2000"}
 
@@ -51,6 +56,8 @@ class Job:
         command += ["--logger", f"trx;LogFileName={self.name}.trx", "--results-directory", str(RESULTS)]
         conditions = "&".join(f"({condition})" for condition in self.conditions if condition)
         command += ["--filter", conditions] if conditions else []
+        if self.variables.keys() & FULL.keys():
+            command += ["--blame-hang-timeout", "20m", "--blame-hang-dump-type", "none"]  # names a test that hangs
         if self.project == "Storage.Simulation.Tests" and LONG in self.conditions:
             command = ["bash", "-c", '. tests/simulation-runtime && exec "$@"', "-", *command]
         if self.project != END_TO_END:
@@ -67,11 +74,12 @@ def end_to_end_jobs(level: str, chosen: str) -> Iterator[Job]:
     """Each of these jobs has a cluster that its tests share. They mostly wait, so long runs have two at a time."""
     length = {"short": SHORT, "long": LONG, "all": ""}[level]
     parts = [string.ascii_uppercase] if level == "short" else ["ABCDEFGHIJKL", "MNOPQRSTUVWXYZ"]
+    variables = WITH_DAEMONS if level == "short" else WITH_DAEMONS | FULL
     for letters in parts:
         classes = "|".join(f"FullyQualifiedName~{END_TO_END}.{letter}" for letter in letters)
-        yield Job(f"{END_TO_END}.{letters[0]}-{letters[-1]}", END_TO_END, [chosen, length, classes], WITH_DAEMONS)
+        yield Job(f"{END_TO_END}.{letters[0]}-{letters[-1]}", END_TO_END, [chosen, length, classes], variables)
     others = f"FullyQualifiedName!~{END_TO_END}."
-    yield Job("Storage.Fuzz.Tests", END_TO_END, [chosen, length, others], WITH_DAEMONS)
+    yield Job("Storage.Fuzz.Tests", END_TO_END, [chosen, length, others], variables)
 
 
 def plan(level: str, filters: dict[str, str]) -> list[Job]:
@@ -79,10 +87,10 @@ def plan(level: str, filters: dict[str, str]) -> list[Job]:
     projects = [project for project in dict.fromkeys(LONGEST + sorted(filters)) if project in filters]
     projects = [project for project in projects if project != END_TO_END]
     if level in ("long", "all"):
-        full = IN_PROCESS | {"STORAGE_TEST_EFFORT": "full"}
-        jobs += [Job(f"{project}.long", project, [filters[project], LONG], full) for project in projects]
+        jobs += [Job(f"{project}.long", project, [filters[project], LONG], IN_PROCESS | FULL) for project in projects]
     if level != "long":
-        jobs += [Job(project, project, [filters[project], SHORT], IN_PROCESS) for project in projects]
+        short = QUICK if level == "quick" else SHORT
+        jobs += [Job(project, project, [filters[project], short], IN_PROCESS) for project in projects]
     return jobs
 
 
@@ -135,7 +143,12 @@ def main(level: str, assembly: str, *projects: str) -> int:
     RESULTS.mkdir(parents=True)
     jobs = plan(level, {name: chosen for name, _, chosen in (project.partition("=") for project in projects)})
     run_all(jobs, assembly)
-    passed, failed, skipped = map(sum, zip(*map(report, jobs)))  # noqa: B905 (Python 3.9 has no 'strict')
+    counts = [report(job) for job in jobs]
+    passed, failed, skipped = (sum(count[kind] for count in counts) for kind in range(3))
+    idle = {job.project for job in jobs} - {job.project for i, job in enumerate(jobs) if any(counts[i])}
+    for project in sorted(idle) if level == "all" else []:
+        print(f"{project} has run no test")
+        failed += 1
     print(f"{passed} passed, {failed} failed, {skipped} skipped")
     return int(passed == 0 or failed > 0 or (skipped > 0 and "STORAGE_TESTS_NEED_ALL" in os.environ))
 

@@ -11,6 +11,7 @@ public sealed class HealedSpaceTests
     private const int Block = SnapshotHistory.Block;
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("copies", 0, false)]
     [InlineData("copies", 1, false)]
     [InlineData("backfill", 0, false)]

@@ -12,6 +12,7 @@ public sealed class BackupFormatTests
 
     /// <summary>A bucket as the first release with backups wrote it.</summary>
     [Theory]
+    [Trait("Length", "long")]
     [InlineData("plain", null)]
     [InlineData("encrypted", "a passphrase")]
     public async Task BackupsOfTheFirstFormatCanBeRead(string folder, string? passphrase)

@@ -24,6 +24,7 @@ public sealed class S3BucketTests : IAsyncLifetime
     public Task DisposeAsync() => _store.DisposeAsync().AsTask();
 
     [Fact]
+    [Trait("Length", "long")]
     public async Task ABackupIntoALockedBucketAndItsRestoreOutlastABadLink()
     {
         await using var proxy = new FaultyProxy(_store.Endpoint);

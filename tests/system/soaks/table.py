@@ -78,7 +78,7 @@ def soaks(seed: int) -> list[Soak]:
             "long",
             "",
             "Runs all C# tests with every step and with fresh seeds. $STORAGE_TEST_SEED sets the first seed.",
-            [Run(60, variables={"STORAGE_TEST_SEED": str(seed)})],
+            [Run(45, variables={"STORAGE_TEST_SEED": str(seed)})],
             [*SMALL_GUEST, *S3_CLIENTS, *debian("fio", "iscsi-test-cu:libiscsi-bin"), disk(25)],
         ),
         Soak(

@@ -81,6 +81,7 @@ public sealed class CutAndRaceTests
         });
 
     [Theory]
+    [Trait("Length", "long")]
     [InlineData(true)]
     [InlineData(false)]
     public void AVolumeAndItsLastSnapshotAreDeletedAtOnce(bool volumeFirst) =>
@@ -136,6 +137,7 @@ public sealed class CutAndRaceTests
         });
 
     [Fact]
+    [Trait("Length", "long")]
     public void TwoControllersMakeOneClone() =>
         _world.Run(async () =>
         {
