@@ -47,7 +47,7 @@ internal static class Programs
         program.StartsWith("python:", StringComparison.Ordinal)
             ? Directory.Exists(Path.Combine("/usr/lib/python3/dist-packages", program[7..]))
         : program.Contains(".so.", StringComparison.Ordinal) ? NativeLibrary.TryLoad(program, out _)
-        : $"{Environment.GetEnvironmentVariable("PATH")}:/sbin:/usr/sbin"
+        : (Environment.GetEnvironmentVariable("PATH") ?? "")
             .Split(':', StringSplitOptions.RemoveEmptyEntries)
             .Any(folder => File.Exists(Path.Combine(folder, program)));
 }
