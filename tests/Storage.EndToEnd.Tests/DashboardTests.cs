@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.Json;
 using Deque.AxeCore.Playwright;
 using Microsoft.Playwright;
@@ -215,7 +214,7 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
 
     [FactWith("chromium")]
     [Trait("Length", "long")]
-    public async Task TenThousandVolumesAndAThousandOsdsLoadWithinASecond()
+    public async Task PagesOfTenThousandVolumesAndAThousandOsdsReadOnlyWhatTheyShow()
     {
         await using OwnCluster own = await OwnCluster.UpAsync(cluster, "large", 40, "--mons", "1");
         await own.OkAsync("volume", "snapshot", "create", "demo@one");
@@ -248,11 +247,26 @@ public sealed class DashboardTests(ClusterFixture cluster, ITestOutputHelper out
                 ]
         )
         {
-            var watch = Stopwatch.StartNew();
-            await browser.Page.GotoAsync(path);
-            await browser.SeeAsync(shows);
-            output.WriteLine($"{path}: {watch.ElapsedMilliseconds} ms");
-            Assert.InRange(watch.ElapsedMilliseconds, 0, 1000);
+            // A census may read all volumes meanwhile, so one load must be cheap. bench/dashboard has the time.
+            await own.WaitAsync($"a cheap load of {path}", async () =>
+            {
+                long before = await ReadsAsync();
+                await browser.Page.GotoAsync(path);
+                await browser.SeeAsync(shows);
+                long reads = await ReadsAsync() - before;
+                output.WriteLine($"{path}: {reads} reads");
+                return reads <= 500;
+            });
+            Assert.InRange(await browser.Page.Locator("tbody tr").CountAsync(), 0, 200);
+        }
+
+        async Task<long> ReadsAsync()
+        {
+            using JsonDocument perf = await own.JsonAsync("osd", "perf");
+            return perf
+                .RootElement.GetProperty("osds")
+                .EnumerateArray()
+                .Sum(osd => osd.GetProperty("metrics").GetProperty("counters").GetProperty("reads").GetInt64());
         }
     }
 

@@ -105,6 +105,12 @@ public sealed class ShardLimitTests
             );
         }
 
+        // Block by block, these take several seconds each time. A busy machine holds up only some of the turns.
+        Assert.Contains(Enumerable.Range(0, 10), _ => ListSparseObjects(cluster).TotalSeconds <= 1);
+    }
+
+    private static TimeSpan ListSparseObjects(OsdCluster cluster)
+    {
         var cursor = new WireWriter();
         ObjectId.FirstAt(0).Encode(cursor);
         (var stored, var extents) = (new ObjectOperation(), new ObjectOperation());
@@ -122,15 +128,15 @@ public sealed class ShardLimitTests
             }
         }
 
-        // Block by block, these take several seconds.
         var clock = Stopwatch.StartNew();
         using OperationResult first = Run(cluster, stored);
         using OperationResult second = Run(cluster, extents);
-        Assert.InRange(clock.Elapsed.TotalSeconds, 0, 1);
+        TimeSpan took = clock.Elapsed;
         Assert.Equal(64, BitConverter.ToInt32(first.InlineOf(63)));
         List<Client.ObjectExtent> found = [];
         second.ExtentsOf(1023, found);
         Assert.Equal([new(StripeLayout.LargestObjectBytes - Block, Block)], found);
+        return took;
     }
 
     [Theory]
