@@ -121,7 +121,7 @@ class Pool:
         self.cluster.storage("pool", "create", self.object_pool, *options, "object", "--if-not-exists")
         self.cluster.storage("pool", "create", self.pool, *options, "block")
         if not self.cluster.own:
-            cleanup.callback(self.cluster.storage, "pool", "rm", self.pool, "--yes-i-really-mean-it")
+            cleanup.callback(self.cluster.storage, "pool", "rm", self.pool, "--now", "--yes-i-really-mean-it")
 
     def create_bucket(self) -> None:
         s3.run(self.args.s3_bench, self.endpoints, load="fill", bucket=self.bucket, objects=1)

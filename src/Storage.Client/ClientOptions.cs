@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using Storage.Cluster;
+using Storage.Invariants;
 
 namespace Storage.Client;
 
@@ -32,6 +34,11 @@ public sealed record ClientOptions
     /// <summary>The name of the client's host in the CRUSH map, or of its rack or site. Its reads then come from a copy
     /// there, and in a stretched cluster from its site.</summary>
     public string? Location { get; init; }
+
+    /// <summary>The client's map also has the pools in the trash. That is for OSDs, which go on moving those pools'
+    /// objects between tiers.</summary>
+    [Experimental(NoPromise.Id)]
+    public bool SeesTrash { get; init; }
 
     /// <summary>Bytes of data, to write or to be read, that may be under way; operations beyond wait their turn. One
     /// operation may always be under way.</summary>

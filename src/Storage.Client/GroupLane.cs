@@ -104,7 +104,8 @@ internal sealed class GroupLane
             return;
         }
 
-        if (Fate == LaneFate.Regroup || (_mapping is not null && pool.PgCount != PgCount))
+        // A pool that was gone in an earlier map of this update has been restored.
+        if (Fate is LaneFate.Regroup or LaneFate.PoolGone || (_mapping is not null && pool.PgCount != PgCount))
         {
             Fate = LaneFate.Regroup;
             return;
@@ -148,7 +149,7 @@ internal enum LaneFate
     /// waited.</summary>
     NewInterval,
 
-    /// <summary>pg_num changed: they belong to other PGs now.</summary>
+    /// <summary>pg_num changed, or the pool is back: their PGs are looked up anew.</summary>
     Regroup,
 
     /// <summary>They fail, unless the pool was only a tier.</summary>

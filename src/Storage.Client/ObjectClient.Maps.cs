@@ -35,7 +35,7 @@ public sealed partial class ObjectClient
         ClusterMap? map = _map;
         if (!update.Full.IsEmpty)
         {
-            ClusterMap full = ClusterMap.Decode(update.Full.Span);
+            ClusterMap full = ViewOf(ClusterMap.Decode(update.Full.Span));
             if (map is not null && full.Fsid != map.Fsid)
             {
                 throw new MalformedDataException(
@@ -68,7 +68,7 @@ public sealed partial class ObjectClient
             if (increment.Epoch == map.Epoch.Next && map.Lineage.Accepts(increment))
             {
                 bool begins = ReferenceEquals(map, _map);
-                map = map.Apply(increment);
+                map = ViewOf(map.Apply(increment));
                 FollowAll(map, begins, skips: false);
             }
         }
@@ -79,6 +79,8 @@ public sealed partial class ObjectClient
             OnMapChanged(map);
         }
     }
+
+    private ClusterMap ViewOf(ClusterMap map) => _options.SeesTrash ? map : map.WithoutTrash;
 
     private void FollowAll(ClusterMap map, bool begins, bool skips)
     {

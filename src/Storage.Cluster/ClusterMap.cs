@@ -18,6 +18,8 @@ public sealed class ClusterMap
     private readonly OsdInfo?[] _osds;
     private readonly Dictionary<long, PoolInfo> _pools;
     private readonly Dictionary<long, PoolMappings?> _mappings; // the keys never change, so readers need no lock
+    private readonly ClusterMap? _whole; // set in a map that hides the trash of that one
+    private ClusterMap? _withoutTrash;
     private uint[]? _weights;
     private StrongBox<Stretch?>? _stretch;
     private VolumeTenants? _tenants;
@@ -48,6 +50,15 @@ public sealed class ClusterMap
             Lineage = from.Lineage;
             LastPoolId = from.LastPoolId;
         }
+    }
+
+    // Both maps place the remaining pools alike, so they share what they have worked out.
+    private ClusterMap(ClusterMap whole, Dictionary<long, PoolInfo> pools)
+        : this(whole, whole._osds, pools, whole.Crush)
+    {
+        (_whole, _withoutTrash, _mappings) = (whole, this, whole._mappings);
+        PgTemp = PgTemp.RemoveRange(PgTemp.Keys.Where(group => !pools.ContainsKey(group.Pool)));
+        UpmapItems = UpmapItems.RemoveRange(UpmapItems.Keys.Where(group => !pools.ContainsKey(group.Pool)));
     }
 
     /// <summary>Identity of the cluster.</summary>
@@ -106,10 +117,10 @@ public sealed class ClusterMap
     public Stretch? Stretch => (_stretch ??= new(Stretch.Read(Crush, Configuration.GetValueOrDefault))).Value;
 
     /// <summary>Which namespaces the volumes belong to.</summary>
-    public VolumeTenants Tenants => _tenants ??= new VolumeTenants(Configuration);
+    public VolumeTenants Tenants => _tenants ??= _whole?.Tenants ?? new VolumeTenants(Configuration);
 
     /// <summary>In which tiers volumes, namespaces and buckets want their data to lie.</summary>
-    public TierWishes TierWishes => _wishes ??= new TierWishes(Configuration, Tenants);
+    public TierWishes TierWishes => _wishes ??= _whole?.TierWishes ?? new TierWishes(Configuration, Tenants);
 
     /// <summary>All marks of sickness, also those whose OSD has been removed or has another disk by now.</summary>
     public IReadOnlyDictionary<OsdId, SickMark> SickMarks => _sickMarks ??= SickMark.ReadAll(Configuration);
@@ -127,8 +138,21 @@ public sealed class ClusterMap
     /// (<see cref="PoolInfo.TierOf"/>).</summary>
     public IEnumerable<PoolInfo> Pools => _pools.Values.OrderBy(pool => pool.Id);
 
-    /// <summary>The pools that users know, in order of id: all but the hidden ones.</summary>
-    public IEnumerable<PoolInfo> VisiblePools => Pools.Where(pool => pool.TierOf == 0);
+    /// <summary>The pools that users know, in order of id: all but the hidden ones and the trash.</summary>
+    public IEnumerable<PoolInfo> VisiblePools => Pools.Where(pool => pool is { TierOf: 0, Trash: null });
+
+    /// <summary>The map as clients and operators see it: the pools in the trash are missing, as if they were gone.
+    /// Applying a change to it, or packing it, works on the whole map.</summary>
+    public ClusterMap WithoutTrash =>
+        _withoutTrash ??= _pools.Values.Any(pool => pool.Trash is not null)
+            ? new ClusterMap(this, _pools.Where(pool => pool.Value.Trash is null).ToDictionary())
+            : this;
+
+    /// <summary>The whole map, also if this one is <see cref="WithoutTrash"/>.</summary>
+    public ClusterMap WithTrash => _whole ?? this;
+
+    /// <summary>The removed pools that can be restored, without their hidden tiers, in order of id.</summary>
+    public IEnumerable<PoolInfo> TrashedPools => WithTrash.Pools.Where(pool => pool is { TierOf: 0, Trash: not null });
 
     /// <summary>Makes the first map of a cluster, with epoch 1.</summary>
     /// <param name="fsid">The cluster's identity.</param>
@@ -192,14 +216,14 @@ public sealed class ClusterMap
     /// <returns>The pool, or null.</returns>
     public PoolInfo? FindPool(long id) => _pools.GetValueOrDefault(id);
 
-    /// <summary>Finds a pool by name; never a hidden one that stores a tier.</summary>
+    /// <summary>Finds a pool by name; never a hidden one that stores a tier, nor one in the trash.</summary>
     /// <param name="name">The name.</param>
     /// <returns>The pool, or null.</returns>
     public PoolInfo? FindPool(string name)
     {
         foreach (PoolInfo pool in _pools.Values)
         {
-            if (pool.TierOf == 0 && string.Equals(pool.Name, name, StringComparison.Ordinal))
+            if (pool is { TierOf: 0, Trash: null } && string.Equals(pool.Name, name, StringComparison.Ordinal))
             {
                 return pool;
             }
@@ -395,6 +419,11 @@ public sealed class ClusterMap
     /// <exception cref="ArgumentException">The increment does not follow this epoch.</exception>
     public ClusterMap Apply(ClusterMapIncrement increment)
     {
+        if (_whole is not null)
+        {
+            return _whole.Apply(increment);
+        }
+
         if (increment.Epoch != Epoch.Next)
         {
             throw new ArgumentException($"increment {increment.Epoch} does not follow map {Epoch}", nameof(increment));
@@ -471,6 +500,11 @@ public sealed class ClusterMap
     /// <returns>The packed map.</returns>
     public byte[] Encode(byte known)
     {
+        if (_whole is not null)
+        {
+            return _whole.Encode(known);
+        }
+
         byte form = Math.Min(known, Math.Min(Level, FormatLevel.Newest));
         var writer = new WireWriter(4096);
         MapCodec.WriteForm(writer, form);

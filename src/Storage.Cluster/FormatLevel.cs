@@ -102,6 +102,9 @@ public static class FormatLevel
     /// Older ones would go on missing the object.</summary>
     public const byte MissedRemovals = SickDisks;
 
+    /// <summary>A removed pool may stay in the map; older OSDs would go on serving it.</summary>
+    public const byte PoolTrash = SickDisks;
+
     /// <summary>A member tells each new primary which of its objects a scrub has proven wrong.</summary>
     public const byte KnownBlame = SickDisks;
 

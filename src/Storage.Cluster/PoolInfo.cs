@@ -43,8 +43,9 @@ public enum PoolCompression : byte
 public sealed record PoolInfo
 {
     // 3 lacks autoscaling, 4 compression, 5 its ratio and level, 6 purged snapshots, 7 the volumes' barriers,
-    // 8 the layout, 9 tiers.
-    private const byte FormatVersion = 10;
+    // 8 the layout, 9 tiers. Only a pool in the trash has 11.
+    private const byte FormatVersion = 11;
+    private const byte WithoutTrash = 10;
     private const byte WithoutTiers = 9;
     private const byte WithoutLayout = 8;
     private const byte WithoutVolumeBarriers = 7;
@@ -69,7 +70,7 @@ public sealed record PoolInfo
     /// <summary>Number, 1 and up, never used again.</summary>
     public required long Id { get; init; }
 
-    /// <summary>Name, unique among pools.</summary>
+    /// <summary>Name, unique among the pools that are not in the trash.</summary>
     public required string Name { get; init; }
 
     /// <summary>Kind of redundancy.</summary>
@@ -84,6 +85,9 @@ public sealed record PoolInfo
 
     /// <summary>For a hidden pool that stores a tier: the id of its owner. Else 0.</summary>
     public long TierOf { get; init; }
+
+    /// <summary>Null unless the pool, or its owner, is in the trash.</summary>
+    public TrashMark? Trash { get; init; }
 
     /// <summary>The id by which users know the pool: its own, or its owner's.</summary>
     public long OwnerId => TierOf == 0 ? Id : TierOf;
@@ -233,10 +237,15 @@ public sealed record PoolInfo
 
     internal void Encode(WireWriter writer, byte form)
     {
-        byte version = form >= FormatLevel.VolumeBarriers ? FormatVersion : WithoutVolumeBarriers;
+        byte version =
+            Trash is not null && form >= FormatLevel.PoolTrash ? FormatVersion
+            : form >= FormatLevel.VolumeBarriers ? WithoutTrash
+            : WithoutVolumeBarriers;
         int start = MapCodec.BeginRecord(writer, form, version, Needs);
         writer.WriteInt64(Id);
-        writer.WriteString(Name);
+
+        // Clients of older releases skip the mark. They must not find a removed pool by its name or its application.
+        writer.WriteString(Trash is null ? Name : TrashMark.AliasOf(Id));
 
         // Clients of older releases refuse a whole map that has another kind. They pass over the layout, and need not
         // know it: members are placed as copies are, and the primary does all the coding.
@@ -249,7 +258,7 @@ public sealed record PoolInfo
         writer.WriteInt64(QuotaBytes);
         writer.WriteInt64(QuotaObjects);
         writer.WriteBoolean(IsFull);
-        writer.WriteString(Application);
+        writer.WriteString(Trash is null ? Application : "");
         writer.WriteUInt32(Created.Value);
         writer.WriteUInt64(SnapshotSequence);
         writer.WriteUInt64(SnapshotBarrier);
@@ -276,6 +285,13 @@ public sealed record PoolInfo
             writer.WriteBoolean(PgCount == 0);
             writer.WriteBoolean(Tiering is not null);
             Tiering?.Encode(writer);
+        }
+
+        if (version > WithoutTrash)
+        {
+            writer.WriteString(Name);
+            writer.WriteString(Application);
+            Trash!.Encode(writer);
         }
 
         MapCodec.EndRecord(writer, start);
@@ -414,6 +430,16 @@ public sealed record PoolInfo
         if (version > WithoutTiers)
         {
             pool = ReadTiers(ref reader, pool);
+        }
+
+        if (version > WithoutTrash)
+        {
+            pool = pool with
+            {
+                Name = reader.ReadString(),
+                Application = reader.ReadString(),
+                Trash = TrashMark.Decode(ref reader),
+            };
         }
 
         return allocations.Length == 0 ? pool : pool with { SnapshotAllocations = allocations };

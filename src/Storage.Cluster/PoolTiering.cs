@@ -121,6 +121,7 @@ public sealed record PoolTiering
                         Tiering = owner.Tiering,
                         Application = owner.Application,
                         IsFull = owner.IsFull,
+                        Trash = owner.Trash,
                         SnapshotSequence = owner.SnapshotSequence,
                         SnapshotBarrier = owner.SnapshotBarrier,
                         VolumeBarriers = owner.VolumeBarriers,

@@ -463,7 +463,15 @@ public class MapLeaderTests
         );
         Assert.Equal(
             RefusalReason.None,
-            core.Admin("PoolRemove", new PoolRemoveRequest { Name = "vms", Confirmed = true }).Refusal.Reason
+            core.Admin(
+                "PoolRemove",
+                new PoolRemoveRequest
+                {
+                    Name = "vms",
+                    Confirmed = true,
+                    Now = true,
+                }
+            ).Refusal.Reason
         );
         Assert.Empty(core.Map.PgTemp);
         Assert.Null(core.Map.FindPool("vms"));

@@ -12,7 +12,8 @@ public sealed partial class MonitorClusterTests
     private const string Looks =
         "Status Health LogLast OsdTree OsdDump PoolList PgList PgQuery PgListInconsistent MapGet CrushGet "
         + "ConfigGet BlocklistList OsdOkToStop OsdSafeToDestroy OsdMetrics CrushRuleList PoolAutoscaleStatus "
-        + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat AuthorityStatus ClusterFigures";
+        + "Sessions AuthList TokenList SlowOps StretchStatus GatewayList PoolHeat AuthorityStatus ClusterFigures "
+        + "PoolTrashList";
     private const string Volumes =
         "PoolSnapshotCreate PoolSnapshotPublish PoolSnapshotRemove BlocklistAdd NamespaceTagCreate";
     private const string Data = $"{Volumes} VolumeRelease";
@@ -22,7 +23,7 @@ public sealed partial class MonitorClusterTests
         "OsdDown OsdTrust OsdLost OsdSetFlag OsdUnsetFlag PoolCreate PoolRemove PoolSet PgScrub PgMarkUnfoundLost "
         + "CrushSet ConfigSet BlocklistRemove OsdClearErrors CrushEdit HealthMute HealthUnmute Balance "
         + "FinishUpgrade OsdIdentify StretchEnable StretchDisable GatewayRemove PoolTierAdd PoolTierDrain "
-        + "PoolTierPause";
+        + "PoolTierPause PoolTrashRestore PoolTrashPurge";
     private const string Trusts =
         "MonAdd MonRemove AuthCreate AuthRotate AuthRetire AuthCaps AuthRemove AuthorityGet NetworkSet "
         + "TokenCreate TokenRemove AuthPassword LogNote AuthorityBegin AuthoritySwitch AuthorityFinish "

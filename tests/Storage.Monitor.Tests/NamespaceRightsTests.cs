@@ -39,7 +39,14 @@ public sealed class NamespaceRightsTests
         Assert.Throws<RefusedException>(() => _core.Admin("ConfigSet", unset));
         Snapshot(_own);
         Do(new VolumeReleaseRequest { PoolId = Pool, Volume = _own });
-        Do(new PoolRemoveRequest { Name = "vms", Confirmed = true });
+        Do(
+            new PoolRemoveRequest
+            {
+                Name = "vms",
+                Confirmed = true,
+                Now = true,
+            }
+        );
         Assert.DoesNotContain(_core.Map.Configuration.Keys, name =>
             name.StartsWith("volumes/", StringComparison.Ordinal)
         );

@@ -81,7 +81,14 @@ public sealed class TierWishTests
         Do(Wish("volume", Id, "fast"));
         var unset = new ConfigSetRequest { Section = "wishes", Key = $"1/volume/{Id}" };
         Assert.Throws<RefusedException>(() => Refuse(unset));
-        Do(new PoolRemoveRequest { Name = "vms", Confirmed = true });
+        Do(
+            new PoolRemoveRequest
+            {
+                Name = "vms",
+                Confirmed = true,
+                Now = true,
+            }
+        );
         Assert.DoesNotContain(_core.Map.Configuration.Keys, TierWishes.IsKey);
         Assert.Equal(RefusalReason.NotFound, Refuse(Wish("volume", Id, "fast")));
     }

@@ -112,7 +112,15 @@ public sealed class TieredPoolTests
         Assert.Equal(["none", "zstd"], _cluster.Listed().Tiers.Select(tier => tier.Compression));
         Assert.Equal("", _cluster.Set("name", "guests"));
         Assert.Equal(["guests", "guests:hdd"], _cluster.Map.Pools.Select(pool => pool.Name));
-        _cluster.Do("PoolRemove", new PoolRemoveRequest { Name = "guests", Confirmed = true });
+        _cluster.Do(
+            "PoolRemove",
+            new PoolRemoveRequest
+            {
+                Name = "guests",
+                Confirmed = true,
+                Now = true,
+            }
+        );
         Assert.Empty(_cluster.Map.Pools);
     }
 

@@ -19,6 +19,7 @@ internal static class PoolCommands
             List(),
             Get(),
             Remove(),
+            PoolTrashCommands.Build(),
             Set(),
             TierCommands.Build(),
             HeatCommand.Build(),
@@ -345,9 +346,16 @@ internal static class PoolCommands
         {
             Description = "Confirm: all data in the pool is removed.",
         };
-        return new Verb("rm", "Removes a pool and all of its data.", "storage pool rm scratch --yes-i-really-mean-it")
+        var now = new Option<bool>("--now") { Description = "Free its space at once: it cannot be restored." };
+        return new Verb(
+            "rm",
+            "Moves a pool with all of its data to the trash.",
+            "storage pool rm scratch --yes-i-really-mean-it",
+            "storage pool rm scratch --now --yes-i-really-mean-it"
+        )
         {
             name,
+            now,
             sure,
         }.Does(
             async (run, cancellation) =>
@@ -357,25 +365,21 @@ internal static class PoolCommands
                     PoolListReply pools = await run
                         .Admin.PoolListAsync(new PoolListRequest(), cancellationToken: cancellation)
                         .ConfigureAwait(false);
+                    string fate = await PoolRemoval.DescribeAsync(run.Admin, run.Get(now), cancellation);
                     throw new OperatorException(
                         pools.Pools.FirstOrDefault(pool => pool.Name == run.Get(name)) is { } pool
                             ? string.Create(
                                 CultureInfo.InvariantCulture,
                                 $"this removes pool {pool.Name} with {pool.Objects} objects, "
-                                    + $"{Amount.Bytes(pool.StoredBytes)}, for good; add --yes-i-really-mean-it to "
+                                    + $"{Amount.Bytes(pool.StoredBytes)}, {fate}; add --yes-i-really-mean-it to "
                                     + $"do it."
                             )
                             : $"there is no pool '{run.Get(name)}'"
                     );
                 }
 
-                ChangeReply reply = await run
-                    .Admin.PoolRemoveAsync(
-                        new PoolRemoveRequest { Name = run.Get(name), Confirmed = true },
-                        cancellationToken: cancellation
-                    )
-                    .ConfigureAwait(false);
-                run.Print(reply, ChangeText.Of(reply, $"pool {run.Get(name)} removed"));
+                ChangeReply reply = await PoolRemoval.RemoveAsync(run.Admin, run.Get(name), run.Get(now), cancellation);
+                run.Print(reply, reply.Message);
             }
         );
     }

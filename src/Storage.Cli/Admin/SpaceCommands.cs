@@ -84,6 +84,13 @@ internal static class SpaceCommands
             "STORED is what clients wrote, one copy; USED counts all copies or shards; AVAIL is what clients can "
                 + "still write."
         );
+        if (usage.TrashPools > 0)
+        {
+            console.WriteLine(
+                $"Removed pools use {Amount.Bytes(usage.TrashBytes)}, which are freed when OSDs need the room: see "
+                    + "'storage pool trash ls'."
+            );
+        }
     }
 
     private static SpaceReport ReportOf(UsageSummary usage, PoolListReply pools) =>
@@ -97,6 +104,8 @@ internal static class SpaceCommands
                 UsedBytes = usage.UsedBytes,
                 TotalBytes = usage.TotalBytes,
                 AvailableBytes = usage.AvailableBytes,
+                TrashPools = usage.TrashPools,
+                TrashBytes = usage.TrashBytes,
             },
             Pools =
             {

@@ -146,6 +146,16 @@ public static class KnownSettings
             "A sound hard disk takes nearly as long for a seek."
         );
 
+    public static Setting<TimeSpan> PoolTrashTime { get; } =
+        Declare(
+            "mon_pool_trash_time",
+            Seconds(0, 31_536_000),
+            "86400",
+            "a [removed pool](../operate/pools.md#removing-and-restoring-a-pool) can be restored for so long; 0: not "
+                + "at all",
+            "A mistake is usually noticed by the next working day."
+        );
+
     public static Setting<int> GroupsPerOsd { get; } =
         Declare(
             "mon_target_pg_per_osd",

@@ -51,7 +51,8 @@ public sealed class ClusterObserver(DaemonContext context, string folder, Monito
 
     /// <exception cref="OperatorException">There is none yet.</exception>
     public ClusterMap Map =>
-        daemon.Map ?? throw new OperatorException($"{context.Name} has no map yet: the monitors have no quorum.");
+        daemon.Map?.WithoutTrash
+        ?? throw new OperatorException($"{context.Name} has no map yet: the monitors have no quorum.");
 
     /// <summary>What the dashboard's charts show of the last day.</summary>
     public ClusterHistory History { get; } = new();

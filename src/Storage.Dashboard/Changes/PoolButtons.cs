@@ -22,7 +22,11 @@ internal static class PoolButtons
             Command = "pool set",
             Warning = "Converts the pool to another redundancy. That may move all of its data, while clients go on.",
         },
-        Of("pool rm", "!{pool}", RemoveAsync),
+        Of("pool rm", "!{pool} --now?", RemoveAsync),
+        Of("pool trash restore", "{pool} --as={name}?", RestoreAsync),
+        Of("pool trash purge", "!{pool}", async (admin, run) =>
+            (await admin.PoolTrashPurgeAsync(new() { Pool = run.Subject })).Message
+        ),
         Of("pool tier add", "!{pool} {class}:{redundancy} --failure-domain={domain}?", AddTierAsync),
         Of("pool tier drain", "!{pool} {tier}", (admin, run) => DrainAsync(admin, run, cancels: false)),
         Of("pool tier cancel", "{pool} {tier}", (admin, run) => DrainAsync(admin, run, cancels: true)),
@@ -69,13 +73,18 @@ internal static class PoolButtons
 
     private static async Task<string> RemoveAsync(MonitorClient admin, ChangeRun run) =>
         run.Change.Insists
-            ? ChangeText.Of(
-                await admin.PoolRemoveAsync(new() { Name = run.Subject, Confirmed = true }),
-                $"pool {run.Subject} removed"
-            )
+            ? (await PoolRemoval.RemoveAsync(admin, run.Subject, run.Change.Has("now"), default)).Message
             : throw new OperatorException(
-                $"this removes pool {run.Subject} and all of its data for good; add {Change.Insist} to do it."
+                $"this removes pool {run.Subject} with all of its data "
+                    + $"{await PoolRemoval.DescribeAsync(admin, run.Change.Has("now"), default)}; add {Change.Insist} "
+                    + "to do it."
             );
+
+    private static async Task<string> RestoreAsync(MonitorClient admin, ChangeRun run)
+    {
+        var request = new PoolTrashRestoreRequest { Pool = run.Subject, NewName = run.Change.FindOption("as") ?? "" };
+        return (await admin.PoolTrashRestoreAsync(request)).Message;
+    }
 
     private static async Task<string> AddTierAsync(MonitorClient admin, ChangeRun run)
     {

@@ -11,6 +11,7 @@ internal sealed partial class AdminQueries
 {
     private OsdSafetyReply Judge(
         OsdIdsRequest request,
+        PgView[] views,
         Func<ClusterMap, IEnumerable<PgView>, IReadOnlyCollection<OsdId>, OsdVerdict> judge
     )
     {
@@ -28,7 +29,7 @@ internal sealed partial class AdminQueries
             }
         }
 
-        OsdVerdict verdict = judge(map, Views(), [.. request.Osds.Distinct().Select(osd => new OsdId(osd))]);
+        OsdVerdict verdict = judge(map, views, [.. request.Osds.Distinct().Select(osd => new OsdId(osd))]);
         var reply = new OsdSafetyReply
         {
             Safe = verdict.Safe,

@@ -19,7 +19,7 @@ internal sealed partial class AdminQueries(
 )
 {
     private ClusterMap Map =>
-        state.Map ?? throw new RefusedException(RefusalReason.Unavailable, "the cluster has no map yet");
+        state.Map?.WithoutTrash ?? throw new RefusedException(RefusalReason.Unavailable, "the cluster has no map yet");
 
     /// <summary>Adds the methods that the map and the reports of OSDs answer.</summary>
     public void AddTo(AdminVerbs verbs)
@@ -29,10 +29,12 @@ internal sealed partial class AdminQueries(
         verbs.Query<LogLastRequest>("LogLast", LogLast);
         verbs.Query<OsdTreeRequest>("OsdTree", _ => OsdTree());
         verbs.Query<OsdDumpRequest>("OsdDump", OsdDump);
-        verbs.Query<OsdIdsRequest>("OsdOkToStop", request => Judge(request, OsdSafety.JudgeStop));
-        verbs.Query<OsdIdsRequest>("OsdSafeToDestroy", request => Judge(request, OsdSafety.JudgeDestroy));
+        verbs.Query<OsdIdsRequest>("OsdOkToStop", request => Judge(request, Views(), OsdSafety.JudgeStop));
+        verbs.Query<OsdIdsRequest>("OsdSafeToDestroy", request =>
+            Judge(request, ViewsWithTrash(), OsdSafety.JudgeDestroy)
+        );
         verbs.Query<ClusterFiguresRequest>("ClusterFigures", request =>
-            Trials.FigureReport.Make(Map, leader.Statistics, Views(), request.Level)
+            Trials.FigureReport.Make(Map.WithTrash, leader.Statistics, ViewsWithTrash(), request.Level)
         );
         verbs.Query<PoolListRequest>("PoolList", request => NewPoolListing().List(request));
         verbs.Query<PoolHeatRequest>("PoolHeat", request => NewPoolListing().Heat(request));
@@ -49,6 +51,8 @@ internal sealed partial class AdminQueries(
         HealthReport.Make(state, leader.Statistics, quorum(), leader.Policy, clock());
 
     private PgView[] Views() => [.. leader.Statistics.Views(Map, clock(), leader.Policy.StaleAfter)];
+
+    private PgView[] ViewsWithTrash() => [.. leader.Statistics.ViewsWithTrash(Map, clock(), leader.Policy.StaleAfter)];
 
     private PoolListing NewPoolListing() => new(Map, leader.Statistics, Views(), leader.Policy);
 
@@ -165,6 +169,8 @@ internal sealed partial class AdminQueries(
             UsedBytes = (ulong)used,
             TotalBytes = (ulong)total,
             AvailableBytes = (ulong)room,
+            TrashPools = (uint)map.TrashedPools.Count(),
+            TrashBytes = (ulong)map.Osds.Where(osd => osd.IsUp).Sum(osd => leader.Statistics.TrashBytesOn(map, osd.Id)),
         };
     }
 

@@ -26,6 +26,7 @@ internal static class MapVerbs
         new CrushVerbs(leader).AddTo(verbs);
         new BalanceVerb(leader, clock).AddTo(verbs);
         new PoolVerbs(leader).AddTo(verbs);
+        new PoolTrashVerbs(leader, clock).AddTo(verbs);
         new PoolSetVerb(leader).AddTo(verbs);
         new PoolSnapshotVerbs(leader).AddTo(verbs);
         new NamespaceVerbs(leader, random).AddTo(verbs);

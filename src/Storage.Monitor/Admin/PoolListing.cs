@@ -50,7 +50,7 @@ internal sealed class PoolListing
             return reply;
         }
 
-        PoolInfo owner = TierNames.FindOwner(_map.Pools, request.Name);
+        PoolInfo owner = TierNames.FindOwner(_map.WithTrash.Pools, request.Name);
         reply.Pools.Add(Describe(owner));
         reply.Pools[0].Summary.Add(TierTexts.Summarize(_map, owner));
         reply.Pools[0].Warnings.Add(TierTexts.Warn(_map, owner));

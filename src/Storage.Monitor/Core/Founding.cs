@@ -31,6 +31,7 @@ public sealed record Founding(ClusterMap Map, byte[] Change)
     {
         var draft = new MapDraft(map, unixMilliseconds, unixMilliseconds) { Security = security };
         draft.SetMonitors([monitor with { Id = MonitorInfo.FirstAddedId + draft.Epoch.Value }]);
+        Pools.PoolTrash.RestartTimes(draft);
         ClusterMapIncrement change = draft.Build()!;
         map.Lineage.Seal(change, beginsBranch: true);
         return new Founding(map, change.ToArray());

@@ -79,6 +79,9 @@ public sealed class MapDraft
             .Concat(_pools.Values.OfType<PoolInfo>())
             .OrderBy(pool => pool.Id);
 
+    /// <summary>The same without those in the trash.</summary>
+    public IEnumerable<PoolInfo> PoolsInUse => Pools.Where(pool => pool.Trash is null);
+
     /// <summary>The OSDs, with the drafted changes.</summary>
     public IEnumerable<OsdInfo> Osds =>
         Base
@@ -91,11 +94,10 @@ public sealed class MapDraft
     /// <returns>Its record, or null.</returns>
     public OsdInfo? FindOsd(OsdId id) => _osds.TryGetValue(id.Value, out OsdInfo? osd) ? osd : Base.FindOsd(id);
 
-    /// <summary>Finds a pool that users know; never a hidden one that stores a tier.</summary>
+    /// <summary>Finds a pool that users know; never a hidden one that stores a tier, nor a removed one.</summary>
     /// <param name="name">Its name.</param>
     /// <returns>The pool, or null.</returns>
-    public PoolInfo? FindPool(string name) =>
-        Pools.FirstOrDefault(pool => pool.TierOf == 0 && string.Equals(pool.Name, name, StringComparison.Ordinal));
+    public PoolInfo? FindPool(string name) => PoolsInUse.FirstOrDefault(pool => pool.TierOf == 0 && pool.Name == name);
 
     /// <summary>Finds a pool, also a hidden one. What tiers share with their owner is up to date in the owner
     /// only.</summary>

@@ -35,6 +35,7 @@ public sealed partial class MapLeader
         && (
             map.Blocklist.Values.Any(fence => fence.Ends != 0)
             || map.Osds.Any(osd => !osd.IsUp && osd.IsIn)
+            || map.TrashedPools.Any()
             || Status.HealthMutes.HasAny(map)
         );
 

@@ -116,16 +116,17 @@ public sealed partial class MapLeader
         Gateways.Tick(now, unixMilliseconds);
         _databases.Tick(map, now);
         Sick.Tick(map, now);
+        Trash.Tick(map, now);
         JudgeFull(map, now);
         PurgeSnapshots(map, now);
         _drains.Tick(map, now);
         SpreadSplitPools(map, now);
         Statistics.Expire(map);
         JudgeQuotas(map, now);
-        Progress.Update(map, Statistics.Views(map, now, Policy.StaleAfter), now);
-        Statistics.Healing.Tick(map, Domains, Statistics, Policy, now);
+        Progress.Update(map.WithoutTrash, Statistics.Views(map, now, Policy.StaleAfter), now);
+        Statistics.Healing.Tick(map.WithoutTrash, Domains, Statistics, Policy, now);
         Balance(map, now);
-        Autoscale(map, now);
+        Autoscale(map.WithoutTrash, now);
     }
 
     private TimeSpan LastSeen(OsdId osd) =>

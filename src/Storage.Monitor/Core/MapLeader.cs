@@ -42,7 +42,11 @@ public sealed partial class MapLeader
         _drains = new Tiers.DrainFinisher(this, name);
         Gateways = new Gateways.GatewayTracker(this);
         Sick = new Sickness.SickOsds(this, name);
+        Trash = new Pools.TrashPurger(this, name);
     }
+
+    /// <summary>Purges removed pools.</summary>
+    internal Pools.TrashPurger Trash { get; }
 
     /// <summary>Sets OSDs aside that run but harm their PGs.</summary>
     internal Sickness.SickOsds Sick { get; }

@@ -29,7 +29,7 @@ internal static class PlacementRoom
         uint[] before = Weights(draft, osd => osd.Weight);
         uint[] after = weightOf is null ? before : Weights(draft, weightOf);
         Dictionary<int, SharedDevice> devices = SharedDevice.AllOf(draft.Base);
-        foreach (PoolInfo pool in draft.Pools)
+        foreach (PoolInfo pool in draft.PoolsInUse)
         {
             if (
                 Compare(new Site(pool, draft.Crush, before, devices), new Site(pool, crush, after, devices)) is

@@ -76,7 +76,7 @@ internal sealed class PgOrderVerbs(MonitorContext context, OsdRequests requests)
         }
 
         long[] pools = request.Pool.Length == 0 ? [] : Tiers.TierNames.FindStores(context.Map!, request.Pool);
-        foreach (Cluster.PoolInfo info in context.Map!.Pools)
+        foreach (Cluster.PoolInfo info in context.Map!.WithoutTrash.Pools)
         {
             for (
                 uint seed = 0;

@@ -12,18 +12,20 @@ internal static class PoolLimits
     public const int MostGroups = 1 << 20;
     public const int MostCopies = 16;
 
+    public static long CopiesOf(IEnumerable<PoolInfo> pools) => pools.Sum(pool => (long)pool.PgCount * pool.Size);
+
+    // The trash does not count, because it is purged to make way.
+    public static string? TooManyGroups(MapDraft draft, long more) =>
+        TooManyGroups(draft.Osds.Count(), CopiesOf(draft.PoolsInUse) + more);
+
     // Every PG costs its OSDs memory and work, also while it is idle; a typing error would take a cluster down.
-    public static string? TooManyGroups(MapDraft draft, long more)
-    {
-        int osds = draft.Osds.Count();
-        long copies = draft.Pools.Sum(pool => (long)pool.PgCount * pool.Size) + more;
-        return osds > 0 && copies > (long)osds * KnownSettings.MostGroupsPerOsd
+    public static string? TooManyGroups(int osds, long copies) =>
+        osds > 0 && copies > (long)osds * KnownSettings.MostGroupsPerOsd
             ? string.Create(
                 CultureInfo.InvariantCulture,
                 $"each of {osds} OSDs would have {copies / osds} PG copies, more than {KnownSettings.MostGroupsPerOsd}"
             )
             : null;
-    }
 
     public static void JudgeName(string name)
     {
@@ -32,6 +34,14 @@ internal static class PoolLimits
             throw new RefusedException(
                 RefusalReason.InvalidRequest,
                 $"'{name}' is no pool name: 1 to 128 of A-Z a-z 0-9 . - _"
+            );
+        }
+
+        if (name.StartsWith(TrashMark.AliasPrefix, StringComparison.Ordinal))
+        {
+            throw new RefusedException(
+                RefusalReason.InvalidRequest,
+                $"names that begin with '{TrashMark.AliasPrefix}' stand for removed pools: choose another one"
             );
         }
     }

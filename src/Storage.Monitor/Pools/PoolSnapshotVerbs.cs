@@ -170,5 +170,5 @@ internal sealed class PoolSnapshotVerbs(MapLeader leader)
         );
 
     private static PoolInfo? FindPool(MapDraft draft, long id) =>
-        draft.FindPool(id) is { TierOf: 0 } pool ? pool : null;
+        draft.FindPool(id) is { TierOf: 0, Trash: null } pool ? pool : null;
 }

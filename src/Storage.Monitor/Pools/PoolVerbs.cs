@@ -9,15 +9,11 @@ using PoolInfo = Storage.Cluster.PoolInfo;
 
 namespace Storage.Monitor.Pools;
 
-/// <summary>The admin methods that create and remove pools.</summary>
+/// <summary>The admin method that creates pools.</summary>
 internal sealed class PoolVerbs(MapLeader leader)
 {
-    /// <summary>Adds the methods.</summary>
-    public void AddTo(AdminVerbs verbs)
-    {
-        verbs.Change<PoolCreateRequest>("PoolCreate", CreatePool);
-        verbs.Change<PoolRemoveRequest>("PoolRemove", RemovePool);
-    }
+    /// <summary>Adds the method.</summary>
+    public void AddTo(AdminVerbs verbs) => verbs.Change<PoolCreateRequest>("PoolCreate", CreatePool);
 
     private void CreatePool(PoolCreateRequest request, AdminReplyTo reply)
     {
@@ -179,41 +175,4 @@ internal sealed class PoolVerbs(MapLeader leader)
             )
         );
     }
-
-    private void RemovePool(PoolRemoveRequest request, AdminReplyTo reply)
-    {
-        leader.Change(
-            (draft, change) =>
-            {
-                if (draft.FindPool(request.Name) is not { } pool)
-                {
-                    return RefuseUnknown(draft, change, request.Name);
-                }
-
-                if (!request.Confirmed)
-                {
-                    return change.Refuse(
-                        RefusalReason.NotAllowedNow,
-                        $"removing pool '{request.Name}' destroys all its data; confirm (--yes-i-really-mean-it)"
-                    );
-                }
-
-                PoolInfo[] family = [.. draft.Pools.Where(member => member.OwnerId == pool.Id)];
-                if (Array.Exists(family, member => member.Created == draft.Epoch))
-                {
-                    return Verdict.Again; // made in this very draft
-                }
-
-                Array.ForEach(family, member => draft.RemovePool(member.Id));
-                NamespaceVerbs.ForgetPool(draft, pool.Id);
-                TierWishVerbs.ForgetPool(draft, pool.Id);
-                draft.Log(EventLevel.Warn, "admin", $"pool '{request.Name}' removed");
-                return Verdict.Drafted;
-            },
-            reply
-        );
-    }
-
-    private static Verdict RefuseUnknown(MapDraft draft, MapChange change, string pool) =>
-        change.Refuse(RefusalReason.NotFound, TierNames.NoPool(draft.Pools, pool).Message);
 }

@@ -79,7 +79,7 @@ internal sealed class TierWishVerbs(MapLeader leader)
             );
         }
 
-        if (pool != 0 && draft.FindPool(pool) is not { TierOf: 0 })
+        if (pool != 0 && draft.FindPool(pool) is not { TierOf: 0, Trash: null })
         {
             return change.Refuse(RefusalReason.NotFound, $"there is no pool with id {pool}");
         }

@@ -75,7 +75,9 @@ internal static class StretchLayout
             throw new ArgumentException($"the cluster is stretched over {gone}, which has to stay");
         }
 
-        foreach (PoolInfo pool in draft.Pools)
+        foreach (
+            PoolInfo pool in draft.Pools.Where(pool => pool.Trash is null || next.GetRule(pool.RuleId) is not null)
+        )
         {
             _ = Place(next, stretch, pool);
         }

@@ -74,6 +74,9 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
         draft.Log(EventLevel.Warn, "admin", "the cluster is stretched no more");
     }
 
+    private static bool CanStretch(Crush.CrushMap crush, PoolInfo pool) =>
+        pool.Size > 1 && StretchLayout.RootOf(crush, pool).Name == CrushPlan.Root;
+
     private static Stretch Settle(MapDraft draft, StretchEnableRequest request)
     {
         ClusterMap map = draft.Base;
@@ -134,6 +137,13 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
     private void Enable(MapDraft draft, StretchEnableRequest request, bool isTrial)
     {
         ClusterMap map = draft.Base;
+        Pools.PoolTrash.PurgeUnfit(
+            draft,
+            pool =>
+                map.Stretch is null
+                && (pool is { Layout: not null } or { Tiering.HasSeveral: true } || !CanStretch(draft.Crush, pool)),
+            "a stretched cluster cannot keep such a pool"
+        );
         Stretch stretch = Settle(draft, request);
         string[] flaws =
         [
@@ -150,11 +160,11 @@ internal sealed class StretchVerbs(MapLeader leader, Connectivity links)
             return;
         }
 
-        foreach (PoolInfo before in map.Pools)
+        foreach (PoolInfo before in map.Pools.Where(pool => draft.FindPool(pool.Id) is not null))
         {
             PoolInfo pool = draft.FindPool(before.Id)! with { MinSize = StretchLayout.MinSize };
             RefusedException.ThrowUnless(
-                before.Size > 1 && StretchLayout.RootOf(map.Crush, before).Name == CrushPlan.Root,
+                CanStretch(map.Crush, before),
                 $"pool '{pool.Name}' has one copy, or a root of its own: all pools are stretched, so change or "
                     + "remove it"
             );

@@ -77,7 +77,7 @@ internal static class AuthorityProgress
     }
 
     private static IEnumerable<Dependent> FindPeers(ClusterMap map, MirrorHealth? mirrors, uint step, string lack) =>
-        !map.Pools.Any(pool => pool.Application == PoolInfo.MirrorApplication) ? []
+        !map.VisiblePools.Any(pool => pool.Application == PoolInfo.MirrorApplication) ? []
         : mirrors?.PeerSteps is not { } peers ? [new Dependent("the peers of mirrors", "have not been asked yet")]
         : peers.Where(peer => peer.Step < step).Select(peer => new Dependent($"peer {peer.Name}", lack));
 }

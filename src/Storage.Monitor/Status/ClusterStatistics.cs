@@ -273,12 +273,23 @@ public sealed class ClusterStatistics
         return purged;
     }
 
-    /// <summary>Every PG of the map.</summary>
+    /// <summary>Every PG of the map but those of the trash, which nothing lists or waits for.</summary>
     /// <param name="map">The newest map.</param>
     /// <param name="now">Time on the loop.</param>
     /// <param name="staleAfter">Age at which a report is stale.</param>
     /// <returns>The views, in order of id.</returns>
-    public IEnumerable<PgView> Views(ClusterMap map, TimeSpan now, TimeSpan staleAfter)
+    public IEnumerable<PgView> Views(ClusterMap map, TimeSpan now, TimeSpan staleAfter) =>
+        ViewsOfAll(map.WithoutTrash, now, staleAfter);
+
+    /// <summary>The same with the PGs of the trash.</summary>
+    internal IEnumerable<PgView> ViewsWithTrash(ClusterMap map, TimeSpan now, TimeSpan staleAfter) =>
+        ViewsOfAll(map.WithTrash, now, staleAfter);
+
+    /// <summary>What removed pools take on an OSD, in bytes. They are purged when it needs that room.</summary>
+    internal long TrashBytesOn(ClusterMap map, OsdId osd) =>
+        Of(osd)?.Pools.Where(one => map.WithTrash.FindPool(one.Pool)?.Trash is not null).Sum(one => one.Bytes) ?? 0;
+
+    private IEnumerable<PgView> ViewsOfAll(ClusterMap map, TimeSpan now, TimeSpan staleAfter)
     {
         foreach (PoolInfo pool in map.Pools)
         {

@@ -122,7 +122,7 @@ internal sealed class HealingRoom
             }
 
             Array.ForEach(host.Osds, osd => weights[osd.Value] = map.FindOsd(osd)!.Weight);
-            Conclude(host.Name, growth, statistics, limit);
+            Conclude(map, host.Name, growth, statistics, limit);
         }
     }
 
@@ -158,14 +158,21 @@ internal sealed class HealingRoom
         }
     }
 
-    private void Conclude(string host, Dictionary<OsdId, long> growth, ClusterStatistics statistics, double limit)
+    private void Conclude(
+        ClusterMap map,
+        string host,
+        Dictionary<OsdId, long> growth,
+        ClusterStatistics statistics,
+        double limit
+    )
     {
         (OsdId Osd, double Share) fullest = default;
         foreach ((OsdId osd, long bytes) in growth)
         {
             if (bytes > 0 && statistics.Of(osd) is { TotalBytes: > 0 } report)
             {
-                double share = ((double)report.UsedBytes + bytes) / report.TotalBytes;
+                double share =
+                    ((double)report.UsedBytes - statistics.TrashBytesOn(map, osd) + bytes) / report.TotalBytes;
                 fullest = share > fullest.Share ? (osd, share) : fullest;
             }
         }

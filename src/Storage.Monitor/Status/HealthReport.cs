@@ -26,7 +26,7 @@ public static class HealthReport
         TimeSpan now
     )
     {
-        if (state.Map is not { } map)
+        if (state.Map?.WithoutTrash is not { } map)
         {
             return [];
         }

@@ -93,7 +93,21 @@ public static class OsdSafety
         var against = new List<(PgId Group, string Why)>();
         foreach (PgView view in views)
         {
-            if (view.Mapping.Acting.Any(osds.Contains) || view.Mapping.Up.Any(osds.Contains))
+            if (map.WithTrash.FindPool(view.Group.Pool) is { Trash: not null } removed)
+            {
+                if (NeedsBeforePurge(map, removed, view, osds))
+                {
+                    string name = map.WithTrash.OwnerOf(removed).Name;
+                    against.Add(
+                        (
+                            view.Group,
+                            $"pg {view.Group} of the removed pool '{name}' needs it: mark it out and wait until its "
+                                + $"data has moved, or run 'storage pool trash purge {removed.OwnerId}'"
+                        )
+                    );
+                }
+            }
+            else if (view.Mapping.Acting.Any(osds.Contains) || view.Mapping.Up.Any(osds.Contains))
             {
                 against.Add(
                     (view.Group, $"pg {view.Group} lives on it: mark it out and wait until its data has moved")
@@ -139,6 +153,19 @@ public static class OsdSafety
         return against.Count == 0
             ? new OsdVerdict(true, $"every pg serves all its objects without {osd.Id}", [], [])
             : Refuse($"{against.Count} pgs may need what is on the disk of {osd.Id}", against, []);
+    }
+
+    // A removed pool holds an OSD back while its data moves, or if it could not be restored without that OSD. It does
+    // not if it merely finds too few places, or is unavailable for other reasons.
+    private static bool NeedsBeforePurge(ClusterMap map, PoolInfo pool, PgView view, IReadOnlyCollection<OsdId> osds)
+    {
+        OsdId[] holders = [.. (view.Report?.Acting ?? []).Union(view.Mapping.Acting).Where(map.IsUp)];
+        bool canMove = view.Mapping.Up.Length >= pool.Size;
+        return view.Mapping.Up.Any(osds.Contains)
+            || (canMove && (view.Is("peering") || (view.Is("active") && !view.Is("clean"))))
+            || (
+                holders.Any(osds.Contains) && (canMove || holders.Except(osds).Count() < (pool.Layout?.DataShards ?? 1))
+            );
     }
 
     private static string? FindShardShortage(PoolInfo pool, PgView view, int left)

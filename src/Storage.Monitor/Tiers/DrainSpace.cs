@@ -16,6 +16,7 @@ internal sealed class DrainSpace
     // back than it gives still needs this share of what arrives.
     private const double LeastShare = 0.05;
 
+    private readonly ClusterMap _map;
     private readonly ClusterStatistics _statistics;
     private readonly MonitorPolicy _policy;
     private readonly Dictionary<OsdId, long> _reserved = [];
@@ -32,7 +33,7 @@ internal sealed class DrainSpace
         MonitorPolicy policy
     )
     {
-        (_statistics, _policy) = (statistics, policy);
+        (_map, _statistics, _policy) = (map, statistics, policy);
         foreach (PoolInfo store in map.Pools.Where(IsDraining))
         {
             long bytes = held.GetValueOrDefault(store.Id).Bytes;
@@ -109,9 +110,10 @@ internal sealed class DrainSpace
             : null;
     }
 
-    // Moves stop where backfill does.
+    // Moves stop where backfill does. The trash is purged before that.
     private long? RoomForMoves(OsdId osd) =>
         _statistics.RoomOf(osd, _policy.FullRatio) is { } room && _statistics.Of(osd) is { } report
             ? Math.Clamp((long)(report.TotalBytes * _policy.BackfillFullRatio) - report.UsedBytes, 0, Math.Max(0, room))
+                + _statistics.TrashBytesOn(_map, osd)
             : null;
 }

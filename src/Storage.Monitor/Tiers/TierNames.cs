@@ -69,14 +69,18 @@ internal static class TierNames
     /// <summary>Finds a pool that users know.</summary>
     /// <exception cref="RefusedException">There is none of that name.</exception>
     public static PoolInfo FindOwner(IEnumerable<PoolInfo> pools, string name) =>
-        pools.FirstOrDefault(pool => pool.TierOf == 0 && pool.Name == name) ?? throw NoPool(pools, name);
+        pools.FirstOrDefault(pool => IsKnown(pool) && pool.Name == name) ?? throw NoPool(pools, name);
 
     /// <summary>The refusal of a name that no pool has.</summary>
     public static RefusedException NoPool(IEnumerable<PoolInfo> pools, string name) =>
         new(
             RefusalReason.NotFound,
             $"there is no pool '{name}'"
-                + NearestName.Hint(name, pools.Where(pool => pool.TierOf == 0).Select(pool => pool.Name))
+                + (
+                    PoolTrash.In(pools).Any(pool => pool.Name == name)
+                        ? ": it is in the trash, see 'storage pool trash ls'"
+                        : NearestName.Hint(name, pools.Where(IsKnown).Select(pool => pool.Name))
+                )
         );
 
     /// <summary>Gives a pool's hidden pools the names that follow from its own and from those of its tiers.</summary>
@@ -91,6 +95,8 @@ internal static class TierNames
             }
         }
     }
+
+    private static bool IsKnown(PoolInfo pool) => pool is { TierOf: 0, Trash: null };
 
     private static RefusedException NoTier(PoolInfo owner, IReadOnlyList<PoolTier> tiers, string name) =>
         new(

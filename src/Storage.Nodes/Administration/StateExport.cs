@@ -27,7 +27,10 @@ public sealed record StateExport(ClusterMap Map, Authority[] Authorities)
 
     private static ReadOnlySpan<byte> Magic => "STORSTAT"u8;
 
-    internal static async Task<ClusterMap> ReadMapAsync(AdminClient admin, CancellationToken cancellation)
+    internal static async Task<ClusterMap> ReadMapAsync(
+        Rpc.Admin.Monitor.MonitorClient admin,
+        CancellationToken cancellation
+    )
     {
         MapGetReply reply;
         try

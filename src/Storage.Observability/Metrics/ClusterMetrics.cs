@@ -37,6 +37,8 @@ public static class ClusterMetrics
         page.Gauge("storage_cluster_used_bytes", "All copies and shards").Add(status.Usage.UsedBytes);
         page.Gauge("storage_cluster_available_bytes", "Room for copies until disks are full")
             .Add(status.Usage.AvailableBytes);
+        page.Gauge("storage_trash_pools", "Removed pools that can be restored").Add(status.Usage.TrashPools);
+        page.Gauge("storage_trash_used_bytes", "All copies and shards of those pools").Add(status.Usage.TrashBytes);
         page.Gauge("storage_objects_degraded", "Copies and shards that are missing")
             .Add(status.Recovery.DegradedObjects);
         page.Gauge("storage_objects_misplaced", "Copies and shards that have to move")

@@ -261,6 +261,16 @@ internal sealed partial class ClientGate(
             return;
         }
 
+        if (pool.Trash is not null && !operation.IsMover)
+        {
+            // An older client still finds the tier in its map, and would ask it for ever after NoSuchPool.
+            bool wouldRetry = pool.TierOf != 0 && operation.Connection.Peer.Level < FormatLevel.PoolTrash;
+            maps.Send(operation.Connection, operation.MapEpoch);
+            ResultCode refusal = wouldRetry ? ResultCode.NotPermitted : ResultCode.NoSuchPool;
+            Complete(operation, refusal, PgVersion.Zero, 0, default, default);
+            return;
+        }
+
         if (!operation.Session.May(operation, pool, map))
         {
             RefuseStranger(operation, pool);

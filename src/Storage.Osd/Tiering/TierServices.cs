@@ -176,7 +176,12 @@ internal sealed class TierServices(OsdState state, Random random, Action<Excepti
         ulong id = (ulong)random.NextInt64(1, long.MaxValue);
         ITransport transport = state.Options.ClientTransport?.Invoke(id)
             ?? throw new InvalidOperationException($"{state.Id} has a tiered pool, but no transport for its mover");
-        var options = new ClientOptions { ClientId = id, MonitorAddresses = state.Options.MonitorAddresses };
+        var options = new ClientOptions
+        {
+            ClientId = id,
+            MonitorAddresses = state.Options.MonitorAddresses,
+            SeesTrash = true,
+        };
         _client = new ObjectClient(state.Loop, transport, options, random);
         return new ObjectMover(_client, random, state.RarePaths.Reached);
     }

@@ -36,7 +36,7 @@ internal sealed class PgProofs(MonitorClient admin, HashSet<string> groups)
             new MapGetRequest { Level = FormatLevel.Newest },
             cancellationToken: cancellation
         );
-        return ClusterMap.Decode(map.Map.Span);
+        return ClusterMap.Decode(map.Map.Span).WithoutTrash;
     }
 
     /// <summary>Has each PG compared anew, and waits until it has a receipt for that, or cannot get one.</summary>

@@ -16,7 +16,7 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
     private const string Forms =
         "lose|stop|drain osd|host|rack|site NAME, osd out|in|remove|reweight OSD, osd add host=NAME count=N size=SIZE, "
         + "osd crush move|reweight|remove|set-device-class, crush import FILE, pool set POOL KEY VALUE, "
-        + "pool tier add|drain POOL TIER, pool rm POOL, daemon stop NAME, balancer run, upgrade";
+        + "pool tier add|drain POOL TIER, pool rm POOL [--now], daemon stop NAME, balancer run, upgrade";
 
     private ClusterMap Map => change.Trial.Map;
 
@@ -184,8 +184,14 @@ internal sealed class ChangeScript(TrialChange change, string crushMap)
                     Confirmed = sure,
                 });
                 break;
-            case ["rm", var pool]:
-                change.Ask("PoolRemove", sure => new PoolRemoveRequest { Name = pool, Confirmed = sure });
+            case ["rm", _] or ["rm", _, "--now"]:
+                bool now = words.Length > 2;
+                change.Ask("PoolRemove", sure => new PoolRemoveRequest
+                {
+                    Name = words[1],
+                    Confirmed = sure,
+                    Now = now,
+                });
                 break;
             case ["tier", "drain" or "rm", var pool, var tier]:
                 change.Ask("PoolTierDrain", sure => new PoolTierDrainRequest

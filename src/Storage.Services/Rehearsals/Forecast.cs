@@ -225,6 +225,11 @@ public sealed class Forecast
             _change.StoppedMonitors.Count > 0 && _change.HasQuorum,
             $"These monitors stop, and the others keep their quorum: {string.Join(", ", _change.StoppedMonitors)}."
         );
+        Note(
+            Before.TrashedPools.Any(),
+            "The pools in the trash are not judged, and count as used space. The monitors purge them when an OSD needs "
+                + "their room."
+        );
         const ClusterFlags Holding = ClusterFlags.NoBackfill | ClusterFlags.NoRebalance | ClusterFlags.NoRecover;
         Note(
             Result.BytesMoved > 0 && (After.Flags & Holding) != 0,

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Coding;
 using Storage.Contracts;
 
@@ -16,11 +17,12 @@ internal static class RehearsalText
             : result.Degraded.Pgs > 0 ? "degraded"
             : "safe";
         result.Summary.Clear();
-        result.Summary.Add(DescribeHarm(result).Concat(DescribeMoves(result)).Concat(result.BrokenGuarantees));
+        result.Summary.Add(DescribeHarm(forecast).Concat(DescribeMoves(result)).Concat(result.BrokenGuarantees));
     }
 
-    private static IEnumerable<string> DescribeHarm(Rehearsal result)
+    private static IEnumerable<string> DescribeHarm(Forecast forecast)
     {
+        Rehearsal result = forecast.Result;
         if (result.Verdict is "safe" or "degraded")
         {
             yield return "No data would be lost or unavailable.";
@@ -29,6 +31,14 @@ internal static class RehearsalText
         if (result.Lost.Pgs > 0)
         {
             yield return $"DATA WOULD BE LOST: {Size(result.Lost)}.";
+        }
+
+        foreach (
+            PoolInfo pool in forecast.After.TrashedPools.Where(pool => forecast.Before.FindPool(pool.Id) is not null)
+        )
+        {
+            yield return $"Pool {pool.Name} would be closed to clients at once. It could be restored from the trash for "
+                + $"{Durations.Rough(KnownSettings.PoolTrashTime.In(forecast.After))}, unless OSDs need its room.";
         }
 
         if (result.Unavailable.Pgs > 0)

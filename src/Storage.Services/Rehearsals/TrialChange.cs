@@ -15,7 +15,7 @@ internal sealed class TrialChange
     {
         Figures = figures;
         Trial = new MapTrial(figures);
-        Before = Failed = After = Trial.Map;
+        Before = Failed = After = Trial.Map.WithoutTrash;
         AbsentMonitors = quorum is null ? [] : [.. Before.Monitors.Select(monitor => monitor.Name).Except(quorum)];
     }
 
@@ -122,12 +122,12 @@ internal sealed class TrialChange
             Trial.MarkDown(Stopped);
         }
 
-        Failed = After = Trial.Map;
+        Failed = After = Trial.Map.WithoutTrash;
         OsdId[] lost = [.. Destroyed.Where(IsAwaited)];
         if (lost.Length > 0 && HasQuorum)
         {
             Trial.MarkOutAsMonitorsWould(lost);
-            After = Trial.Map;
+            After = Trial.Map.WithoutTrash;
             int left = lost.Count(IsAwaited);
             Wait = left < lost.Length ? Trial.Policy.DownOutInterval : TimeSpan.Zero;
             if (left > 0)

@@ -11,7 +11,8 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
     /// <summary>Removes what the workloads made, and then the pool.</summary>
     /// <param name="remover">An idle client.</param>
     /// <param name="gaveUp">Whether an operator has given data up.</param>
-    public void Run(ClientNode remover, bool gaveUp)
+    /// <param name="trash">Takes the pool through the trash; null removes it at once.</param>
+    public void Run(ClientNode remover, bool gaveUp, TrashStage? trash)
     {
         if (
             cluster.Snapshots?.Live(cluster.NewestMap!.FindPool(cluster.Pool)!.SnapshotSequence).ToArray() is
@@ -81,7 +82,12 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
                 remover.Do(() => remover.Workload!.RemoveListedAsync(Cluster.OperatorObjects.Schedules)),
             ];
             clock.AwaitAll(records, TimeSpan.FromSeconds(30), "the records of jobs are not removed");
-            var other = new PoolRemoveRequest { Name = Jobs.JobWorkload.OtherPool, Confirmed = true };
+            var other = new PoolRemoveRequest
+            {
+                Name = Jobs.JobWorkload.OtherPool,
+                Confirmed = true,
+                Now = true,
+            };
             cluster.Command("PoolRemove", other, ChangeReply.Parser);
         }
 
@@ -91,11 +97,21 @@ internal sealed class LeakCheck(SimulatedCluster cluster, RunClock clock)
             "removed objects are left",
             () => FindLeak()
         );
-        cluster.Command(
-            "PoolRemove",
-            new PoolRemoveRequest { Name = SimulatedCluster.PoolName, Confirmed = true },
-            ChangeReply.Parser
-        );
+        if (trash is null)
+        {
+            var request = new PoolRemoveRequest
+            {
+                Name = SimulatedCluster.PoolName,
+                Confirmed = true,
+                Now = true,
+            };
+            cluster.Command("PoolRemove", request, ChangeReply.Parser);
+        }
+        else
+        {
+            trash.RemoveAndPurge();
+        }
+
         clock.Await(
             () =>
                 cluster.Osds.All(osd =>

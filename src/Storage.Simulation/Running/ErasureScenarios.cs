@@ -43,7 +43,7 @@ public static class ErasureScenarios
         MayHaveCode(mix)
         && mix.Name != LinkScenario.Mix.Name
         && mix is { DrawsCode: false, DrawsTiers: false, Layout: null, Tiers.Count: 0 }
-        && mix is { TargetHosts: 0, RealStores: false };
+        && mix is { TargetHosts: 0, RealStores: false, TrashShare: 0 };
 
     /// <summary>The scenario with a code, and with as many spare OSDs as it had.</summary>
     internal static Scenario WithCode(Scenario scenario, StripeLayout code)

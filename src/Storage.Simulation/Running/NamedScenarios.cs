@@ -17,6 +17,14 @@ internal static class NamedScenarios
         },
         new Scenario
         {
+            Name = "trash",
+            TrashShare = 1,
+            MonitorChangeShare = 0,
+            SnapshotShare = 0.5,
+            Duration = TimeSpan.FromSeconds(5),
+        },
+        new Scenario
+        {
             Name = "raft",
             MonitorChangeShare = 0.7,
             MonitorChangeInterval = TimeSpan.FromSeconds(5),

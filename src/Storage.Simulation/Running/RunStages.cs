@@ -23,6 +23,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
     private readonly FinalScrub _scrub = new(cluster);
     private readonly StoredSpaceCheck _space = new(cluster);
     private ClientNode? _reader;
+    private TrashStage? _trash;
     private bool _isGone;
 
     /// <summary>Lets clients work under faults, ends the faults, and waits until all is clean and answered.</summary>
@@ -206,6 +207,12 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
         // history explains.
         _reader = new ClientNode(cluster, cluster.Scenario.Clients, history, clock.OnBroken, isIdle: true);
         _reader.Start();
+        if (cluster.Scenario.TrashShare > 0 && cluster.NextRandom().NextDouble() < cluster.Scenario.TrashShare)
+        {
+            _trash = new TrashStage(cluster, clock);
+            _trash.RemoveAndRestore(_reader);
+        }
+
         if (!cluster.IsDataGivenUp)
         {
             clock.AwaitAll(_reader.ReadEverything(), TimeSpan.FromSeconds(30), "final reads without an answer");
@@ -328,7 +335,7 @@ internal sealed class RunStages(SimulatedCluster cluster, History history, RunCl
     {
         if (cluster.Osds.Length > 0 && !_isGone)
         {
-            new LeakCheck(cluster, clock).Run(_reader!, cluster.IsDataGivenUp);
+            new LeakCheck(cluster, clock).Run(_reader!, cluster.IsDataGivenUp, _trash);
         }
     }
 

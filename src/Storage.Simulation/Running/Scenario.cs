@@ -169,6 +169,10 @@ public sealed record Scenario
     /// <summary>Share of runs with contention for a lock, 0 to 1.</summary>
     public double LockShare { get; init; } = 0.3;
 
+    /// <summary>Share of the runs in which the pool is removed and restored before the final reads, and purged in the
+    /// end.</summary>
+    public double TrashShare { get; init; }
+
     /// <summary>Gateways whose guests have one volume open while operators remove and shrink it.</summary>
     public int Guests { get; init; }
 
@@ -416,6 +420,7 @@ public sealed record Scenario
             ("snapshot_share", SnapshotShare),
             ("lockers", Lockers),
             ("lock_share", LockShare),
+            ("trash_share", TrashShare),
             ("guests", Guests),
             ("cloners", Cloners),
             ("groupers", Groupers),
@@ -481,6 +486,7 @@ public sealed record Scenario
             "snapshot_interval_s" => this with { SnapshotInterval = TimeSpan.FromSeconds(number) },
             "snapshot_share" => this with { SnapshotShare = number },
             "lockers" => this with { Lockers = (int)number },
+            "trash_share" => this with { TrashShare = number },
             "lock_share" => this with { LockShare = number },
             "guests" => this with { Guests = (int)number },
             "cloners" => this with { Cloners = (int)number },

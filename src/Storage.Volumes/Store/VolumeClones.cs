@@ -333,6 +333,11 @@ public sealed class VolumeClones(VolumeStore store)
         {
             if (await ReadCloneAsync(info, clone, cancellation) is not { } there)
             {
+                if (await MayReturnAsync(info, clone, cancellation))
+                {
+                    return true;
+                }
+
                 await ForgetCloneAsync(info.PoolId, info.HeaderObject, clone, cancellation);
             }
             else if (
@@ -346,6 +351,17 @@ public sealed class VolumeClones(VolumeStore store)
 
         return false;
     }
+
+    // A clone in a removed pool needs its parent again if that pool is restored. This may also have happened since the
+    // clone was looked for, so it is looked for once more by a map that is known to be the newest.
+    private async ValueTask<bool> MayReturnAsync(VolumeInfo info, VolumeClone clone, CancellationToken cancellation) =>
+        clone.PoolId != info.PoolId
+        && (await store.Client.ConfirmMapAsync(cancellation)).WithTrash.FindPool(clone.PoolId) is { } pool
+        && (
+            pool.Trash is not null
+            || await ReadCloneAsync(info, clone, cancellation) is not null
+            || store.Client.Map!.WithTrash.FindPool(clone.PoolId)?.Trash is not null
+        );
 
     // Null if it is gone, or has another parent by now.
     private async ValueTask<VolumeInfo?> ReadCloneAsync(

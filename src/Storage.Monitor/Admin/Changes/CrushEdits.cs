@@ -27,6 +27,7 @@ internal static class CrushEdits
                 return change.Refuse(RefusalReason.NotAllowedNow, $"{cost}; confirm (--yes-i-really-mean-it)");
             }
 
+            Pools.PoolTrash.PurgeUnfit(draft, pool => next.GetRule(pool.RuleId) is null, "its CRUSH rule is removed");
             draft.SetCrush(next);
             return Verdict.Drafted;
         }

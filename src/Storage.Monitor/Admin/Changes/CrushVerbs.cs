@@ -34,7 +34,7 @@ internal sealed class CrushVerbs(MapLeader leader)
                     _ =>
                     {
                         CrushMap next = CrushMap.CompileText(request.Text);
-                        return draft.Pools.FirstOrDefault(pool => next.GetRule(pool.RuleId) is null) is { } orphan
+                        return draft.PoolsInUse.FirstOrDefault(pool => next.GetRule(pool.RuleId) is null) is { } orphan
                             ? throw new ArgumentException(
                                 $"pool '{orphan.Name}' uses rule {orphan.RuleId}, which the new map lacks"
                             )
@@ -65,7 +65,7 @@ internal sealed class CrushVerbs(MapLeader leader)
 
                 if (
                     request.EditCase == CrushEditRequest.EditOneofCase.RemoveRule
-                    && draft.Pools.FirstOrDefault(pool => pool.RuleId == draft.Crush.FindRule(request.RemoveRule))
+                    && draft.PoolsInUse.FirstOrDefault(pool => pool.RuleId == draft.Crush.FindRule(request.RemoveRule))
                         is { } user
                 )
                 {

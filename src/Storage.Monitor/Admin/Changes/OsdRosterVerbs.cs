@@ -183,7 +183,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
                 {
                     OsdVerdict verdict = OsdSafety.JudgeDestroy(
                         draft.Base,
-                        leader.Statistics.Views(draft.Base, clock(), leader.Policy.StaleAfter),
+                        leader.Statistics.ViewsWithTrash(draft.Base, clock(), leader.Policy.StaleAfter),
                         [id]
                     );
                     string needed = verdict.Safe
@@ -230,7 +230,7 @@ internal sealed class OsdRosterVerbs(MapLeader leader, Func<TimeSpan> clock)
 
                 OsdVerdict verdict = OsdSafety.JudgeDestroy(
                     draft.Base,
-                    leader.Statistics.Views(draft.Base, clock(), leader.Policy.StaleAfter),
+                    leader.Statistics.ViewsWithTrash(draft.Base, clock(), leader.Policy.StaleAfter),
                     [id]
                 );
                 if (!verdict.Safe && !request.Confirmed)

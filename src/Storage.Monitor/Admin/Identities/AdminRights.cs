@@ -79,7 +79,7 @@ internal static class AdminRights
             "BlocklistAdd" => operates
                 || (
                     BlocklistAddRequest.Parser.ParseFrom(request) is { Kind: BlocklistKind.LockOwner } fence
-                    && (map.Pools.Any(pool => Writes(pool.Id)) || tenant.Allow(fence))
+                    && (map.VisiblePools.Any(pool => Writes(pool.Id)) || tenant.Allow(fence))
                 ),
             _ => kind == AdminVerbKind.Query ? rights.Cluster != Access.None : operates,
         };
@@ -109,6 +109,7 @@ internal static class AdminRights
         {
             "PoolCreate" => PoolRights.NeedsAdmin(map, PoolCreateRequest.Parser.ParseFrom(request)),
             "PoolSet" => PoolRights.NeedsAdmin(map, rights, PoolSetRequest.Parser.ParseFrom(request)),
+            "PoolTrashRestore" => PoolRights.NeedsAdmin(map, rights, PoolTrashRestoreRequest.Parser.ParseFrom(request)),
             "ConfigSet" => ConfigSetRequest.Parser.ParseFrom(request).Key == TrustedProxies.Setting,
             _ => false,
         };

@@ -139,7 +139,7 @@ internal sealed class NamespaceVerbs(MapLeader leader, Random random)
                         RefusalReason.NotAllowedNow,
                         "older OSDs would not obey this: run 'storage cluster finish-upgrade' first"
                     )
-                : draft.FindPool(pool) is not { TierOf: 0 }
+                : draft.FindPool(pool) is not { TierOf: 0, Trash: null }
                     ? change.Refuse(RefusalReason.NotFound, $"there is no pool with id {pool}")
                 : edit(draft, change),
             reply

@@ -34,6 +34,18 @@ internal static class PoolRights
             );
     }
 
+    /// <summary>Whether a pool that may be meant is protected, or its name would open it to the caller.</summary>
+    public static bool NeedsAdmin(ClusterMap map, Capabilities rights, PoolTrashRestoreRequest request) =>
+        map
+            .TrashedPools.Where(pool => Pools.PoolTrash.IsCalled(pool, request.Pool))
+            .Any(pool =>
+            {
+                PoolInfo after = request.NewName.Length > 0 ? pool with { Name = request.NewName } : pool;
+                return ProtectedPools.IsReserved(map, pool.Name, pool.Application)
+                    || ProtectedPools.IsReserved(map, after.Name, after.Application)
+                    || (rights.In(after) & ~rights.In(pool with { Name = TrashMark.AliasOf(pool.Id) })) != Access.None;
+            });
+
     /// <summary>Why a value of <c>s3_storage_classes</c> is refused; null if all its pools are protected.</summary>
     public static string? JudgeStorageClasses(string value, Func<string, PoolInfo?> findPool) =>
         ProtectedPools

@@ -24,7 +24,14 @@ internal sealed class AdminFuzzer(FuzzedCluster cluster, Storage.Cluster.Cluster
             string pool in (await admin.PoolListAsync(new PoolListRequest())).Pools.Select(one => one.Name).Except(kept)
         )
         {
-            await admin.PoolRemoveAsync(new PoolRemoveRequest { Name = pool, Confirmed = true });
+            await admin.PoolRemoveAsync(
+                new PoolRemoveRequest
+                {
+                    Name = pool,
+                    Confirmed = true,
+                    Now = true,
+                }
+            );
         }
     }
 

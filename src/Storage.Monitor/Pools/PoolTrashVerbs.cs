@@ -1,0 +1,151 @@
+using Storage.Cluster;
+using Storage.Coding;
+using Storage.Monitor.Admin;
+using Storage.Monitor.Core;
+using Storage.Monitor.Status;
+using Storage.Monitor.Tiers;
+using Storage.Rpc.Admin;
+using PoolInfo = Storage.Cluster.PoolInfo;
+
+namespace Storage.Monitor.Pools;
+
+/// <summary>The admin methods that remove pools, and that list, restore and purge the removed ones.</summary>
+/// <param name="leader">Changes the map.</param>
+/// <param name="clock">Time on the loop.</param>
+internal sealed class PoolTrashVerbs(MapLeader leader, Func<TimeSpan> clock)
+{
+    /// <summary>Adds the methods.</summary>
+    public void AddTo(AdminVerbs verbs)
+    {
+        verbs.Query<PoolTrashListRequest>("PoolTrashList", _ => List());
+        Add<PoolRemoveRequest>("PoolRemove", Remove);
+        Add<PoolTrashRestoreRequest>("PoolTrashRestore", Restore);
+        Add<PoolTrashPurgeRequest>("PoolTrashPurge", Purge);
+
+        // A step returns its answer, or null if it has to wait for the next epoch. It refuses before it drafts.
+        void Add<TRequest>(string method, Func<MapDraft, TRequest, string?> step)
+            where TRequest : Google.Protobuf.IMessage<TRequest>, new() =>
+            verbs.Change<TRequest>(method, (request, reply) =>
+            {
+                string? answer = null;
+                leader.Change(
+                    (draft, change) =>
+                    {
+                        try
+                        {
+                            return (answer = step(draft, request)) is null ? Verdict.Again : Verdict.Drafted;
+                        }
+                        catch (RefusedException e)
+                        {
+                            return change.Refuse(e.Reason, e.Message);
+                        }
+                    },
+                    reply,
+                    () => answer ?? ""
+                );
+            });
+    }
+
+    private static string Restore(MapDraft draft, PoolTrashRestoreRequest request)
+    {
+        PoolInfo pool = PoolTrash.Find(draft.Pools, request.Pool);
+        string name = request.NewName.Length > 0 ? request.NewName : pool.Name;
+        PoolLimits.JudgeName(name);
+        if (draft.FindPool(name) is not null)
+        {
+            throw new RefusedException(
+                RefusalReason.AlreadyExists,
+                $"another pool is called '{name}': restore this one under a free name, with --as NAME"
+            );
+        }
+
+        // Mirrors would take the older pool's records for the present ones.
+        PoolInfo? rival = draft.Pools.FirstOrDefault(other =>
+            other is { TierOf: 0, Trash: null, Application: PoolInfo.MirrorApplication }
+        );
+        RefusedException.ThrowUnless(
+            pool.Application != PoolInfo.MirrorApplication || rival is null,
+            $"pool '{rival?.Name}' has the records of mirrors now, and only one pool can: remove it first"
+        );
+        PoolTrash.Restore(draft, pool, name);
+        string done = $"pool '{pool.Name}' (id {pool.Id}) is restored{(name == pool.Name ? "" : $" as '{name}'")}";
+        draft.Log(EventLevel.Warn, "admin", done);
+        return $"{done} (epoch {draft.Epoch})";
+    }
+
+    private static string Purge(MapDraft draft, PoolTrashPurgeRequest request)
+    {
+        PoolInfo pool = PoolTrash.Find(draft.Pools, request.Pool);
+        PoolTrash.Purge(draft, pool, "admin", "an operator has asked for it");
+        return $"pool '{pool.Name}' (id {pool.Id}) is purged (epoch {draft.Epoch})";
+    }
+
+    private string? Remove(MapDraft draft, PoolRemoveRequest request)
+    {
+        if (draft.FindPool(request.Name) is not { } pool)
+        {
+            throw TierNames.NoPool(draft.Pools, request.Name);
+        }
+
+        RefusedException.ThrowUnless(
+            request.Confirmed,
+            $"removing pool '{pool.Name}' shuts its clients out, and destroys all its data; confirm "
+                + "(--yes-i-really-mean-it)"
+        );
+        if (Array.Exists(PoolTrash.FamilyOf(draft, pool), member => member.Created == draft.Epoch))
+        {
+            return null;
+        }
+
+        TimeSpan time = KnownSettings.PoolTrashTime.In(draft.GetConfiguration, KnownSettings.PoolTrashTime.Usual);
+        string done = $"pool {pool.Name} removed (epoch {draft.Epoch})";
+        string? finality =
+            request.Now ? "It cannot be restored."
+            : draft.Base.Level < FormatLevel.PoolTrash
+                ? "It cannot be restored, because pools go to the trash only after 'storage upgrade finish'."
+            : time == TimeSpan.Zero ? $"It cannot be restored, because {KnownSettings.PoolTrashTime.Name} is 0."
+            : null;
+        if (finality is not null)
+        {
+            PoolTrash.Destroy(draft, pool);
+            draft.Log(EventLevel.Warn, "admin", $"pool '{pool.Name}' removed");
+            return $"{done}. {finality}";
+        }
+
+        PoolTrash.Put(draft, pool);
+        draft.Log(EventLevel.Warn, "admin", $"pool '{pool.Name}' removed to the trash (id {pool.Id})");
+        string word = PoolTrash.In(draft.Pools).Count(one => one.Name == pool.Name) > 1 ? $"{pool.Id}" : pool.Name;
+        return leader.Trash.FindNeed(draft.Base, pool) is { } need
+            ? $"{done}. It will be purged from the trash at once: {need}."
+            : $"{done}. For {Durations.Rough(time)}, 'storage pool trash restore {word}' brings it back, unless OSDs "
+                + "need its room.";
+    }
+
+    private PoolTrashListReply List()
+    {
+        ClusterMap map = leader.Map ?? throw new RefusedException(RefusalReason.Unavailable, "there is no map yet");
+        Dictionary<long, long> used = PoolSpace.Used(map, leader.Statistics);
+        ILookup<long, PgView> views = leader
+            .Statistics.ViewsWithTrash(map, clock(), leader.Policy.StaleAfter)
+            .ToLookup(view => map.FindPool(view.Group.Pool)!.OwnerId);
+        return new PoolTrashListReply
+        {
+            Epoch = map.Epoch.Value,
+            Pools =
+            {
+                map.TrashedPools.Select(pool => new TrashedPool
+                {
+                    Id = pool.Id,
+                    Name = pool.Name,
+                    Application = pool.Application,
+                    Objects = (ulong)views[pool.Id].Sum(view => view.Report?.Objects ?? 0),
+                    StoredBytes = (ulong)views[pool.Id].Sum(view => view.Report?.Bytes ?? 0),
+                    UsedBytes = (ulong)map.TiersOf(pool).Sum(tier => used.GetValueOrDefault(tier.Id)),
+                    RemovedUnixMs = pool.Trash!.RemovedUnixMilliseconds,
+                    ExpiresUnixMs = leader.ToWallClock(PoolTrash.ExpiryOf(map, pool.Trash)),
+                    PgStates = { AdminQueries.CountStates(views[pool.Id]) },
+                }),
+            },
+        };
+    }
+}
