@@ -28,6 +28,8 @@ internal sealed class JobAttempt(
     private const int LongestResult = 32 << 10;
 
     private readonly JobProgress _progress = new(context.Time);
+    private readonly SubmitterWatch _submitter = new(lease.Stored, context.Client.Map!);
+    private string? _obstacle;
     private CancellationTokenSource? _work;
     private IMessage? _state;
 
@@ -230,8 +232,9 @@ internal sealed class JobAttempt(
         bool cancels = isStopped && waiter is not null;
         await lease.ChangeAsync(record => record.IsCancelled |= cancels, default);
         JobRecord seen = Stored.Record;
+        string reason = _obstacle is null ? "" : $": {_obstacle}";
         JobError error =
-            seen.IsCancelled ? JobStates.ErrorOf(ErrorCode.Cancelled, $"job {Stored.Id} was cancelled")
+            seen.IsCancelled ? JobStates.ErrorOf(ErrorCode.Cancelled, $"job {Stored.Id} was cancelled{reason}")
             : isStopped ? JobStates.ErrorOf(ErrorCode.Interrupted, $"{context.Name} was stopped: repeat the request")
             : JobStates.ErrorOf(failure);
         if (
@@ -340,10 +343,12 @@ internal sealed class JobAttempt(
 
                     if (await Task.WhenAny(ended.Task, Task.Delay(context.Jobs.Renewal, context.Time)) != ended.Task)
                     {
+                        _obstacle ??= heedsCancel ? _submitter.FindObstacle(context.Client.Map!) : null;
                         await lease.ChangeAsync(
                             record =>
                             {
                                 record.Renewals++;
+                                record.IsCancelled |= _obstacle is not null;
                                 _progress.WriteTo(record.Job);
                             },
                             default
