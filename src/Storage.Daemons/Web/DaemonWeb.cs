@@ -98,7 +98,21 @@ public sealed class DaemonWeb(DaemonContext context, Func<ClusterMap?> map) : IA
 
     private async Task ServeAsync(HttpContext call)
     {
-        if (call.Request.Path == "/incident")
+        bool isIncident = call.Request.Path == "/incident";
+        if (
+            (isIncident || call.Request.Path.StartsWithSegments("/metrics"))
+            && HostCheck.IsForeign(call.Request, context.Label.Host)
+        )
+        {
+            await AnswerAsync(
+                call,
+                403,
+                "without TLS, name the daemon by its IP address, its host's name or as localhost"
+            );
+            return;
+        }
+
+        if (isIncident)
         {
             await (
                 AllowsPlain || (map() is { } newest && CallerOf(call)?.RightsIn(newest) is { IsAdmin: true })
