@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
+using Storage.Cluster;
 using Storage.Daemons.Monitors;
 using Storage.Hosting.Configuration;
 using Storage.Services;
@@ -74,4 +75,16 @@ internal sealed record Visit(HttpContext Call, ClusterObserver View, Visitor? Us
 
     /// <summary>Whether a page offers what needs a privilege. Requests are judged again when they come.</summary>
     public bool May(Privilege privilege) => User?.Has(privilege) == true;
+
+    /// <summary>Whether a page offers a command.</summary>
+    /// <param name="verb">The command.</param>
+    /// <param name="volume">The volume, snapshot or backup that it is about; null if the page does not know.</param>
+    public bool May(string verb, string? volume) =>
+        Button.NeedOf(verb) is var need
+        && May(need)
+        && (need != Privilege.Volumes || volume is null || User!.Has(Access.All, volume, View.Map));
+
+    /// <summary>Whether a page shows more of a volume than its name and state: its notes, and who uses it. A host's
+    /// name is all that a target without authentication asks for.</summary>
+    public bool MayRead(string volume) => User?.Has(Access.Read, volume, View.Map) == true;
 }

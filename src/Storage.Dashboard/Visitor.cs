@@ -52,30 +52,66 @@ internal sealed record Visitor(Principal Principal, Capabilities Rights)
         }
     }
 
+    /// <summary>Whether it has some access to a volume, a snapshot or a backup, by its pool and namespace.</summary>
+    public bool Has(Access access, string volume, ClusterMap map)
+    {
+        // The text may come from a stored name that is not valid, which must not break the page that lists it.
+        string[] path = volume.Split('@')[0].Split('/');
+        return Has(access, path.Length == 1 ? VolumeName.DefaultPool : path[0], path.Length == 3 ? path[1] : null, map);
+    }
+
+    /// <summary>Whether it may download and upload images of a pool's volumes. Those pass no gateway, so a namespace's
+    /// rates and its bill would miss them.</summary>
+    public bool MayTransferIn(string pool, ClusterMap map) => Has(Access.All, pool, null, map);
+
+    /// <summary>Whether it may have a command run.</summary>
+    public bool May(Change change, ClusterMap map) => Has(change.Needs) && FindRefused(change, map) is null;
+
     /// <exception cref="UnauthorizedAccessException">It may not have the command run.</exception>
     public void Require(Change change, ClusterMap map)
     {
         Require(change.Needs);
+        if (FindRefused(change, map) is { } name)
+        {
+            throw Refusal(
+                $"{name} is in no {(IsTransfer(change) ? "pool" : "pool or namespace")} whose volumes you may change"
+            );
+        }
+    }
 
+    private static bool IsTransfer(Change change) => change.Verb is ["volume", "export" or "import"];
+
+    private VolumeName? FindRefused(Change change, ClusterMap map)
+    {
         // A job is named by its id, so only the service can tell its pool.
         if (change.Needs != Privilege.Volumes || Rights.IsAdmin || change.Verb[0] == "job")
         {
-            return;
+            return null;
         }
-
-        // Only capabilities for volumes count: with 's3 rw', a volume's name could lead into the pools of S3.
-        var ofVolumes = new Capabilities([.. Rights.Items.Where(item => item.Kind == CapabilityKind.Volumes)]);
 
         // The first value of 'target rm --host' is the host. What follows '@' is a snapshot, or the time of a backup.
         IEnumerable<string> volumes = change.Values.Skip(change.Verb[^1] == "--host" ? 1 : 0).Where(one => one != "-");
-        foreach (VolumeName name in volumes.Select(volume => VolumeName.Parse(volume.Split('@')[0])))
-        {
-            if (map.FindPool(name.Pool) is not { } pool || ofVolumes.In(pool) != Access.All)
-            {
-                throw Refusal($"{name} is in no pool whose volumes you may change");
-            }
-        }
+        return volumes
+            .Select(volume => VolumeName.Parse(volume.Split('@')[0]))
+            .FirstOrDefault(name => !MayChange(name));
+
+        // The trash is asked by POOL/ID, so only the service can tell the namespace.
+        bool MayChange(VolumeName name) =>
+            IsTransfer(change) ? MayTransferIn(name.Pool, map)
+            : change.Verb is ["volume", "trash", ..] && name.Namespace is null
+                ? Rights.Items.Any(item => Has(Access.All, name.Pool, item.Namespace, map))
+            : Has(Access.All, name.Pool, name.Namespace, map);
     }
+
+    // Only capabilities for volumes count: with 's3 rw', a volume's name could lead into the pools of S3.
+    private bool Has(Access access, string pool, string? inside, ClusterMap map) =>
+        Rights.IsAdmin
+        || (
+            map.FindPool(pool) is { } found
+            && new Capabilities([.. Rights.Items.Where(item => item.Kind == CapabilityKind.Volumes)])
+                .OnVolumes(found, inside)
+                .HasFlag(access)
+        );
 
     private bool Writes(CapabilityKind kind) =>
         Rights.Items.Any(item => item.Kind == kind && item.Access == Access.All);

@@ -20,7 +20,7 @@ internal sealed class ChangeRunner(ClusterObserver view)
 
     // What a run has printed may be a secret, so it is hidden from a user who has lost the right to it.
     public ChangeRun? Find(string id, Visitor? user) =>
-        _runs.FirstOrDefault(run => run.Id == id && run.User.Name == user?.Name && user.Has(run.Change.Needs));
+        _runs.FirstOrDefault(run => run.Id == id && run.User.Name == user?.Name && user.May(run.Change, view.Map));
 
     /// <summary>Starts a change; <see cref="ChangeRun.Ended"/> tells of its end.</summary>
     /// <param name="run">The change.</param>

@@ -58,6 +58,29 @@ public sealed class DashboardPrivilegeTests
         Assert.Equal(isAllowed, May(Capabilities.Parse(rights), Change.Of("volume export", ["volumes/acme/db", "-"])));
 
     [Theory]
+    [InlineData("verb=target add&volume=volumes/acme/db&protocol=nvme&host=h&blocks=512", true)]
+    [InlineData("verb=target add&volume=volumes/rival/db&protocol=nvme&host=h&blocks=512", false)]
+    [InlineData("verb=volume clone&snapshot=volumes/acme/db@s&name=copy", true)]
+    [InlineData("verb=volume clone&snapshot=volumes/acme/db@s&name=volumes/copy", false)]
+    [InlineData("verb=volume rm&volume=volumes/acme/db&volume=db", false)]
+    [InlineData("verb=volume trash restore&volume=volumes/00000000000000aa", true)]
+    [InlineData("verb=volume trash purge&volume=volumes/rival/db", false)]
+    [InlineData("verb=volume trash purge&volume=secrets/00000000000000aa", false)]
+    public void ATenantsButtonsAreJudgedByItsNamespace(string form, bool isAllowed) =>
+        Assert.Equal(
+            isAllowed,
+            May(Capabilities.Parse("cluster r, volumes rw pool=volumes namespace=acme"), Read(form))
+        );
+
+    [Theory]
+    [InlineData("cluster r, volumes rw pool=volumes namespace=acme", true)]
+    [InlineData("cluster r, volumes r", true)]
+    [InlineData("cluster r, volumes rw pool=volumes namespace=rival", false)]
+    [InlineData("cluster rw, s3 rw", false)]
+    public void NotesAndHostsAreShownToWhoeverMayReadTheVolume(string rights, bool isShown) =>
+        Assert.Equal(isShown, new Visitor(s_me, Capabilities.Parse(rights)).Has(Access.Read, "volumes/acme/db", s_map));
+
+    [Theory]
     [InlineData("volumes/acme/db@s", "dbc", "volumes/acme/dbc")]
     [InlineData("fast/db@s", "dbc", "fast/dbc")]
     [InlineData("db@s", "dbc", "dbc")]
