@@ -108,6 +108,9 @@ public static class FormatLevel
     /// <summary>A member tells each new primary which of its objects a scrub has proven wrong.</summary>
     public const byte KnownBlame = SickDisks;
 
+    /// <summary>New namespaces have serial numbers, which gateways write into the ledgers of usage.</summary>
+    public const byte NamespaceSerials = SickDisks;
+
     /// <summary>The newest level that this build reads and writes.</summary>
     public const byte Newest = SickDisks;
 }

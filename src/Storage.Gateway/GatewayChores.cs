@@ -75,7 +75,7 @@ public sealed class GatewayChores(GatewayCore core, Action<string> inform)
         while (true)
         {
             await Task.Delay(s_betweenLedgers, Time);
-            await WriteUsageAsync(Timeout.InfiniteTimeSpan);
+            await WriteUsageAsync(s_betweenLedgers);
         }
     }
 

@@ -102,6 +102,10 @@ public sealed class GatewayCore : IVolumeProvider
             // This spares the header a client that will be refused. The check that counts comes after it is listed.
             _refusals += OpenVolume.AccessOf(found.Info, client) == Access.None ? 1 : 0;
             OpenVolume.RefuseUnlessAttached(found.Info, client);
+            uint serial =
+                Options.UsesMeters && found.Info.Name is { Namespace: { } inside, Pool: var pool }
+                    ? await Store.Namespaces.FindSerialAsync(pool, inside, cancellation) ?? 0
+                    : 0;
             VolumeHome? claim = Loop?.All.Claim(found.Info.Uuid);
             using VolumeHome? home = claim?.Number == Loop?.Number ? claim : throw new OtherLoopException(claim!);
             if (
@@ -109,7 +113,7 @@ public sealed class GatewayCore : IVolumeProvider
                 && await _table.TryJoinAsync(found, client, keys, cancellation) is (var open, var pending)
             )
             {
-                VolumeMeter? meter = Options.UsesMeters ? Meters.AddClient(found.Info) : null;
+                VolumeMeter? meter = Options.UsesMeters ? Meters.AddClient(found.Info, serial) : null;
                 var session = new VolumeSession(open, client, pending, initiator.Principal, _rights, meter, ended =>
                     _table.Leave(open, ended)
                 )

@@ -229,9 +229,11 @@ public sealed class VolumeSession : IDisposable
     /// <param name="bytes">The length of its range.</param>
     /// <param name="result">Its outcome.</param>
     /// <param name="took">The time from its start to its outcome.</param>
-    public void Count(VolumeOperation operation, long bytes, ResultCode result, TimeSpan took)
+    /// <param name="isTransfer">False if the range's bytes did not travel between client and gateway, as in a copy or
+    /// a verification. They are not billed then.</param>
+    public void Count(VolumeOperation operation, long bytes, ResultCode result, TimeSpan took, bool isTransfer = true)
     {
-        _meter?.Count(operation, bytes, result, took);
+        _meter?.Count(operation, isTransfer ? bytes : 0, result, took);
         if (result == ResultCode.NoSpace)
         {
             Warnings?.OnRefused(Info);

@@ -128,7 +128,8 @@ public sealed class VolumeListTests
             List<VolumeSpace> space = await Services
                 .VolumeUsage.MeasureAsync(new() { Pool = "fast" }, both, default)
                 .ToListAsync();
-            Assert.Equal(all[1..5], space.Select(one => one.FullName));
+            Assert.Equal(all[1..5], space[..4].Select(one => one.FullName));
+            Assert.Equal(all[1..5], space[4..].Select(one => one.HeldFor).Order(StringComparer.Ordinal));
         });
 
     [Fact]

@@ -40,7 +40,10 @@ public sealed class TenantTests
             Assert.Equal(Name("acme/other"), (await Acme.Lookup.FindAsync(disk.Uuid, default))!.Info.Name);
             Assert.Equal([Name("acme/clone"), Name("acme/other")], await Acme.ListAsync("pool"));
             Assert.Equal(2, (await Acme.UsageAsync("pool", "acme")).Volumes);
-            Assert.Equal(2, (await Acme.Usage.MeasureAsync("pool")).Count);
+            Assert.Equal(
+                [null, null, HeldAs.ParentCopy],
+                (await Acme.Usage.MeasureAsync("pool")).Select(usage => usage.Owner?.HeldAs)
+            );
 
             await Admin.Trash.TrashAsync(Name("rival/disk"), TimeSpan.FromDays(1));
             await Acme.Trash.TrashAsync(Name("acme/other"), TimeSpan.FromDays(1));

@@ -27,6 +27,9 @@ internal sealed record ScsiCommand(
     /// <summary>It is answered for any LUN, and also while a unit attention waits.</summary>
     public bool IsAlwaysServed { get; init; }
 
+    /// <summary>The blocks that it reads or writes do not travel to or from the host.</summary>
+    public bool WorksInPlace { get; init; }
+
     public bool Writes => Operation is Write or Discard;
 }
 
@@ -55,7 +58,8 @@ internal static class CommandTable
         Io("WRITE(10)", "2AF8xxxx-xx04", BlockCommands.PrepareWrite, BlockCommands.WriteAsync, Write),
         Io("WRITE AND VERIFY(10)", "2EF2xxxx-xx04", Comparisons.PrepareWriteAndVerify,
             Comparisons.WriteAndVerifyAsync, Write),
-        Io("VERIFY(10)", "2FF6xxxx-xx04", Comparisons.PrepareVerify, Comparisons.VerifyAsync, Read),
+        Io("VERIFY(10)", "2FF6xxxx-xx04", Comparisons.PrepareVerify, Comparisons.VerifyAsync, Read)
+            with { WorksInPlace = true },
         Query("PRE-FETCH(10)", "3402xxxx-xx04", BlockCommands.Prefetch, AsRead),
         Io("SYNCHRONIZE CACHE(10)", "3502xxxx-xx04", BlockCommands.PrepareFlush, BlockCommands.FlushAsync),
         Query("READ DEFECT DATA(10)", "37-1F----xx04", UnitCommands.ReadDefects, AsRead),
@@ -71,7 +75,8 @@ internal static class CommandTable
         .. Enumerable.Range(0, 7).Select(action => Io(
             "PERSISTENT RESERVE OUT", $"5F{action:X2}x--xxxx04", ReservationCommands.PrepareChange,
             ReservationCommands.ChangeAsync)),
-        Io("EXTENDED COPY", "8300--------xxxx-04", CopyCommands.PrepareCopy, CopyCommands.CopyAsync, Write),
+        Io("EXTENDED COPY", "8300--------xxxx-04", CopyCommands.PrepareCopy, CopyCommands.CopyAsync, Write)
+            with { WorksInPlace = true },
         Query("RECEIVE COPY STATUS", "8400x-------xxxx-04", CopyCommands.ReportStatus),
         Query("RECEIVE COPY OPERATING PARAMETERS", "8403--------xxxx-04", CopyCommands.ReportLimits),
         Io("READ(16)", "88F8xxxxxxxxxxxx-04", BlockCommands.PrepareRead, BlockCommands.ReadAsync, Read),
@@ -80,7 +85,8 @@ internal static class CommandTable
         Io("ORWRITE(16)", "8BF8xxxxxxxxxxxx-04", Comparisons.PrepareOr, Comparisons.OrAsync, Write),
         Io("WRITE AND VERIFY(16)", "8EF2xxxxxxxxxxxx-04", Comparisons.PrepareWriteAndVerify,
             Comparisons.WriteAndVerifyAsync, Write),
-        Io("VERIFY(16)", "8FF6xxxxxxxxxxxx-04", Comparisons.PrepareVerify, Comparisons.VerifyAsync, Read),
+        Io("VERIFY(16)", "8FF6xxxxxxxxxxxx-04", Comparisons.PrepareVerify, Comparisons.VerifyAsync, Read)
+            with { WorksInPlace = true },
         Query("PRE-FETCH(16)", "9002xxxxxxxxxxxx-04", BlockCommands.Prefetch, AsRead),
         Io("SYNCHRONIZE CACHE(16)", "9102xxxxxxxxxxxx-04", BlockCommands.PrepareFlush, BlockCommands.FlushAsync),
         Io("WRITE SAME(16)", "93F9xxxxxxxxxxxx-04", Provisioning.PrepareWriteSame, Provisioning.WriteSameAsync,
@@ -95,7 +101,8 @@ internal static class CommandTable
         Io("WRITE(12)", "AAF8xxxxxxxx-04", BlockCommands.PrepareWrite, BlockCommands.WriteAsync, Write),
         Io("WRITE AND VERIFY(12)", "AEF2xxxxxxxx-04", Comparisons.PrepareWriteAndVerify,
             Comparisons.WriteAndVerifyAsync, Write),
-        Io("VERIFY(12)", "AFF6xxxxxxxx-04", Comparisons.PrepareVerify, Comparisons.VerifyAsync, Read),
+        Io("VERIFY(12)", "AFF6xxxxxxxx-04", Comparisons.PrepareVerify, Comparisons.VerifyAsync, Read)
+            with { WorksInPlace = true },
         Query("READ DEFECT DATA(12)", "B71F----xxxx-04", UnitCommands.ReadDefects, AsRead),
     ];
 

@@ -84,7 +84,7 @@ public sealed class ScsiDisk
 
         if (task.Length > 0 || !outcome.IsOk)
         {
-            Session.Count(command.Operation, task.Length, outcome.Status, took);
+            Session.Count(command.Operation, task.Length, outcome.Status, took, !command.WorksInPlace);
         }
 
         return true;

@@ -201,7 +201,16 @@ internal static class VolumeNamespaceCommands
 
     private static void Print(Invocation run, List<Namespace> namespaces)
     {
-        Table table = Terminal.Table("NAMESPACE", ">VOLUMES", ">OF", ">SIZE", ">OF", "TIER");
+        Table table = Terminal.Table(
+            "NAMESPACE",
+            ">VOLUMES",
+            ">OF",
+            ">SIZE",
+            ">OF",
+            "TIER",
+            ">IN TRASH",
+            ">REMOVED PARENTS"
+        );
         foreach (Namespace one in namespaces)
         {
             table.Row(
@@ -210,10 +219,14 @@ internal static class VolumeNamespaceCommands
                 one.MaxVolumes?.ToString(CultureInfo.InvariantCulture) ?? "-",
                 Amount.Bytes(one.Size),
                 one.MaxSize is { } most ? Amount.Bytes(most) : "-",
-                one.HasTierWish ? one.TierWish : "auto"
+                one.HasTierWish ? one.TierWish : "auto",
+                Held(one.TrashVolumes, one.TrashBytes),
+                Held(one.RemovedParents, one.RemovedParentBytes)
             );
         }
 
         run.Print(namespaces, console => console.Write(table));
+
+        static string Held(int volumes, long bytes) => volumes == 0 ? "-" : $"{Amount.Bytes(bytes)} in {volumes}";
     }
 }

@@ -58,15 +58,26 @@ internal static class VolumeUsageCommand
         );
     }
 
+    private static string NameOf(VolumeSpace usage) =>
+        usage.HeldAs switch
+        {
+            "" => usage.FullName + (usage.Removing ? " (being removed)" : ""),
+            "trash" => $"{usage.HeldFor} (in the trash)",
+            "removed-parent" => $"{usage.HeldFor} (removed; its clones need it)",
+            "parent-copy" => $"{usage.HeldFor} (copy of its former parent)",
+            "damaged" => $"{usage.HeldFor} (header unreadable, id {usage.Id})",
+            _ when usage.Total == usage.RemovedSnapshots =>
+                $"(snapshots of a removed volume, being freed; id {usage.Id})",
+            _ => $"(left over in {usage.Tenant}, id {usage.Id})",
+        };
+
     private static LongTable Show(List<VolumeSpace> usages, bool withSnapshots)
     {
         var table = new LongTable("NAME", ">SIZE", ">DATA", ">SNAPSHOTS", ">TOTAL");
         foreach (VolumeSpace usage in usages)
         {
             table.Row(
-                usage.HasFullName
-                    ? usage.FullName + (usage.Removing ? " (being removed)" : "")
-                    : $"(no volume, id {usage.Id})",
+                NameOf(usage),
                 usage.HasSize ? Amount.Bytes(usage.Size) : "",
                 Amount.Bytes(usage.Data),
                 Amount.Bytes(usage.Total - usage.Data),

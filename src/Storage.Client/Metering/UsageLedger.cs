@@ -21,6 +21,14 @@ public readonly record struct UsageKey(long Hour, string Kind, string Owner, str
     /// <summary>The kind of a bucket's usage.</summary>
     public const string Bucket = "bucket";
 
+    /// <summary>Tells the owner from others that have had its name; null in the records of release 1.4, and where
+    /// there is no such mark. It has no tab and no <c>@</c>.</summary>
+    public string? Tenure { get; init; }
+
+    /// <summary>The <see cref="Tenure"/> of a pool, or of a namespace with a serial number other than 0.</summary>
+    public static string TenureOf(long pool, uint serial) =>
+        serial == 0 ? FormattableString.Invariant($"{pool}") : FormattableString.Invariant($"{pool}.{serial:x}");
+
     /// <summary>The hour of a time, counted from 1970.</summary>
     public static long HourOf(DateTimeOffset time) => time.ToUnixTimeSeconds() / 3600;
 
@@ -32,7 +40,7 @@ public readonly record struct UsageKey(long Hour, string Kind, string Owner, str
 /// Where gateways write down the requests of the last hours: one object's omap in each pool. Each life of a gateway
 /// writes its own sums under its own keys, so a write that is repeated counts nothing twice. Not thread-safe.
 /// <code>
-/// key   = hour (8 digits), kind, owner, name, writer; with tabs between
+/// key   = hour (8 digits), kind, owner, name, writer or writer@tenure; with tabs between
 /// value = version u8 (1), the six counts i64
 /// </code>
 /// </summary>
@@ -103,9 +111,10 @@ public sealed class UsageLedger(IObjectClient client, string writer)
             var operation = new ObjectOperation();
             foreach ((long pool, UsageKey key) in some)
             {
+                string last = key.Tenure is null ? writer : $"{writer}@{key.Tenure}";
                 operation.Add(
                     OperationCode.SetOmap,
-                    key: Encoding.UTF8.GetBytes($"{key.Hour:D8}\t{key.Kind}\t{key.Owner}\t{key.Name}\t{writer}"),
+                    key: Encoding.UTF8.GetBytes($"{key.Hour:D8}\t{key.Kind}\t{key.Owner}\t{key.Name}\t{last}"),
                     value: Encode(_sums[(pool, key)])
                 );
             }
@@ -145,9 +154,9 @@ public sealed class UsageLedger(IObjectClient client, string writer)
 
     private static UsageKey DecodeKey(string key) =>
         key.Split('\t')
-            is [{ Length: 8 } digits, (UsageKey.Volume or UsageKey.Bucket) and var kind, var owner, var name, _]
+            is [{ Length: 8 } digits, (UsageKey.Volume or UsageKey.Bucket) and var kind, var owner, var name, var last]
         && long.TryParse(digits, NumberStyles.None, null, out long hour)
-            ? new UsageKey(hour, kind, owner, name)
+            ? new UsageKey(hour, kind, owner, name) { Tenure = last.Split('@').ElementAtOrDefault(1) }
             : throw new MalformedDataException($"{ObjectName} has the key '{key}'");
 
     private static byte[] Encode(UsageCounts counts)

@@ -337,6 +337,25 @@ public static class KnownSettings
             "Small steps leave room on the disks and time for clients."
         );
 
+    public static Setting<int> TenantTrashDays { get; } =
+        Declare(
+            "tenant_trash_days",
+            Count(7, 3650, "days"),
+            "365",
+            "the longest time for which a tenant may put a volume into the [trash](../use/volumes.md#namespaces)",
+            "A tenant must not bind space for years after it has stopped using it."
+        );
+
+    public static Setting<double> TenantTrashRatio { get; } =
+        Declare(
+            "tenant_trash_ratio",
+            Number(0, 1000, "of a quota"),
+            "1",
+            "data in a namespace's trash and removed parents that does not count against its "
+                + "[quota](../use/volumes.md#namespaces)",
+            "A tenant can replace all its volumes, and still get the old ones back."
+        );
+
     public static Setting<double> TierTimeScale { get; } =
         Declare(
             TierTime.Setting,

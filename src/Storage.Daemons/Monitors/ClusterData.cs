@@ -22,7 +22,8 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
     /// <summary>The buckets of all S3 users, as an operator sees them.</summary>
     public OperatorBuckets Buckets { get; } = new(client, TimeProvider.System, log);
 
-    internal UsageArchive Usage => new(client, Buckets, CountAsync);
+    // The last census may be a day old, and would bill what was removed since.
+    internal UsageArchive Usage => new(client, Buckets, CountAnewAsync);
 
     internal Census? LastCensus { get; private set; }
 
@@ -54,13 +55,13 @@ public sealed class ClusterData(IObjectClient client, ILogger log)
 
     /// <summary>The last census, or a new one if so much time has passed that counting takes a hundredth of
     /// it.</summary>
-    internal async Task<Census> CountAsync(CancellationToken cancellation)
-    {
-        if (LastCensus is { } last && (DateTimeOffset.UtcNow - last.Time).Duration() < _rest)
-        {
-            return last;
-        }
+    internal async Task<Census> CountAsync(CancellationToken cancellation) =>
+        LastCensus is { } last && (DateTimeOffset.UtcNow - last.Time).Duration() < _rest
+            ? last
+            : await CountAnewAsync(cancellation);
 
+    private async Task<Census> CountAnewAsync(CancellationToken cancellation)
+    {
         var watch = Stopwatch.StartNew();
         var volumes = new VolumeStore(client, TimeProvider.System, ClientSession.NewRandom());
         LastCensus = await Census.TakeAsync(volumes, Buckets, cancellation);

@@ -6,7 +6,7 @@ namespace Storage.Gateway;
 
 /// <summary>What clients have asked of a volume and its snapshots at this gateway; outlives their
 /// connections.</summary>
-internal sealed class VolumeMeter(long pool, VolumeName name)
+internal sealed class VolumeMeter(long pool, VolumeName name, string tenure)
 {
     private long _reads,
         _writes,
@@ -18,6 +18,9 @@ internal sealed class VolumeMeter(long pool, VolumeName name)
     public long Pool => pool;
 
     public VolumeName Name => name;
+
+    /// <inheritdoc cref="UsageKey.Tenure"/>
+    public string Tenure => tenure;
 
     public UsageCounts Counts => new(_reads, _writes, 0, _discards, _writeBytes, _readBytes);
 

@@ -12,17 +12,29 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
 {
     private readonly Lock _lock = new();
     private readonly Dictionary<VolumeName, VolumeMeter> _meters = [];
-    private readonly UsageLedger _ledger = new(client, $"{client.ClientId:x}");
-    private Task _writing = Task.CompletedTask;
+
+    // Meters whose names have passed to volumes of another pool or namespace. They are still billed.
+    private readonly List<VolumeMeter> _replaced = [];
+
+    // By pool, so that one which does not answer delays no other's bills.
+    private readonly Dictionary<long, (UsageLedger Ledger, Task Writing)> _ledgers = [];
 
     /// <summary>The meter for one more client of a volume.</summary>
-    internal VolumeMeter AddClient(VolumeInfo volume)
+    /// <param name="volume">The volume.</param>
+    /// <param name="serial">Of its namespace; 0 without one.</param>
+    internal VolumeMeter AddClient(VolumeInfo volume, uint serial)
     {
+        string tenure = UsageKey.TenureOf(volume.PoolId, serial);
         VolumeName name = volume.Name with { Snapshot = null };
         using Lock.Scope scope = _lock.EnterScope();
-        if (!_meters.TryGetValue(name, out VolumeMeter? meter) || meter.Pool != volume.PoolId)
+        if (!_meters.TryGetValue(name, out VolumeMeter? meter) || meter.Tenure != tenure)
         {
-            _meters[name] = meter = new VolumeMeter(volume.PoolId, name);
+            if (meter is not null)
+            {
+                _replaced.Add(meter);
+            }
+
+            _meters[name] = meter = new VolumeMeter(volume.PoolId, name, tenure);
         }
 
         meter.AddClients(1);
@@ -30,7 +42,24 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
     }
 
     /// <summary>Writes what was counted so far to the pools' ledgers.</summary>
-    public Task WriteUsageAsync() => _writing = WriteAfterAsync(_writing);
+    public Task WriteUsageAsync()
+    {
+        ILookup<long, VolumeMeter> meters;
+        lock (_lock)
+        {
+            meters = _meters.Values.Concat(_replaced).ToLookup(meter => meter.Pool);
+        }
+
+        foreach (long pool in _ledgers.Keys.Union(meters.Select(some => some.Key)).ToArray())
+        {
+            (UsageLedger ledger, Task before) = _ledgers.TryGetValue(pool, out (UsageLedger, Task) known)
+                ? known
+                : (new UsageLedger(client, $"{client.ClientId:x}"), Task.CompletedTask);
+            _ledgers[pool] = (ledger, WriteAfterAsync(before, ledger, meters[pool]));
+        }
+
+        return Task.WhenAll(_ledgers.Values.Select(one => one.Writing));
+    }
 
     /// <summary>Adds the counts to a page of metrics.</summary>
     public void Write(MetricPage page)
@@ -87,28 +116,36 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
     {
         lock (_lock)
         {
-            if (meter.Clients == 0 && meter.Counts == meter.Billed && _meters.GetValueOrDefault(meter.Name) == meter)
+            if (
+                meter.Clients == 0
+                && meter.Counts == meter.Billed
+                && !_replaced.Remove(meter)
+                && _meters.GetValueOrDefault(meter.Name) == meter
+            )
             {
                 _meters.Remove(meter.Name);
             }
         }
     }
 
-    private async Task WriteAfterAsync(Task before)
+    private async Task WriteAfterAsync(Task before, UsageLedger ledger, IEnumerable<VolumeMeter> meters)
     {
         // A failure of the earlier write goes to its own caller.
         await before.ConfigureAwait(
             ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
         );
         long hour = UsageKey.HourOf(time.GetUtcNow());
-        foreach (VolumeMeter meter in All())
+        foreach (VolumeMeter meter in meters)
         {
             UsageCounts counts = meter.Counts; // once, since another loop may be counting
             if (counts != meter.Billed)
             {
-                _ledger.Add(
+                ledger.Add(
                     meter.Pool,
-                    new UsageKey(hour, UsageKey.Volume, meter.Name.Tenant, meter.Name.ToString()),
+                    new UsageKey(hour, UsageKey.Volume, meter.Name.Tenant, meter.Name.ToString())
+                    {
+                        Tenure = meter.Tenure,
+                    },
                     counts.With(meter.Billed, (now, known) => now - known)
                 );
                 (meter.Billed, meter.LastUsedHour) = (counts, hour);
@@ -119,6 +156,6 @@ public sealed class VolumeMeters(IObjectClient client, TimeProvider time)
             }
         }
 
-        await _ledger.WriteAsync(default);
+        await ledger.WriteAsync(default);
     }
 }

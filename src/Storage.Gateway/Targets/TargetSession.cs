@@ -152,8 +152,9 @@ public sealed class TargetSession : IDisposable
     public long MemoryForExtents(long length) => Volume.MemoryForExtents(length);
 
     /// <summary>Counts a command that has ended, as <see cref="VolumeSession.Count"/> does. A miscompare and a conflict
-    /// are answers that cluster software asks for, so they do not count as errors.</summary>
-    public void Count(VolumeOperation operation, long bytes, TargetStatus status, TimeSpan took)
+    /// are answers that cluster software asks for, so they do not count as errors. A command that a reservation has
+    /// refused is not billed either.</summary>
+    public void Count(VolumeOperation operation, long bytes, TargetStatus status, TimeSpan took, bool isTransfer = true)
     {
         ResultCode result = status switch
         {
@@ -163,7 +164,8 @@ public sealed class TargetSession : IDisposable
             TargetStatus.OutOfRange => ResultCode.Invalid,
             _ => ResultCode.IoError,
         };
-        Volume.Count(operation, status == TargetStatus.Ok ? bytes : 0, result, took);
+        operation = status == TargetStatus.ReservationConflict ? VolumeOperation.Other : operation;
+        Volume.Count(operation, status == TargetStatus.Ok ? bytes : 0, result, took, isTransfer);
     }
 
     /// <inheritdoc cref="VolumeSession.TryReportFailure"/>

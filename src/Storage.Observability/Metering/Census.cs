@@ -33,66 +33,85 @@ public sealed record Census(
     /// <summary>How many buckets wait for a count of their index, or are being counted.</summary>
     public int UncountedBuckets { get; init; }
 
-    /// <summary>Measures the volumes of all pools, and all buckets. A volume that has moved counts only at its new
-    /// place.</summary>
+    /// <summary>The data of volumes that no list shows, such as the trash. Each entry has an owner.</summary>
+    public IReadOnlyList<VolumeUsage> Held { get; init; } = [];
+
+    /// <summary>The <see cref="UsageKey.Tenure"/> of each pool and namespace that has something.</summary>
+    internal IReadOnlyDictionary<string, string?> Tenures { get; init; } = new Dictionary<string, string?>();
+
+    // What is left at the old place of a volume that has moved. It holds data until the move has ended.
+    private IReadOnlyList<VolumeUsage> Left { get; init; } = [];
+
+    /// <summary>Measures the volumes of all pools, and all buckets.</summary>
     public static async Task<Census> TakeAsync(VolumeStore store, OperatorBuckets s3, CancellationToken cancellation)
     {
         ClusterMap map = await store.Client.WaitForMapAsync(Epoch.None, cancellation);
-        var volumes = new List<VolumeUsage>();
-        foreach (PoolInfo pool in map.Pools.Where(VolumeName.MayHoldVolumes))
+        var all = new List<VolumeUsage>();
+        foreach (PoolInfo pool in PoolsIn(map))
         {
-            volumes.AddRange(
-                (await store.Usage.MeasureAsync(pool.Name, null, cancellation)).Where(one =>
-                    one.Volume is { MovedTo: null }
-                )
-            );
+            all.AddRange(await store.Usage.MeasureAsync(pool.Name, null, cancellation));
         }
 
+        List<(string, string?)> tenures = await VolumeListing.EachAsync(
+            all.Select(one => NameOf(one).Tenant).Distinct(),
+            async tenant => (tenant, await Tenancy.FindOfVolumesAsync(store, tenant, cancellation))
+        );
         List<(OwnedBucket Bucket, S3Usage Holds)> buckets = await s3.CountAllAsync(cancellation);
-        return new Census(store.Time.GetUtcNow(), volumes, buckets)
+        return new Census(store.Time.GetUtcNow(), [.. all.Where(one => one.Volume is { MovedTo: null })], buckets)
         {
+            Held = [.. all.Where(one => one.Volume is null)],
+            Left = [.. all.Where(one => one.Volume is { MovedTo: not null })],
+            Tenures = tenures.ToDictionary(),
             UncountedBuckets = (await s3.ListUncountedAsync(cancellation)).Count,
         };
     }
+
+    /// <summary>The pools whose volumes are billed. A pool takes volumes also if it was not made for them.</summary>
+    internal static IEnumerable<PoolInfo> PoolsIn(ClusterMap map) =>
+        map.VisiblePools.Where(pool => VolumeName.MayHoldVolumes(pool) || !ProtectedPools.IsOfS3(pool));
 
     /// <summary>The space of an hour, as far as that has passed, if everything had its present size since it was
     /// made.</summary>
     internal IEnumerable<UsageRecord> SpaceIn(long hour, DateTimeOffset now)
     {
         return Volumes
-            .Select(one =>
-                Of(
-                    UsageKey.Volume,
-                    one.Volume!.Name.Tenant,
-                    one.Volume.Name.ToString(),
-                    DateTimeOffset.FromUnixTimeMilliseconds(one.Volume.CreatedUnixMilliseconds),
-                    one.Volume.UsableSize,
-                    one.TotalBytes - one.RemovedBytes
-                )
-                    ?.SpreadOver(one.Tiers)
-            )
+            .Concat(Left.Concat(Held).Where(one => one.BilledBytes > 0))
+            .Select(OfVolume)
             .Concat(
                 Buckets.Select(one =>
                     Of(
-                        UsageKey.Bucket,
-                        one.Bucket.Owner,
-                        one.Bucket.Name,
+                        new UsageKey(hour, UsageKey.Bucket, one.Bucket.Owner, one.Bucket.Name),
                         one.Bucket.Created,
                         one.Holds.Bytes,
                         one.Holds.Bytes
                     )
                 )
             )
-            .OfType<UsageRecord>();
+            .OfType<UsageRecord>()
+            .GroupBy(record => record.Key, (_, parts) => parts.Aggregate((one, other) => one.Plus(other)));
 
-        UsageRecord? Of(string kind, string owner, string name, DateTimeOffset created, long allocated, long used) =>
+        UsageRecord? OfVolume(VolumeUsage one)
+        {
+            VolumeName name = NameOf(one);
+            string shown = one.Owner is { HeldAs: not (HeldAs.ParentCopy or HeldAs.Damaged) } owner
+                ? $"{name} ({owner.Word})"
+                : name.ToString();
+
+            // Data without a header is billed for the last hour, but not for hours that are made up later.
+            DateTimeOffset created = one.Volume is { } volume
+                ? DateTimeOffset.FromUnixTimeMilliseconds(volume.CreatedUnixMilliseconds)
+                : one.Owner!.Created ?? UsageKey.StartOf(UsageKey.HourOf(Time) - 1);
+            var key = new UsageKey(hour, UsageKey.Volume, name.Tenant, shown)
+            {
+                Tenure = Tenures.GetValueOrDefault(name.Tenant),
+            };
+            long allocated = one.Volume is { MovedTo: null } usable ? usable.UsableSize : 0;
+            return Of(key, created, allocated, one.BilledBytes)?.SpreadOver(one.Tiers);
+        }
+
+        UsageRecord? Of(UsageKey key, DateTimeOffset created, long allocated, long used) =>
             Within(now) - Within(created) is > 0 and var hours
-                ? new UsageRecord(
-                    new UsageKey(hour, kind, owner, name),
-                    default,
-                    allocated / Gib * hours,
-                    used / Gib * hours
-                )
+                ? new UsageRecord(key, default, allocated / Gib * hours, used / Gib * hours)
                 : null;
         double Within(DateTimeOffset time) => Math.Clamp((time - UsageKey.StartOf(hour)).TotalHours, 0, 1);
     }
@@ -119,6 +138,18 @@ public sealed record Census(
             }
         }
 
+        foreach (
+            ((string pool, string inside, string kind), long bytes) in Held.AggregateBy(
+                one => (NameOf(one).Pool, NameOf(one).Namespace ?? "", one.Owner!.Word),
+                0L,
+                (sum, one) => sum + one.TotalBytes
+            )
+        )
+        {
+            page.Gauge("storage_volume_held_bytes", "One copy of data that no volume shows, such as the trash")
+                .Add(bytes, ("pool", pool), ("namespace", inside), ("kind", kind));
+        }
+
         foreach ((OwnedBucket bucket, S3Usage holds) in Buckets)
         {
             page.Gauge("storage_bucket_used_bytes", "One copy, with older versions")
@@ -127,4 +158,6 @@ public sealed record Census(
                 .Add(holds.Objects, ("bucket", bucket.Name), ("user", bucket.Owner));
         }
     }
+
+    private static VolumeName NameOf(VolumeUsage usage) => usage.Volume?.Name ?? usage.Owner!.Volume;
 }

@@ -1,5 +1,4 @@
 using System.Runtime.CompilerServices;
-using Storage.Block;
 using Storage.Client;
 using Storage.Cluster;
 using Storage.S3.Users;
@@ -97,16 +96,31 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
         return Enumerable.Sequence(first, present, 1).Union(entered.Select(hour => hour.Key)).Order();
     }
 
-    private static List<UsageRecord> Merge(List<UsageRecord> known, IEnumerable<UsageRecord> entered) =>
+    private static List<UsageRecord> Merge(List<UsageRecord> known, IEnumerable<UsageRecord> entered)
+    {
+        // A monitor of release 1.4 drops the tenure when it closes an hour, but it has taken the counts.
+        HashSet<UsageKey> keys = [.. known.Select(record => record.Key)];
+        IEnumerable<UsageRecord> matched = entered
+            .Select(record =>
+                !keys.Contains(record.Key) && record.Key with { Tenure = null } is var plain && keys.Contains(plain)
+                    ? record with
+                    {
+                        Key = plain,
+                    }
+                    : record
+            )
+            .GroupBy(record => record.Key, (_, same) => same.Aggregate((one, other) => one.Plus(other)));
+        return
         [
             .. known
-                .Concat(entered)
+                .Concat(matched)
                 .GroupBy(
                     record => record.Key,
                     (_, same) =>
                         same.Aggregate((one, other) => one with { Counts = one.Counts.With(other.Counts, Math.Max) })
                 ),
         ];
+    }
 
     private async Task<List<UsageRecord>> KnownAsync(
         long hour,
@@ -127,7 +141,7 @@ public sealed class UsageArchive(IObjectClient client, OperatorBuckets s3, Func<
     {
         var all = new List<(long, UsageRecord)>();
         foreach (
-            PoolInfo pool in client.Map!.Pools.Where(pool => VolumeName.MayHoldVolumes(pool) || pool.Id == s3.IndexPool)
+            PoolInfo pool in Census.PoolsIn(client.Map!).Union(client.Map!.Pools.Where(pool => pool.Id == s3.IndexPool))
         )
         {
             all.AddRange(

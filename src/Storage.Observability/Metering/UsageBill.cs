@@ -4,6 +4,7 @@ using Storage.Block;
 using Storage.Client;
 using Storage.Contracts;
 using Storage.S3.Users;
+using Storage.Volumes;
 
 namespace Storage.Observability;
 
@@ -32,26 +33,34 @@ public static class UsageBill
     /// <param name="by">What a row adds up.</param>
     /// <param name="progress">Takes the share of the month that is read, from 0 to 1.</param>
     /// <param name="cancellation">Gives up.</param>
-    public static async Task<List<BillRow>> MakeAsync(
+    public static Task<List<BillRow>> MakeAsync(
         IObjectClient client,
+        DateOnly month,
+        BillGrouping by,
+        Action<double> progress,
+        CancellationToken cancellation
+    ) => MakeAsync(new VolumeStore(client, TimeProvider.System, new Random()), month, by, progress, cancellation);
+
+    /// <summary>The same with a store's client and clock.</summary>
+    internal static async Task<List<BillRow>> MakeAsync(
+        VolumeStore volumes,
         DateOnly month,
         BillGrouping by,
         Action<double> progress,
         CancellationToken cancellation
     )
     {
-        var buckets = new OperatorBuckets(client, TimeProvider.System, NullLogger.Instance);
-        var volumes = new VolumeStore(client, TimeProvider.System, new Random());
-        var archive = new UsageArchive(client, buckets, token => Census.TakeAsync(volumes, buckets, token));
+        var buckets = new OperatorBuckets(volumes.Client, volumes.Time, NullLogger.Instance);
+        var archive = new UsageArchive(volumes.Client, buckets, token => Census.TakeAsync(volumes, buckets, token));
         var from = new DateTimeOffset(month.Year, month.Month, 1, 0, 0, 0, default);
         DateTimeOffset to = from.AddMonths(1);
-        var sums = new Dictionary<UsageKey, UsageRecord>();
+        var sums = new OrderedDictionary<UsageKey, UsageRecord>();
         long hour = 0;
-        await foreach (UsageRecord record in archive.ReadAsync(from, to, DateTimeOffset.UtcNow, cancellation))
+        await foreach (UsageRecord record in archive.ReadAsync(from, to, volumes.Time.GetUtcNow(), cancellation))
         {
             if (RowOf(record.Key, by) is { } row)
             {
-                sums[row] = sums.GetValueOrDefault(row)?.Plus(record) ?? record;
+                sums[row] = sums.GetValueOrDefault(row)?.Plus(record) ?? record with { Key = row };
             }
 
             if (hour != record.Key.Hour)
@@ -61,9 +70,32 @@ public static class UsageBill
             }
         }
 
+        List<UsageRecord[]> tenants = await VolumeListing.EachAsync(
+            sums.Values.GroupBy(sum => (sum.Key.Kind, sum.Key.Owner)),
+            async rows =>
+            {
+                (string kind, string owner) = rows.Key;
+                Dictionary<string, string> labels = Tenancy.Label(
+                    owner,
+                    [.. rows.Select(row => row.Key.Tenure ?? "").Distinct()],
+                    kind == UsageKey.Volume ? await Tenancy.FindOfVolumesAsync(volumes, owner, cancellation) : null
+                );
+                return rows.Select(row =>
+                        row with
+                        {
+                            Key = row.Key with { Owner = labels[row.Key.Tenure ?? ""], Tenure = null },
+                        }
+                    )
+                    .ToArray();
+            }
+        );
         return
         [
-            .. sums.OrderBy(sum => (sum.Key.Hour, sum.Key.Owner, sum.Key.Name)).Select(sum => Describe(sum.Value, by)),
+            .. tenants
+                .SelectMany(rows => rows)
+                .GroupBy(row => row.Key, (_, same) => same.Aggregate((one, other) => one.Plus(other)))
+                .OrderBy(row => (row.Key.Hour, row.Key.Owner, row.Key.Name))
+                .Select(row => Describe(row, by)),
         ];
     }
 

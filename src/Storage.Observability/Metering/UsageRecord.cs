@@ -14,6 +14,7 @@ namespace Storage.Observability;
 internal sealed record UsageRecord(UsageKey Key, UsageCounts Counts, double Allocated = 0, double Used = 0)
 {
     private const string TiersField = "tier_gib_hours";
+    private const string TenureField = "tenure";
 
     private static readonly string[] s_counts = ["reads", "writes", "lists", "deletes", "bytes_in", "bytes_out"];
     private static readonly ImmutableSortedDictionary<string, double> s_noTiers = ImmutableSortedDictionary.Create<
@@ -35,13 +36,16 @@ internal sealed record UsageRecord(UsageKey Key, UsageCounts Counts, double Allo
                 Field<string>("kind"),
                 Field<string>("tenant"),
                 Field<string>("name")
-            ),
+            )
+            {
+                Tenure = json![TenureField] is null ? null : Field<string>(TenureField),
+            },
             UsageCounts.Of([.. s_counts.Select(Field<long>)]),
             Field<double>("allocated_gib_hours"),
             Field<double>("used_gib_hours")
         )
         {
-            Tiers = json![TiersField] is JsonObject tiers
+            Tiers = json[TiersField] is JsonObject tiers
                 ? s_noTiers.AddRange(tiers.Select(tier => KeyValuePair.Create(tier.Key, Read<double>(tiers, tier.Key))))
                 : s_noTiers,
         };
@@ -89,6 +93,11 @@ internal sealed record UsageRecord(UsageKey Key, UsageCounts Counts, double Allo
         foreach ((string name, long count) in s_counts.Zip(Counts.All))
         {
             json[name] = count;
+        }
+
+        if (Key.Tenure is not null)
+        {
+            json[TenureField] = Key.Tenure;
         }
 
         if (!Tiers.IsEmpty)

@@ -71,13 +71,12 @@ public sealed class NamespaceService(ServiceContext context)
             request.PageToken,
             cancellation
         );
-        var reply = new ListNamespacesReply { NextPageToken = next };
-        foreach ((string key, byte[] value) in entries)
+        VolumeNamespace[] page = [.. entries.Select(entry => VolumeNamespace.Decode(pool, entry.Key, entry.Value))];
+        return new ListNamespacesReply
         {
-            reply.Namespaces.Add(await DescribeAsync(VolumeNamespace.Decode(pool, key, value), cancellation));
-        }
-
-        return reply;
+            NextPageToken = next,
+            Namespaces = { await DescribeAsync(pool, page, cancellation) },
+        };
     }
 
     /// <summary>Changes a namespace's quota. Volumes that are beyond it stay.</summary>
@@ -141,7 +140,35 @@ public sealed class NamespaceService(ServiceContext context)
             MaxSize = usage.Namespace.MostBytes,
         };
 
-    private async Task<Namespace> DescribeAsync(VolumeNamespace found, CancellationToken cancellation)
+    private async Task<Namespace> DescribeAsync(VolumeNamespace found, CancellationToken cancellation) =>
+        (await DescribeAsync(found.Pool, [found], cancellation))[0];
+
+    // The trash is the whole pool's, so it is read once for all.
+    private async Task<List<Namespace>> DescribeAsync(
+        string pool,
+        VolumeNamespace[] all,
+        CancellationToken cancellation
+    )
+    {
+        HashSet<string> names = [.. all.Select(one => one.Name)];
+        ILookup<(string?, HeldAs), long> removed = (
+            await new SpaceOwners(context.Store).MeasureRemovedAsync(pool, names, cancellation)
+        ).ToLookup(usage => (usage.Owner!.Volume.Namespace, usage.Owner.HeldAs), usage => usage.BilledBytes);
+        var described = new List<Namespace>();
+        foreach (VolumeNamespace found in all)
+        {
+            Namespace one = await DescribeVolumesAsync(found, cancellation);
+            IEnumerable<long> trash = removed[(found.Name, HeldAs.Trash)];
+            IEnumerable<long> parents = removed[(found.Name, HeldAs.RemovedParent)];
+            (one.TrashVolumes, one.TrashBytes) = (trash.Count(), trash.Sum());
+            (one.RemovedParents, one.RemovedParentBytes) = (parents.Count(), parents.Sum());
+            described.Add(one);
+        }
+
+        return described;
+    }
+
+    private async Task<Namespace> DescribeVolumesAsync(VolumeNamespace found, CancellationToken cancellation)
     {
         Namespace described = Describe(await Namespaces.MeasureAsync(found, cancellation));
         ClusterMap map = context.Client.Map!;

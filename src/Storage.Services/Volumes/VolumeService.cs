@@ -207,6 +207,11 @@ public sealed class VolumeService(ServiceContext context)
         }
 
         TimeSpan keep = KeepOf(request);
+        if (!request.Now)
+        {
+            await RefuseLongKeepAsync(name, keep, caller, cancellation);
+        }
+
         try
         {
             await OrphanedJobs.AbandonFillingAsync(context, name, cancellation);
@@ -233,6 +238,33 @@ public sealed class VolumeService(ServiceContext context)
 
             await Removals.RefuseRenamedAsync(context, caller, request.Volume, name, cancellation);
             return new VolumeRemovalResult();
+        }
+    }
+
+    // A shorter time is not granted in its place: the tenant would rely on a volume that is gone.
+    private async Task RefuseLongKeepAsync(
+        VolumeName name,
+        TimeSpan keep,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        ClusterMap map = await context.Client.WaitForMapAsync(Epoch.None, cancellation);
+        Principal who =
+            caller.Principal == Principal.Inside ? context.Client.Identity ?? caller.Principal : caller.Principal;
+        int days = KnownSettings.TenantTrashDays.In(map);
+        if (
+            keep > TimeSpan.FromDays(days)
+            && map.FindPool(name.Pool) is { } pool
+            && who.RightsIn(map) is { } rights
+            && rights.OnVolumes(pool, null) != Access.All
+        )
+        {
+            throw new ServiceException(
+                ErrorCode.Invalid,
+                $"a tenant may keep a volume in the trash for {days} days at most: ask for a shorter time, or have an "
+                    + $"operator raise the setting {KnownSettings.TenantTrashDays.Name}"
+            );
         }
     }
 

@@ -103,7 +103,17 @@ public sealed class VolumeUsageService(ServiceContext context)
             RemovedSnapshots = usage.RemovedBytes,
             Total = usage.TotalBytes,
             Incomplete = usage.IsIncomplete,
+            Tenant = (usage.Volume?.Name ?? usage.Owner!.Volume).Tenant,
         };
+        if (usage.Owner is { } owner)
+        {
+            space.HeldAs = owner.Word;
+            if (owner.HeldAs != HeldAs.Leftover)
+            {
+                space.HeldFor = owner.Volume.ToString();
+            }
+        }
+
         if (usage.Volume is { Name: var name } volume)
         {
             (space.Name, space.Pool, space.FullName) = (name.ShortName, name.Pool, name.ToString());
@@ -134,13 +144,7 @@ public sealed class VolumeUsageService(ServiceContext context)
     )
     {
         ReadableVolumes readable = await ReadableVolumes.RequireAnyAsync(context, caller, pool, cancellation);
-        var volumes = new List<VolumeInfo>();
-        foreach (string prefix in readable.PrefixesIn(pool))
-        {
-            volumes.AddRange(await ReadHeadersAsync(pool, prefix, cancellation));
-        }
-
-        return await Store.Usage.MeasureAsync(pool, volumes, areAll: readable.Contains(pool, null), cancellation);
+        return await new SpaceOwners(Store).MeasureAsync(pool, readable.PrefixesIn(pool), cancellation);
     }
 
     private async Task<IReadOnlyList<VolumeUsage>> MeasureNamedAsync(
@@ -191,7 +195,8 @@ public sealed class VolumeUsageService(ServiceContext context)
         );
         if (limits.MostBytes is { } bytes)
         {
-            capacity.SizeLeft = Math.Max(0, bytes - capacity.SizeUsed);
+            long excess = await new SpaceOwners(Store).MeasureExcessAsync(limits, null, cancellation);
+            capacity.SizeLeft = Math.Max(0, Math.Max(0, bytes - capacity.SizeUsed) - excess);
             capacity.LargestSize = Math.Min(capacity.LargestSize, capacity.SizeLeft);
         }
 

@@ -19,8 +19,12 @@ public sealed record VolumeNamespace(string Pool, string Name, long? MostBytes, 
 
     private const byte FormatVersion = 1;
 
-    /// <summary>Rises with each volume that comes in or grows: so of two who both find room, one looks again.</summary>
+    /// <summary>Rises with each volume that comes in or grows: so of two who both find room, one looks again. It
+    /// begins at a random multiple of 2^32.</summary>
     public ulong Changes { get; init; }
+
+    /// <summary>Tells it from earlier and later namespaces of its name; 0 if it was made before level 6.</summary>
+    public uint Serial => (uint)(Changes >> 32);
 
     /// <summary>How fast clients of all its volumes together may be.</summary>
     public VolumeLimits Limits { get; init; } = VolumeLimits.None;

@@ -25,13 +25,15 @@ public sealed class UsageSurvey(VolumeStore store)
         CancellationToken cancellation = default
     )
     {
-        // If a header is damaged, or of a later release, the volume's data is shown by its id, as that of no volume.
-        List<VolumeInfo> volumes = names is null
-            ? [.. (await store.Listing.ReadAsync(pool, "", cancellation)).Select(one => one.Info).OfType<VolumeInfo>()]
-            : await VolumeListing.EachAsync(names, name =>
-                store.GetAsync(name with { Snapshot = null }, cancellation).AsTask()
-            );
-        return await MeasureAsync(pool, volumes, areAll: names is null, cancellation);
+        if (names is null)
+        {
+            return await new SpaceOwners(store).MeasureAsync(pool, [""], cancellation);
+        }
+
+        List<VolumeInfo> volumes = await VolumeListing.EachAsync(names, name =>
+            store.GetAsync(name with { Snapshot = null }, cancellation).AsTask()
+        );
+        return await MeasureAsync(pool, volumes, areAll: false, cancellation);
     }
 
     /// <summary>Finds out what volumes take whose headers were read already.</summary>
@@ -318,7 +320,7 @@ public sealed class UsageSurvey(VolumeStore store)
 
 /// <summary>What a volume takes in its pool, in one copy; the pool keeps several.</summary>
 /// <param name="Id">The volume's id.</param>
-/// <param name="Volume">The volume; null if there is none any more, or none yet, and only its data was found.</param>
+/// <param name="Volume">The volume; null for data that no list of volumes shows.</param>
 /// <param name="Objects">Data objects.</param>
 /// <param name="Bytes">Bytes that the volume holds at present, holes left out.</param>
 /// <param name="Snapshots">What its snapshots take beside that, oldest first.</param>
@@ -339,6 +341,14 @@ public sealed record VolumeUsage(
     /// <summary>How <see cref="TotalBytes"/> is spread over the pool's tiers, fastest first; empty unless the pool has
     /// several.</summary>
     public IReadOnlyList<TierUsage> Tiers { get; init; } = [];
+
+    /// <summary>Whose data it is, if <see cref="Volume"/> is null.</summary>
+    public SpaceOwner? Owner { get; init; }
+
+    /// <summary>The bytes that their owner pays for: all but those that are being freed. Without a header nobody can
+    /// tell a volume's snapshots from removed ones, so then all count.</summary>
+    public long BilledBytes =>
+        Owner is { Created: null, HeldAs: not HeldAs.Leftover } ? TotalBytes : TotalBytes - RemovedBytes;
 
     /// <summary>All of it, in bytes.</summary>
     public long TotalBytes => Bytes + Snapshots.Sum(snapshot => snapshot.Bytes) + RemovedBytes;

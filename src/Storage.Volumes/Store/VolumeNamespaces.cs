@@ -21,6 +21,11 @@ public sealed class VolumeNamespaces(VolumeStore store)
             throw new VolumeException(VolumeProblem.Invalid, $"namespace name '{wanted.Name}' is not valid");
         }
 
+        if ((await store.Client.WaitForMapAsync(Epoch.None, cancellation)).Level >= FormatLevel.NamespaceSerials)
+        {
+            wanted = wanted with { Changes = (ulong)store.Random.Next(1, int.MaxValue) << 32 };
+        }
+
         if (!await TryReplaceAsync(null, wanted, cancellation))
         {
             throw new VolumeException(VolumeProblem.Exists, $"namespace {wanted} exists");
@@ -153,6 +158,19 @@ public sealed class VolumeNamespaces(VolumeStore store)
                         + $"{volume.Name} would have {volume.UsableSize}"
                 );
             }
+
+            // Nothing is purged early to make room, and no removal is refused: what is new has to wait.
+            long excess = await new SpaceOwners(store).MeasureExcessAsync(before, volume.Id, cancellation);
+            if (volume.UsableSize > before.MostBytes - bytes - excess)
+            {
+                throw new VolumeException(
+                    VolumeProblem.Full,
+                    $"namespace {before} may have {before.MostBytes} bytes: {bytes} are in use, {excess} of its trash "
+                        + $"and removed parents count too, and volume {volume.Name} would have {volume.UsableSize}. "
+                        + "Purge volumes from the trash, or flatten the clones of removed parents; "
+                        + $"'storage volume du --pool {before.Pool}' shows both"
+                );
+            }
         }
 
         byte[] key = Encoding.UTF8.GetBytes(before.Key);
@@ -214,6 +232,10 @@ public sealed class VolumeNamespaces(VolumeStore store)
     // 8192 thin volumes of the largest size have more bytes than a long can count.
     private static long Sum(IEnumerable<long> sizes) =>
         sizes.Aggregate(0L, (sum, size) => size > long.MaxValue - sum ? long.MaxValue : sum + size);
+
+    /// <summary>Reads a namespace's <see cref="VolumeNamespace.Serial"/>; null if there is no such namespace.</summary>
+    public async ValueTask<uint?> FindSerialAsync(string pool, string name, CancellationToken cancellation) =>
+        (await GetNamespaceAsync(pool, name, cancellation).OrNullAsync())?.Serial;
 
     /// <summary>Finds a namespace; throws <see cref="VolumeException"/> if there is none.</summary>
     public async ValueTask<VolumeNamespace> GetNamespaceAsync(string pool, string name, CancellationToken cancellation)

@@ -96,6 +96,38 @@ public sealed class UsageArchiveTests
     }
 
     [Fact]
+    public async Task AnHourThatRelease14HasClosedWithoutTenuresCountsOnce()
+    {
+        await WriteAsync(new UsageLedger(_client, "gateway"), s_made, 5);
+        await Archive.CloseAsync(s_february, default);
+        await UsageLedger.ForgetAsync(_client, Pool, UsageKey.HourOf(s_february), default);
+        await WriteAsync(new UsageLedger(_client, "gateway"), s_made, 6, tenure: "1");
+
+        Assert.Equal(6, (await SumAsync(s_january, s_february)).Writes);
+    }
+
+    [Fact]
+    public async Task AClosedHourKeepsTheTenuresApart()
+    {
+        await Archive.CloseAsync(s_february, default);
+        foreach (string tenure in (string[])["1.a", "1.b"])
+        {
+            await WriteAsync(new UsageLedger(_client, "gateway"), s_made.AddHours(-1), 5, tenure);
+        }
+
+        await Archive.CloseAsync(s_february.AddHours(9), default);
+        Assert.Empty(await UsageLedger.ReadAsync(_client, Pool, default));
+        Assert.Equal(
+            ["1.a", "1.b"],
+            await Archive
+                .ReadAsync(s_january, s_february, s_february.AddHours(9), default)
+                .Where(record => record.Counts.Writes == 5)
+                .Select(record => record.Key.Tenure)
+                .ToListAsync()
+        );
+    }
+
+    [Fact]
     public async Task ClosingMayDieAfterEachStep()
     {
         for (int steps = 0, left = -1; left < 0; steps++)
@@ -140,11 +172,11 @@ public sealed class UsageArchiveTests
 
     private static MemoryObjectClient NewCluster() => new("volumes", "s3.index", "s3.data");
 
-    private Task WriteAsync(UsageLedger ledger, DateTimeOffset time, long writes)
+    private Task WriteAsync(UsageLedger ledger, DateTimeOffset time, long writes, string? tenure = null)
     {
         ledger.Add(
             Pool,
-            new UsageKey(UsageKey.HourOf(time), UsageKey.Volume, "volumes/acme", "volumes/acme/vm"),
+            new UsageKey(UsageKey.HourOf(time), UsageKey.Volume, "volumes/acme", "volumes/acme/vm") { Tenure = tenure },
             new UsageCounts(Writes: writes)
         );
         return ledger.WriteAsync(default);

@@ -130,7 +130,7 @@ internal sealed class IoOperation
 
         _span?.SetStatus(status == NvmeStatus.Success ? ActivityStatusCode.Unset : ActivityStatusCode.Error).Dispose();
         _span = null;
-        _io.Count(operation, Length, outcome, _began);
+        _io.Count(operation, Length, outcome, _began, isTransfer: isFused || Opcode is IoOpcode.Read or IoOpcode.Write);
         _io.OnEnded();
         _request.Complete(status);
     }

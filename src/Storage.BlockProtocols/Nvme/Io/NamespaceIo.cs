@@ -132,7 +132,13 @@ internal sealed class NamespaceIo(SubsystemController controller, TargetSession 
     }
 
     /// <summary>Counts a command for the volume's meters and for the health log.</summary>
-    public void Count(VolumeOperation operation, long bytes, TargetStatus status, TimeSpan began)
+    public void Count(
+        VolumeOperation operation,
+        long bytes,
+        TargetStatus status,
+        TimeSpan began,
+        bool isTransfer = true
+    )
     {
         if (_isDisposed)
         {
@@ -140,7 +146,7 @@ internal sealed class NamespaceIo(SubsystemController controller, TargetSession 
         }
 
         TimeSpan took = Now - began;
-        session.Count(operation, bytes, status, took);
+        session.Count(operation, bytes, status, took, isTransfer);
         if (status != TargetStatus.Ok)
         {
             MediaErrors += status == TargetStatus.IoError ? 1u : 0u;

@@ -22,7 +22,7 @@ internal static class DirectoryRules
     private const int IdLength = 16;
     private const int TagLength = 8;
     private const int LongestName = 128;
-    private const int NamespaceLimitsOffset = 1 + sizeof(ulong);
+    private const int NamespaceSerialOffset = 1 + sizeof(uint); // the upper half of the counter; the limits follow
 
     private static readonly SearchValues<byte> s_nameCharacters = SearchValues.Create(
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"u8
@@ -143,9 +143,9 @@ internal static class DirectoryRules
         {
             return TryFindGuard(earlier, key, out ReadOnlySpan<byte> was)
                 && was.Length == value.Length
-                && was.Length > NamespaceLimitsOffset
+                && was.Length > NamespaceSerialOffset
                 && was[0] == value[0]
-                && was[NamespaceLimitsOffset..].SequenceEqual(value[NamespaceLimitsOffset..]);
+                && was[NamespaceSerialOffset..].SequenceEqual(value[NamespaceSerialOffset..]);
         }
 
         if (key.StartsWith(Trash))
