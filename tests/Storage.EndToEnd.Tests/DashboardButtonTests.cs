@@ -171,7 +171,7 @@ public sealed partial class DashboardButtonTests(ClusterFixture cluster) : IDisp
         await LogInAsync();
         await PressAsync("simulate&seed=42", "Done", "1 seeds, 0 failed");
         await PressAsync("prove volume&volume=demo", "Done", "pgs were equal");
-        await PressAsync("fault pause&daemon=s3", "Done", "heals in 30s");
+        await PressAsync("fault pause&daemon=s3", "Done", "heals in 30 seconds");
         await PressAsync("fault heal", "Done", "goes on");
     }
 

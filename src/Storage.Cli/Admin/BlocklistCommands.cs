@@ -71,7 +71,7 @@ internal static class BlocklistCommands
             async (run, cancellation) =>
             {
                 uint seconds = run.Get(duration) is { } text
-                    ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(1)).TotalSeconds
+                    ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(1), warn: ServiceCalls.Warn).TotalSeconds
                     : 0;
                 var request = new BlocklistAddRequest
                 {
@@ -82,7 +82,8 @@ internal static class BlocklistCommands
                 ChangeReply reply = await run
                     .Admin.BlocklistAddAsync(request, cancellationToken: cancellation)
                     .ConfigureAwait(false);
-                run.Print(reply, ChangeText.Of(reply, $"{run.Get(client)} is fenced"));
+                string time = seconds == 0 ? "" : $" for {Durations.Words(TimeSpan.FromSeconds(seconds))}";
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(client)} is fenced{time}"));
             }
         );
     }

@@ -62,7 +62,10 @@ internal static class ConfigCommands
     {
         Argument<string> section = Section();
         Argument<string> key = Key();
-        var value = new Argument<string>("VALUE") { Description = "The new value." };
+        var value = new Argument<string>("VALUE")
+        {
+            Description = "The new value; a time or a size may have a unit, as in 10m or 2GiB.",
+        };
         return new Verb("set", "Changes a setting.", "storage config set global mon_osd_down_out_interval 600")
         {
             section,
@@ -82,7 +85,8 @@ internal static class ConfigCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, ChangeText.Of(reply, $"{run.Get(section)}/{run.Get(key)} = {run.Get(value)}"));
+                string understood = KnownSettings.Understood(run.Get(key), run.Get(value));
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(section)}/{run.Get(key)} = {understood}"));
             }
         );
     }

@@ -35,7 +35,9 @@ internal static class HeatCommand
                 var request = new PoolHeatRequest
                 {
                     Pool = run.Get(pool),
-                    MoreFlashBytes = run.Get(flash) is { } size ? (ulong)Math.Max(1, Amount.ParseBytes(size)) : 0,
+                    MoreFlashBytes = run.Get(flash) is { } size
+                        ? (ulong)Math.Max(1, Amount.ParseBytes(size, ServiceCalls.Warn))
+                        : 0,
                 };
                 PoolHeatReply reply = await run.Admin.PoolHeatAsync(request, cancellationToken: cancellation);
                 run.Print(reply, console => Show(console, reply));

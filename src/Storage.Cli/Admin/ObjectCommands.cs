@@ -209,8 +209,8 @@ internal static class ObjectCommands
                 var load = new ObjectBenchLoad(
                     run.Get(mode) == "write",
                     run.Get(depth),
-                    Amount.ParseBytes(run.Get(objectSize)!),
-                    Amount.ParseBytes(run.Get(blockSize)!),
+                    Amount.ParseBytes(run.Get(objectSize)!, ServiceCalls.Warn, isUsuallySmall: true),
+                    Amount.ParseBytes(run.Get(blockSize)!, ServiceCalls.Warn, isUsuallySmall: true),
                     run.Get(objects),
                     run.Get(seconds)
                 );

@@ -435,7 +435,7 @@ internal static class PoolCommands
                     await MovePreview.ShowAsync(run, change, cancellation);
                 }
 
-                string given = Services.PoolSettings.ToMonitors(run.Get(key), run.Get(value));
+                string given = Services.PoolSettings.ToMonitors(run.Get(key), run.Get(value), ServiceCalls.Warn);
                 ChangeReply reply = await run
                     .Admin.PoolSetAsync(
                         new PoolSetRequest
@@ -448,7 +448,8 @@ internal static class PoolCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(reply, ChangeText.Of(reply, $"pool {run.Get(name)}: {run.Get(key)} = {run.Get(value)}"));
+                string understood = Services.PoolSettings.Describe(run.Get(key), given);
+                run.Print(reply, ChangeText.Of(reply, $"pool {run.Get(name)}: {understood}"));
                 if (run.Get(wait) && !run.Get(name).Contains(':', StringComparison.Ordinal))
                 {
                     await DrainWatch.AwaitAsync(run, run.Get(name), null, cancellation);

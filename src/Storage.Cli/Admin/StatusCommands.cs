@@ -171,7 +171,7 @@ internal static class StatusCommands
             async (run, cancellation) =>
             {
                 uint seconds = run.Get(duration) is { } text
-                    ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(1)).TotalSeconds
+                    ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(1), warn: ServiceCalls.Warn).TotalSeconds
                     : 0;
                 ChangeReply reply = await run
                     .Admin.HealthMuteAsync(
@@ -179,10 +179,8 @@ internal static class StatusCommands
                         cancellationToken: cancellation
                     )
                     .ConfigureAwait(false);
-                run.Print(
-                    reply,
-                    ChangeText.Of(reply, $"{run.Get(code)} muted{(seconds == 0 ? "" : " for " + run.Get(duration))}")
-                );
+                string time = seconds == 0 ? "" : $" for {Durations.Words(TimeSpan.FromSeconds(seconds))}";
+                run.Print(reply, ChangeText.Of(reply, $"{run.Get(code)} muted{time}"));
             }
         );
     }

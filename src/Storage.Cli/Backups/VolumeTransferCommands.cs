@@ -127,8 +127,10 @@ internal static class VolumeTransferCommands
                     return;
                 }
 
-                long? bytes = run.Get(size) is { } text ? Amount.ParseBytes(text) : null;
-                long? most = run.Get(largest) is { } limit ? Amount.ParseBytes(limit) : null;
+                long? bytes = run.Get(size) is { } text
+                    ? Amount.ParseBytes(text, ServiceCalls.Warn, isUsuallySmall: true)
+                    : null;
+                long? most = run.Get(largest) is { } limit ? Amount.ParseBytes(limit, ServiceCalls.Warn) : null;
                 await using FileStream from = UserText.OpenFileOrInput(run.Get(file));
                 string source = run.Get(file) == Pipe ? "the standard input" : run.Get(file);
                 var import = new ImageImport(run.Get(name), from, source)

@@ -36,7 +36,7 @@ internal static class S3QuotaCommand
             {
                 var quota = new S3Limits
                 {
-                    MaxBytes = run.Get(size) is { } text ? Amount.ParseBytes(text) : null,
+                    MaxBytes = run.Get(size) is { } text ? Amount.ParseBytes(text, ServiceCalls.Warn) : null,
                     MaxObjects = run.Get(objects),
                     MaxBuckets = run.Get(buckets),
                 };

@@ -40,7 +40,7 @@ internal static class S3ShareCommand
                     run.Cluster.S3Region,
                     run.Get(bucket),
                     run.Get(key),
-                    Durations.Parse(run.Get(lifetime)!)
+                    Durations.Parse(run.Get(lifetime)!, warn: ServiceCalls.Warn)
                 );
                 string url = await run.CallAsync(
                     (services, caller) => services.Buckets.ShareAsync(link, caller, cancellation),

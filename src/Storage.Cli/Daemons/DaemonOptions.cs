@@ -141,7 +141,7 @@ internal static class DaemonOptions
     {
         TimeSpan limit = text is null
             ? DaemonSettings.DefaultStopLimit
-            : Durations.Parse(text, least: TimeSpan.FromSeconds(1));
+            : Durations.Parse(text, least: TimeSpan.FromSeconds(1), warn: ServiceCalls.Warn);
         return limit <= DaemonSettings.LongestStopLimit
             ? limit
             : throw new OperatorException($"--stop-timeout {text}: at most 1d is possible.");

@@ -66,7 +66,9 @@ internal static class NbdVerbs
                 (run, _) =>
                 {
                     (DaemonFile file, DaemonSettings settings) = GatewayVerbs.Read(run, "nbd", run.Get(listen));
-                    long? requestMemory = run.Get(memory) is { } text ? Amount.ParseBytes(text) : null;
+                    long? requestMemory = run.Get(memory) is { } text
+                        ? Amount.ParseBytes(text, ServiceCalls.Warn)
+                        : null;
                     if (requestMemory < Gateway.RequestMemory.LeastBytes)
                     {
                         throw new OperatorException(

@@ -72,7 +72,7 @@ internal static class OsdMkfs
                 );
                 var creation = new OsdCreation(file, folder, address, run.Get(host)!, run.Get(deviceClass)!)
                 {
-                    Bytes = run.Get(size) is { } text ? Amount.ParseBytes(text) : null,
+                    Bytes = run.Get(size) is { } text ? Amount.ParseBytes(text, ServiceCalls.Warn) : null,
                     Weight = run.Get(weight) is { } given ? Amount.ParseNumber(given) : null,
                     WantedId = run.Get(id),
                     Overwrite = run.Get(overwrite),

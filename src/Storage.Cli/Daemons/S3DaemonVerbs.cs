@@ -92,7 +92,7 @@ internal static class S3DaemonVerbs
                         Webhooks = AddressesOf(webhooks.Name, run.Get(webhooks)),
                         IdentityProviders = AddressesOf(providers.Name, run.Get(providers)),
                         MemoryBytes = run.Get(memory) is { } size
-                            ? Least("--memory", Amount.ParseBytes(size), 16 << 20)
+                            ? Least("--memory", Amount.ParseBytes(size, ServiceCalls.Warn), 16 << 20)
                             : options.MemoryBytes,
                         SmallObjectBytes = run.Get(small) is { } largest
                             ? SmallBytes(largest)
@@ -134,7 +134,7 @@ internal static class S3DaemonVerbs
             : addresses;
 
     private static int SmallBytes(string text) =>
-        Amount.ParseBytes(text) is <= 64 << 10 and var bytes
+        Amount.ParseBytes(text, ServiceCalls.Warn, isUsuallySmall: true) is <= 64 << 10 and var bytes
             ? (int)bytes
             : throw new OperatorException("--small-objects may be at most 64KiB.");
 

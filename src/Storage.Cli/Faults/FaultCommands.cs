@@ -85,7 +85,7 @@ internal static class FaultCommands
 
     private static TimeSpan Duration(Invocation run, Option<string?> option, FaultKind kind) =>
         run.Get(option) is { } text
-            ? Durations.Parse(text, most: FaultRequest.LongestDuration)
+            ? Durations.Parse(text, most: FaultRequest.LongestDuration, warn: ServiceCalls.Warn)
             : FaultRequest.DefaultDuration(kind);
 
     private static Verb Daemons(FaultKind kind, string description, params string[] examples)
@@ -220,7 +220,11 @@ internal static class FaultCommands
                     {
                         Kind = FaultKind.SlowDisk,
                         Targets = [run.Get(osd)],
-                        Delay = Durations.Parse(run.Get(delay)!, most: FaultRequest.LongestDuration),
+                        Delay = Durations.Parse(
+                            run.Get(delay)!,
+                            most: FaultRequest.LongestDuration,
+                            warn: ServiceCalls.Warn
+                        ),
                         Duration = Duration(run, duration, FaultKind.SlowDisk),
                     },
                     cancellation

@@ -49,7 +49,10 @@ internal static class FaultRunCommand
                 Scenario scenario = ScenarioCatalog.Find(run.Get(name));
                 if (run.Get(duration) is { } text)
                 {
-                    scenario = scenario with { Length = Durations.Parse(text, most: FaultRequest.LongestDuration) };
+                    scenario = scenario with
+                    {
+                        Length = Durations.Parse(text, most: FaultRequest.LongestDuration, warn: ServiceCalls.Warn),
+                    };
                 }
 
                 int drawn = run.Get(seed) ?? (int)(TimeProvider.System.GetUtcNow().ToUnixTimeSeconds() % 1_000_000);

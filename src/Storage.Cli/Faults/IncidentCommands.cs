@@ -48,7 +48,12 @@ internal static class IncidentCommands
         }.Does(
             async (run, cancellation) =>
             {
-                TimeSpan period = Durations.Parse(run.Get(since)!, TimeSpan.FromSeconds(1), TimeSpan.FromDays(7));
+                TimeSpan period = Durations.Parse(
+                    run.Get(since)!,
+                    TimeSpan.FromSeconds(1),
+                    TimeSpan.FromDays(7),
+                    warn: ServiceCalls.Warn
+                );
                 string path = run.Get(file) ?? $"storage-{DateTime.UtcNow:yyyyMMdd'T'HHmmss}.incident";
                 Incident incident = await new IncidentCollector(run.Cluster, period, !run.Get(noLogs)).CollectAsync(
                     cancellation

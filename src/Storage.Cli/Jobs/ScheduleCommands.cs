@@ -70,7 +70,7 @@ internal static class ScheduleCommands
                         Volume = run.Get(volume) ?? "",
                         Group = run.Get(group) ?? "",
                         Target = run.Get(target) ?? "",
-                        EverySeconds = (long)Durations.Parse(run.Get(every)!).TotalSeconds,
+                        EverySeconds = (long)Durations.Parse(run.Get(every)!, warn: ServiceCalls.Warn).TotalSeconds,
                         At = run.Get(at) ?? "",
                         Keep = BackupOptions.Retention(run),
                         Replace = run.Get(replace),

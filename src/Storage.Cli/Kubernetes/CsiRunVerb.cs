@@ -127,7 +127,12 @@ internal static class CsiRunVerb
             Pool = run.Get(s_pool)!,
             Namespace = run.Get(s_namespace) is { Length: > 0 } inside ? inside : null,
             MetricsListen = run.Get(s_metrics) is { } address ? ParseAddress(address) : null,
-            Failover = FailoverOptions.Parse(run.Get(s_failover), run.Get(s_api), run.Get(s_credentials)),
+            Failover = FailoverOptions.Parse(
+                run.Get(s_failover),
+                run.Get(s_api),
+                run.Get(s_credentials),
+                ServiceCalls.Warn
+            ),
         };
 
     private static IPEndPoint ParseAddress(string text) =>

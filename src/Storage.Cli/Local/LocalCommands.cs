@@ -184,7 +184,7 @@ internal static class LocalCommands
                     run.Get(portBase),
                     run.Get(monitors),
                     run.Get(osds),
-                    run.Get(size) is { } text ? Amount.ParseBytes(text) : null,
+                    run.Get(size) is { } text ? Amount.ParseBytes(text, ServiceCalls.Warn) : null,
                     !run.Get(noFaults),
                     run.Get(single),
                     run.Get(redundancy) is { } code ? ParseCode(code) : null,

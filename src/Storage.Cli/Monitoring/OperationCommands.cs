@@ -31,7 +31,10 @@ internal static class OperationCommands
             {
                 var request = new SlowOpsRequest
                 {
-                    OlderThanMs = (uint)Durations.Parse(run.Get(age)!, most: TimeSpan.FromDays(1)).TotalMilliseconds,
+                    OlderThanMs = (uint)
+                        Durations
+                            .Parse(run.Get(age)!, most: TimeSpan.FromDays(1), warn: ServiceCalls.Warn)
+                            .TotalMilliseconds,
                 };
                 if (!run.Json && !Console.IsOutputRedirected)
                 {

@@ -252,7 +252,9 @@ internal static class AuthCommands
 
     /// <summary>The seconds of <see cref="Valid"/>; 0 if it is not given.</summary>
     public static uint Lifetime(Invocation run) =>
-        run.Get(Valid) is { } text ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(10)).TotalSeconds : 0;
+        run.Get(Valid) is { } text
+            ? (uint)Durations.Parse(text, least: TimeSpan.FromSeconds(10), warn: ServiceCalls.Warn).TotalSeconds
+            : 0;
 
     private static void Print(Invocation run, ChangeReply reply) =>
         run.Print(reply, $"{reply.Message} (epoch {reply.Epoch})");

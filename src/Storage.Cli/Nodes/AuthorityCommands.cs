@@ -108,7 +108,7 @@ internal static class AuthorityCommands
         return new Verb(name, help, $"storage authority {name}") { wait, sure }.Does(
             async (run, cancellation) =>
             {
-                TimeSpan patience = Durations.Parse(run.Get(wait) ?? "10s");
+                TimeSpan patience = Durations.Parse(run.Get(wait) ?? "10s", warn: ServiceCalls.Warn);
                 Print(run, await take(StepsOf(run, cancellation), patience, run.Get(sure)));
             }
         );

@@ -345,7 +345,11 @@ internal static class OsdDiskCommands
     private static string NamesOf(IEnumerable<int> osds) => string.Join(", ", osds.Select(osd => $"osd.{osd}"));
 
     private static DiskOptions OptionsOf(Invocation run, string? fast) =>
-        new(run.Get(s_wipe), fast, run.Get(s_databaseSize) is { } size ? Amount.ParseBytes(size) : null);
+        new(
+            run.Get(s_wipe),
+            fast,
+            run.Get(s_databaseSize) is { } size ? Amount.ParseBytes(size, ServiceCalls.Warn) : null
+        );
 
     private static Verb Changes(this Verb verb, Func<Invocation, NodeOsds, Task> change) =>
         verb.Does((run, cancellation) => HoldAsync(run, node => change(run, node), cancellation));

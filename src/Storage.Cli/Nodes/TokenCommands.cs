@@ -46,7 +46,9 @@ internal static class TokenCommands
         }.Does(
             async (run, cancellation) =>
             {
-                TimeSpan validity = run.Get(valid) is { } text ? Durations.Parse(text) : Enrolment.UsualValidity;
+                TimeSpan validity = run.Get(valid) is { } text
+                    ? Durations.Parse(text, warn: ServiceCalls.Warn)
+                    : Enrolment.UsualValidity;
                 JoinToken token = await Enrolment.CreateTokenAsync(
                     run.Cluster,
                     validity,

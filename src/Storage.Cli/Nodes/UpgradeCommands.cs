@@ -69,7 +69,7 @@ internal static class UpgradeCommands
                         await new NodeUpgrade(
                             run.Cluster,
                             run.Admin,
-                            Durations.Parse(run.Get(patience)!),
+                            Durations.Parse(run.Get(patience)!, warn: ServiceCalls.Warn),
                             NodeOptions.Report,
                             cancellation
                         ).RunAsync()

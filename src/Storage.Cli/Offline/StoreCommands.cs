@@ -286,7 +286,7 @@ internal static class StoreCommands
             {
                 (long before, long after) = OfflineStore.Grow(
                     DaemonOptions.Folder(run),
-                    run.Get(size) is { } text ? Amount.ParseBytes(text) : 0
+                    run.Get(size) is { } text ? Amount.ParseBytes(text, ServiceCalls.Warn) : 0
                 );
                 Console.Out.WriteLine(
                     string.Create(CultureInfo.InvariantCulture, $"space for data: {before} bytes before, {after} now")

@@ -63,12 +63,19 @@ internal static class MirrorCommands
         }.Does(
             async (run, cancellation) =>
             {
-                TimeSpan interval = Durations.Parse(run.Get(every)!, TimeSpan.FromSeconds(1), TimeSpan.FromDays(30));
+                TimeSpan interval = Durations.Parse(
+                    run.Get(every)!,
+                    TimeSpan.FromSeconds(1),
+                    TimeSpan.FromDays(30),
+                    warn: ServiceCalls.Warn
+                );
                 var request = new EnableMirrorRequest
                 {
                     Name = run.Get(s_name),
                     EverySeconds = interval.TotalSeconds,
-                    PromiseSeconds = run.Get(promise) is { } text ? Durations.Parse(text, interval).TotalSeconds : 0,
+                    PromiseSeconds = run.Get(promise) is { } text
+                        ? Durations.Parse(text, interval, warn: ServiceCalls.Warn).TotalSeconds
+                        : 0,
                     Volume = run.Get(only),
                 };
                 if (run.Get(to) is { } peer)

@@ -141,7 +141,7 @@ internal static class MirrorPeerCommands
                     Peer = run.Get(s_peer),
                     LimitBytesPerSecond = run.Get(limit) is "none" or "0"
                         ? 0
-                        : Amount.ParseBytes(run.Get(limit)!.Replace("/s", "", StringComparison.Ordinal)),
+                        : ByteRates.Parse(run.Get(limit)!, ServiceCalls.Warn),
                 };
                 Print(
                     run,

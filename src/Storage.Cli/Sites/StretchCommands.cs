@@ -65,7 +65,7 @@ internal static class StretchCommands
                     Sites = { run.Get(sites)!.Split(',', StringSplitOptions.TrimEntries) },
                     Tiebreaker = run.Get(tiebreaker),
                     OnSiteLoss = run.Get(loss) ?? "",
-                    MaxRoundTripMs = Durations.Parse(run.Get(limit)!).TotalMilliseconds,
+                    MaxRoundTripMs = Durations.Parse(run.Get(limit)!, warn: ServiceCalls.Warn).TotalMilliseconds,
                 };
                 foreach (
                     string[] pair in (run.Get(monitors) ?? [])

@@ -120,7 +120,7 @@ internal static class AttachLineCommand
             IsReadOnly = run.Get(s_readOnly),
             Target = run.Get(s_target),
             ReconnectDelay = run.Get(s_delay) is { } delay
-                ? Durations.Parse(delay, TimeSpan.FromSeconds(1), TimeSpan.FromDays(1))
+                ? Durations.Parse(delay, TimeSpan.FromSeconds(1), TimeSpan.FromDays(1), warn: ServiceCalls.Warn)
                 : null,
         };
     }

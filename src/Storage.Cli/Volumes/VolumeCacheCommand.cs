@@ -36,7 +36,7 @@ internal static class VolumeCacheCommand
                 var request = new SetVolumeCacheRequest { Volume = run.Get(name), GuestStopped = run.Get(stopped) };
                 if (run.Get(size) is { } text)
                 {
-                    request.Size = text is "none" or "off" ? 0 : Amount.ParseBytes(text);
+                    request.Size = text is "none" or "off" ? 0 : Amount.ParseBytes(text, ServiceCalls.Warn);
                 }
 
                 Print(

@@ -78,7 +78,7 @@ internal static class VolumeChangeCommands
         };
         var keep = new Option<string>("--keep")
         {
-            Description = "How long it stays in the trash at least; up to 3650d.",
+            Description = "How long it stays in the trash at least, such as 12h, 30d or 6mo; up to 3650d.",
             DefaultValueFactory = _ => "7d",
         };
         return new Verb(
@@ -105,7 +105,7 @@ internal static class VolumeChangeCommands
                 string wanted = VolumeOutput.Shown(request.Volume);
                 if (!request.Now)
                 {
-                    request.KeepSeconds = Durations.Parse(run.Get(keep)!).TotalSeconds;
+                    request.KeepSeconds = Durations.ParseKept(run.Get(keep)!, ServiceCalls.Warn).TotalSeconds;
                 }
                 else if (run.Has(keep))
                 {

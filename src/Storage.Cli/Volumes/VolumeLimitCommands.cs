@@ -105,7 +105,7 @@ internal static class VolumeLimitCommands
 
         if (run.Get(s_least) is { } text)
         {
-            request.MinIops = text == NoLimit ? 0 : ParseCount(text, "500, or 'none'");
+            request.MinIops = text == NoLimit ? 0 : Amount.ParseCount(text, "operations");
         }
 
         VolumeQos qos = await run.CallAsync(
@@ -168,7 +168,7 @@ internal static class VolumeLimitCommands
         {
             null => null,
             NoLimit => 0,
-            string text => Amount.ParseBytes(text),
+            string text => Amount.ParseBytes(text, ServiceCalls.Warn, isUsuallySmall: true),
         };
 
     // Null if the command line gives no rate.
@@ -212,18 +212,16 @@ internal static class VolumeLimitCommands
             rate.BurstSeconds =
                 parts.Length < 3
                     ? 1
-                    : Durations.Parse(parts[2], TimeSpan.FromMilliseconds(100), TimeSpan.FromDays(1)).TotalSeconds;
+                    : Durations
+                        .Parse(parts[2], TimeSpan.FromMilliseconds(100), TimeSpan.FromDays(1), warn: ServiceCalls.Warn)
+                        .TotalSeconds;
         }
 
         return rate;
 
-        long Number(string part) => countsBytes ? Amount.ParseBytes(part) : ParseCount(part, "2000");
+        long Number(string part) =>
+            countsBytes ? ByteRates.Parse(part, ServiceCalls.Warn) : Amount.ParseCount(part, "operations");
     }
-
-    private static long ParseCount(string text, string example) =>
-        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long number)
-            ? number
-            : throw new OperatorException($"'{text}' is no number of operations; write for example {example}.");
 
     private static string Describe(Rates rates, long operationBytes)
     {

@@ -187,7 +187,7 @@ internal static class VolumeNamespaceCommands
         {
             null => null,
             Unlimited => NamespaceService.NoLimit,
-            string text => Amount.ParseBytes(text),
+            string text => Amount.ParseBytes(text, ServiceCalls.Warn),
         };
 
     private static long? VolumesOf(Invocation run) =>
@@ -195,8 +195,9 @@ internal static class VolumeNamespaceCommands
         {
             null => null,
             Unlimited => NamespaceService.NoLimit,
-            string text when uint.TryParse(text, out uint count) => count,
-            string text => throw new OperatorException($"'{text}' is no number of volumes."),
+            string text => Amount.ParseCount(text, "volumes") is <= uint.MaxValue and var count
+                ? count
+                : throw new OperatorException($"a limit is at most {uint.MaxValue} volumes; '{Unlimited}' lifts it."),
         };
 
     private static void Print(Invocation run, List<Namespace> namespaces)

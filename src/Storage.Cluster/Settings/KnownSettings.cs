@@ -456,6 +456,18 @@ public static class KnownSettings
     /// <returns>What is wrong, or null; notes are not judged.</returns>
     public static string? JudgeValue(string key, string value) => Find(key)?.Judge(value);
 
+    /// <summary>Says how a value was read, as in <c>600 s</c> for <c>10m</c>.</summary>
+    /// <param name="key">The setting.</param>
+    /// <param name="value">What an operator has typed.</param>
+    /// <returns>The value itself if it is stored as it is.</returns>
+    public static string Understood(string key, string value) =>
+        Find(key) is { } setting
+        && setting.Judge(value) is null
+        && setting.ToStored(value) is var stored
+        && stored != value
+            ? $"{stored} {setting.Unit}".TrimEnd()
+            : value;
+
     /// <summary>Whether a setting may be set for somebody.</summary>
     /// <param name="section">Whom: global, mon, osd, osd.3.</param>
     /// <param name="key">The setting.</param>

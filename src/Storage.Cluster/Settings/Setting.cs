@@ -1,3 +1,5 @@
+using Storage.Coding;
+
 namespace Storage.Cluster;
 
 /// <summary>A setting as operators see it: an entry of the cluster map, or a variable of a daemon's environment.
@@ -31,6 +33,10 @@ public abstract class Setting(string name, string meaning, string reason) : Decl
     /// <summary>Checks a value before it gets into the map.</summary>
     /// <returns>What is wrong with it, or null.</returns>
     public abstract string? Judge(string value);
+
+    /// <summary>The form in which the map holds a value that <see cref="Judge"/> has accepted: <c>10m</c> becomes
+    /// <c>600</c>.</summary>
+    public virtual string ToStored(string value) => value;
 }
 
 /// <summary>A setting of the cluster map, with the type in which daemons read it.</summary>
@@ -61,8 +67,21 @@ public sealed class Setting<T> : Setting
     public override string Range => _values.Range;
 
     /// <inheritdoc/>
-    public override string? Judge(string value) =>
-        _values.Parse(value).IsValid ? null : $"{Name} {_values.Demand}, not '{value}'";
+    public override string? Judge(string value)
+    {
+        string demand = $"{Name} {_values.Demand}";
+        try
+        {
+            return _values.Parse(ToStored(value)).IsValid ? null : $"{demand}, not '{value}'";
+        }
+        catch (OperatorException e)
+        {
+            return $"{demand}, not '{value}': {e.Message}";
+        }
+    }
+
+    /// <inheritdoc/>
+    public override string ToStored(string value) => _values.ToStored(value);
 
     /// <summary>What is in effect by a map; <see cref="Usual"/> without one.</summary>
     public T In(ClusterMap? map) => In(map, Usual);

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Storage.Coding;
 
 namespace Storage.Cluster;
 
@@ -6,7 +7,7 @@ namespace Storage.Cluster;
 /// <param name="Unit">Of a number; empty for words.</param>
 /// <param name="Range">What it may be, in a few words.</param>
 /// <param name="Demand">The same for a refusal, which begins with the setting's name.</param>
-/// <param name="Parse">Reads what an operator has written.</param>
+/// <param name="Parse">Reads a value as the map has it.</param>
 internal sealed record SettingValues<T>(
     string Unit,
     string Range,
@@ -14,8 +15,15 @@ internal sealed record SettingValues<T>(
     Func<string, (bool IsValid, T Value)> Parse
 )
 {
+    /// <summary>Turns what an operator has typed into a value for the map, where daemons of older releases read it
+    /// too. Throws <see cref="OperatorException"/>.</summary>
+    public Func<string, string> ToStored { get; init; } = text => text;
+
     public SettingValues<TOther> As<TOther>(Func<T, TOther> convert) =>
-        new(Unit, Range, Demand, text => Parse(text) is (true, var value) ? (true, convert(value)) : default);
+        new(Unit, Range, Demand, text => Parse(text) is (true, var value) ? (true, convert(value)) : default)
+        {
+            ToStored = ToStored,
+        };
 }
 
 /// <summary>The kinds of values that settings have. Ranges include both ends.</summary>
@@ -34,12 +42,21 @@ internal static class SettingValues
         );
     }
 
-    /// <summary>A fraction is cut off.</summary>
+    /// <summary>A fraction, which older releases have let into the map, is cut off.</summary>
     public static SettingValues<int> Count(int low, int high, string unit) =>
-        Number(low, high, unit).As(number => (int)number);
+        Number(low, high, unit).As(number => (int)number) with
+        {
+            ToStored = text => Plain(Amount.ParseCount(text)),
+        };
 
     public static SettingValues<TimeSpan> Seconds(double low, double high) =>
-        Number(low, high, "s").As(TimeSpan.FromSeconds);
+        Number(low, high, "s").As(TimeSpan.FromSeconds) with
+        {
+            ToStored = text =>
+                Number(0, double.MaxValue, "").Parse(text).IsValid
+                    ? text
+                    : Plain((decimal)Durations.Parse(text).TotalSeconds),
+        };
 
     public static SettingValues<string> Choice(params string[] words)
     {
@@ -55,13 +72,19 @@ internal static class SettingValues
             $"at least {leastMebibytes}MiB",
             $"is a number of bytes, also as 512MiB or 2GiB, and at least {leastMebibytes}MiB",
             text => ParseBytes(text) is { } bytes ? (bytes >= (long)leastMebibytes << 20, bytes) : default
-        );
+        )
+        {
+            ToStored = StoredBytes,
+        };
 
     /// <summary><c>auto</c> is <see cref="long.MaxValue"/>.</summary>
     public static SettingValues<long> BytesOrAuto() =>
         new("bytes", "auto, or 0 (off) and up", "is auto or a number of bytes, also as 512MiB or 200GiB", text =>
             (text == "auto" ? long.MaxValue : ParseBytes(text)) is { } bytes ? (true, bytes) : default
-        );
+        )
+        {
+            ToStored = text => text == "auto" ? text : StoredBytes(text),
+        };
 
     public static SettingValues<string> StorageClasses() =>
         new("", "NAME=POOL,...", "names storage classes with their pools, as STANDARD=cold,GLACIER=archive", text =>
@@ -87,21 +110,24 @@ internal static class SettingValues
             );
     }
 
+    private static string Plain(decimal number) => number.ToString(CultureInfo.InvariantCulture);
+
+    // Daemons of release 1.4 read only whole numbers of bytes, MiB and GiB.
+    private static string StoredBytes(string text)
+    {
+        long bytes = Amount.ParseBytes(text);
+        return text.AsSpan().TrimStart("0123456789") is "" or "MiB" or "GiB" ? text : Plain(bytes);
+    }
+
     private static long? ParseBytes(string text)
     {
-        int shift =
-            text.EndsWith("MiB", StringComparison.Ordinal) ? 20
-            : text.EndsWith("GiB", StringComparison.Ordinal) ? 30
-            : 0;
-        return
-            long.TryParse(
-                shift == 0 ? text : text[..^3],
-                NumberStyles.None,
-                CultureInfo.InvariantCulture,
-                out long number
-            )
-            && number <= long.MaxValue >> shift
-            ? number << shift
-            : null;
+        try
+        {
+            return Amount.ParseBytes(text);
+        }
+        catch (OperatorException)
+        {
+            return null; // the setting's default counts
+        }
     }
 }

@@ -7,13 +7,11 @@ namespace Storage.Csi.Controllers;
 /// <param name="Tier">Their wish for a tier; null for none.</param>
 /// <param name="IsEncrypted">They are encrypted with the passphrase of the class's secret.</param>
 /// <param name="FileSystem">The file system for capabilities that name none; null for the node's choice.</param>
-/// <param name="Keep">How long a deleted volume stays in the trash; null if it is removed at once.</param>
-internal sealed record ClassParameters(Place Place, string? Tier, bool IsEncrypted, string? FileSystem, TimeSpan? Keep)
+/// <param name="Keep">How long a deleted volume stays in the trash, as it was typed; null if it is not given.</param>
+internal sealed record ClassParameters(Place Place, string? Tier, bool IsEncrypted, string? FileSystem, string? Keep)
 {
     /// <summary>What the keys begin with that Kubernetes adds.</summary>
     public const string OfKubernetes = "csi.storage.k8s.io/";
-
-    private static readonly TimeSpan s_longestKeep = TimeSpan.FromDays(3650);
 
     /// <exception cref="RpcException">A key is unknown, or a value is not valid.</exception>
     public static ClassParameters Parse(IDictionary<string, string> parameters, CsiOptions options)
@@ -25,7 +23,7 @@ internal sealed record ClassParameters(Place Place, string? Tier, bool IsEncrypt
             TierOf(parameters),
             Choice(parameters, CsiKeys.Encrypted, "true", "false") == "true",
             Choice(parameters, CsiKeys.FileSystem, VolumeAccess.Ext4, VolumeAccess.Xfs),
-            parameters.TryGetValue("keep", out string? keep) ? KeepOf(keep) : null
+            parameters.TryGetValue("keep", out string? keep) ? keep : null
         );
     }
 
@@ -52,6 +50,30 @@ internal sealed record ClassParameters(Place Place, string? Tier, bool IsEncrypt
     public static RpcException Wrong(string key, string value, string advice) =>
         CsiErrors.Invalid($"the parameter {key} is {CsiErrors.Quote(value)}: {advice}");
 
+    /// <summary>Gives a parameter to one of the readers that commands use.</summary>
+    /// <exception cref="RpcException">The reader has refused it.</exception>
+    public static T Read<T>(string key, string value, Func<string, T> reader)
+    {
+        try
+        {
+            return reader(value);
+        }
+        catch (OperatorException e)
+        {
+            throw CsiErrors.Invalid($"the parameter {key}: {e.Message}");
+        }
+    }
+
+    /// <summary>Reads <see cref="Keep"/>. Only a new volume needs it: a class cannot be edited, so a value that an
+    /// older release has taken must not fail the calls about its volumes.</summary>
+    /// <returns>Null if a deleted volume is removed at once.</returns>
+    /// <exception cref="RpcException">It is no time, or can be read in two ways.</exception>
+    public TimeSpan? ReadKeep(Action<string>? warn) =>
+        Keep is not (null or "none")
+        && Read("keep", Keep, text => Durations.ParseKept(text, warn)) is { Ticks: > 0 } time
+            ? time
+            : null;
+
     private static string? Choice(IDictionary<string, string> parameters, string key, params string[] choices) =>
         !parameters.TryGetValue(key, out string? value) || choices.Contains(value)
             ? value
@@ -61,20 +83,4 @@ internal sealed record ClassParameters(Place Place, string? Tier, bool IsEncrypt
         !parameters.TryGetValue(key, out string? value) || VolumeName.IsValidPart(value)
             ? value
             : throw Wrong(key, value!, $"a name has 1 to {VolumeName.LongestPart} letters, digits and '._-'");
-
-    private static TimeSpan? KeepOf(string text)
-    {
-        const string Advice = "write a time of up to 3650d, such as 12h or 7d, or none";
-        try
-        {
-            TimeSpan keep = text == "none" ? TimeSpan.Zero : Durations.Parse(text);
-            return keep > s_longestKeep ? throw Wrong("keep", text, Advice)
-                : keep > TimeSpan.Zero ? keep
-                : null;
-        }
-        catch (OperatorException)
-        {
-            throw Wrong("keep", text, Advice);
-        }
-    }
 }

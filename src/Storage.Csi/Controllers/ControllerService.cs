@@ -44,7 +44,12 @@ internal sealed class ControllerService(ControllerRunner runner) : Controller.Co
 
     public override Task<CreateVolumeResponse> CreateVolume(CreateVolumeRequest request, ServerCallContext context) =>
         runner.ChangeAsync(context, "the volume named", request.Name, call =>
-            new VolumeCreator(call, new VolumeOrder(request, call.Options), _turns, _flattening).RunAsync()
+            new VolumeCreator(
+                call,
+                new VolumeOrder(request, call.Options, call.Caller.Warn),
+                _turns,
+                _flattening
+            ).RunAsync()
         );
 
     public override Task<DeleteVolumeResponse> DeleteVolume(DeleteVolumeRequest request, ServerCallContext context) =>

@@ -1,4 +1,3 @@
-using System.Globalization;
 using Rate = Storage.Contracts.Rate;
 
 namespace Storage.Csi.Controllers;
@@ -25,7 +24,7 @@ internal sealed record MutableParameters(Contracts.SetVolumeQosRequest? Qos, str
     public bool IsEmpty => Qos is null && Tier is null;
 
     /// <exception cref="RpcException">A key is unknown, or a value is not valid.</exception>
-    public static MutableParameters Parse(IDictionary<string, string> parameters)
+    public static MutableParameters Parse(IDictionary<string, string> parameters, Action<string>? warn = null)
     {
         ClassParameters.RefuseUnknown(parameters, [.. s_ofQos, "tier"]);
         var qos = new Contracts.SetVolumeQosRequest
@@ -49,14 +48,13 @@ internal sealed record MutableParameters(Contracts.SetVolumeQosRequest? Qos, str
 
         Rate? RateOf(string key, bool isBytes = false) =>
             !parameters.TryGetValue(key, out string? text) ? null
-            : (isBytes ? BytesOf(text) : CountOf(text)) is >= 0 and <= Highest and long number
+            : ClassParameters.Read<long>(key, text, isBytes ? BytesOf : CountOf) is <= Highest and long number
                 ? new Rate { PerSecond = number }
-            : throw ClassParameters.Wrong(
-                key,
-                text,
-                $"write {(isBytes ? "bytes a second, such as 200Mi" : "operations a second, such as 5000")}, or 0 "
-                    + "for none"
-            );
+            : throw ClassParameters.Wrong(key, text, $"write at most {Highest}, or 0 for no limit");
+
+        long BytesOf(string text) => ByteRates.ParseForKubernetes(text, warn);
+
+        static long CountOf(string text) => Amount.ParseCount(text, "operations");
     }
 
     /// <summary>Refuses if the driver's identity may not make these changes in a pool.</summary>
@@ -94,22 +92,6 @@ internal sealed record MutableParameters(Contracts.SetVolumeQosRequest? Qos, str
                 call.Caller,
                 call.Cancellation
             );
-        }
-    }
-
-    private static long? CountOf(string text) =>
-        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : null;
-
-    // Kubernetes writes Mi for MiB.
-    private static long? BytesOf(string text)
-    {
-        try
-        {
-            return Amount.ParseBytes(text.EndsWith('i') ? text + "B" : text);
-        }
-        catch (OperatorException)
-        {
-            return null;
         }
     }
 }

@@ -89,7 +89,7 @@ internal sealed class VolumeCalls(ControllerCall call)
     {
         var id = VolumeId.Parse(request.VolumeId);
         VolumeInfo volume = await call.GetAsync(id);
-        var changes = MutableParameters.Parse(request.MutableParameters);
+        var changes = MutableParameters.Parse(request.MutableParameters, call.Caller.Warn);
         await changes.RequireRightsAsync(call, volume.Name.Pool);
         await changes.ApplyAsync(call, id);
         return new();

@@ -9,9 +9,10 @@ internal sealed class VolumeOrder
 {
     private readonly CreateVolumeRequest _request;
     private readonly CsiOptions _options;
+    private readonly TimeSpan? _keep;
 
     /// <exception cref="RpcException">The request is malformed, or asks for what the driver cannot give.</exception>
-    public VolumeOrder(CreateVolumeRequest request, CsiOptions options)
+    public VolumeOrder(CreateVolumeRequest request, CsiOptions options, Action<string>? warn = null)
     {
         (_request, _options) = (request, options);
         string name = StoredNames.OfVolume(request.Name);
@@ -20,8 +21,9 @@ internal sealed class VolumeOrder
                 ? [.. request.VolumeCapabilities.Select(VolumeAccess.Of)]
                 : throw CsiErrors.Invalid("volume_capabilities is missing");
         Class = ClassParameters.Parse(request.Parameters, options);
+        _keep = Class.ReadKeep(warn);
         Name = Class.Place.Name(name);
-        var mutable = MutableParameters.Parse(request.MutableParameters);
+        var mutable = MutableParameters.Parse(request.MutableParameters, warn);
         Mutable = mutable with { Tier = mutable.Tier ?? Class.Tier };
         Range = SizeRange.Of(request.CapacityRange);
         switch (request.VolumeContentSource)
@@ -88,7 +90,7 @@ internal sealed class VolumeOrder
     private string? FileSystem =>
         Uses.FirstOrDefault(use => !use.IsBlock) is { } mounted ? mounted.FileSystem ?? Class.FileSystem : null;
 
-    private string? KeepSeconds => Class.Keep?.TotalSeconds.ToString("0", CultureInfo.InvariantCulture);
+    private string? KeepSeconds => _keep?.TotalSeconds.ToString("0", CultureInfo.InvariantCulture);
 
     /// <summary>Whether nodes of a topology may reach the cluster: none of its segments says otherwise.</summary>
     public static bool Reaches(Topology topology, CsiOptions options) =>

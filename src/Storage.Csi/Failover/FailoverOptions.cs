@@ -15,9 +15,10 @@ public sealed record FailoverOptions(TimeSpan After, Uri Api, string Credentials
     /// <param name="after">A time from 15 seconds to an hour; null for no failover.</param>
     /// <param name="api">An HTTPS address; null for the one that a pod's environment names.</param>
     /// <param name="credentials">A folder; null for that of the pod's service account.</param>
+    /// <param name="warn">Told of a time that may have been meant otherwise.</param>
     /// <returns>Null for no failover.</returns>
     /// <exception cref="OperatorException">One is not valid, or is missing outside of a pod.</exception>
-    public static FailoverOptions? Parse(string? after, string? api, string? credentials)
+    public static FailoverOptions? Parse(string? after, string? api, string? credentials, Action<string>? warn = null)
     {
         if (after is null)
         {
@@ -26,7 +27,7 @@ public sealed record FailoverOptions(TimeSpan After, Uri Api, string Credentials
                 : throw new OperatorException("--kubernetes-api and --kubernetes-credentials need --failover-after.");
         }
 
-        TimeSpan time = Durations.Parse(after, VolumeFence.Silence, TimeSpan.FromHours(1));
+        TimeSpan time = Durations.Parse(after, VolumeFence.Silence, TimeSpan.FromHours(1), warn);
         return
             Uri.TryCreate(api ?? ApiOfPod(), UriKind.Absolute, out Uri? address)
             && address is { Scheme: "https", UserInfo: "", PathAndQuery: "/" }

@@ -81,7 +81,7 @@ internal static class BucketButtons
             run.Cluster.S3Region,
             run.Subject,
             run.Change.Values[1],
-            Durations.Parse(run.Change.Option("for"))
+            Durations.Parse(run.Change.Option("for"), warn: run.Caller.Warn)
         );
         return run.CallAsync(all => all.Buckets.ShareAsync(link, run.Caller, default));
     }
@@ -90,13 +90,8 @@ internal static class BucketButtons
     {
         var quota = new S3Limits
         {
-            MaxBytes = run.Change.FindOption("max-size") is { } size ? Amount.ParseBytes(size) : null,
-            MaxObjects = run.Change.FindOption("max-objects") switch
-            {
-                null => null,
-                var text when long.TryParse(text, out long count) => count,
-                var text => throw new OperatorException($"'{text}' is no number of objects."),
-            },
+            MaxBytes = run.Change.FindOption("max-size") is { } size ? Amount.ParseBytes(size, run.Caller.Warn) : null,
+            MaxObjects = run.Change.FindOption("max-objects") is { } count ? Amount.ParseCount(count, "objects") : null,
         };
         var request = new SetBucketQuotaRequest { Bucket = run.Change.Option("bucket"), Quota = quota };
         S3QuotaChange change = await run.CallAsync(all => all.Buckets.SetQuotaAsync(request, run.Caller, default));

@@ -1,3 +1,4 @@
+using Storage.Cluster;
 using Storage.Coding;
 using Storage.Nodes.Administration;
 using Storage.Nodes.Results;
@@ -91,9 +92,9 @@ internal static class ClusterButtons
     private static async Task<string> MuteAsync(AdminClient admin, ChangeRun run)
     {
         string time = run.Change.Option("for");
-        uint seconds = (uint)Durations.Parse(time, least: TimeSpan.FromSeconds(1)).TotalSeconds;
+        uint seconds = (uint)Durations.Parse(time, least: TimeSpan.FromSeconds(1), warn: run.Caller.Warn).TotalSeconds;
         ChangeReply reply = await admin.HealthMuteAsync(new() { Code = run.Subject, DurationSeconds = seconds });
-        return ChangeText.Of(reply, $"{run.Subject} muted for {time}");
+        return ChangeText.Of(reply, $"{run.Subject} muted for {Durations.Words(TimeSpan.FromSeconds(seconds))}");
     }
 
     private static async Task<string> SetPasswordAsync(AdminClient admin, ChangeRun run)
@@ -111,7 +112,8 @@ internal static class ClusterButtons
             request.Value = value;
         }
 
-        string done = request.HasValue ? $"= {request.Value}" : "removed";
-        return ChangeText.Of(await admin.ConfigSetAsync(request), $"{request.Section}/{request.Key} {done}");
+        ChangeReply reply = await admin.ConfigSetAsync(request);
+        string done = request.HasValue ? $"= {KnownSettings.Understood(request.Key, request.Value)}" : "removed";
+        return ChangeText.Of(reply, $"{request.Section}/{request.Key} {done}");
     }
 }

@@ -53,10 +53,10 @@ internal static class FaultButtons
         {
             Kind = kind,
             Targets = run.Change.Values,
-            Duration = Durations.Parse(time),
+            Duration = Durations.Parse(time, warn: run.Caller.Warn),
         };
         InjectedFault fault = await new FaultControl(run.Cluster).InjectAsync(request, admin, new Random(), default);
-        return $"{fault.What}: {fault.Id}, heals in {time}";
+        return $"{fault.What}: {fault.Id}, heals in {Durations.Words(request.Duration)}";
     }
 
     private static async Task<string> HealAsync(ChangeRun run) =>

@@ -51,10 +51,13 @@ internal static class MirrorButtons
         var request = new EnableMirrorRequest
         {
             Name = run.Subject,
-            EverySeconds = Durations.Parse(run.Change.Option("every"), least: TimeSpan.FromSeconds(1)).TotalSeconds,
+            EverySeconds = Durations
+                .Parse(run.Change.Option("every"), least: TimeSpan.FromSeconds(1), warn: run.Caller.Warn)
+                .TotalSeconds,
             Peer = run.Change.Option("peer"),
         };
         EnableMirrorReply reply = await run.CallAsync(all => all.Mirrors.EnableAsync(request, run.Caller, default));
-        return $"{reply.Kind} {reply.Name} is mirrored to {reply.Peer}";
+        string every = Durations.Words(TimeSpan.FromSeconds(request.EverySeconds));
+        return $"{reply.Kind} {reply.Name} is mirrored to {reply.Peer} every {every}";
     }
 }

@@ -65,10 +65,13 @@ internal static class PoolButtons
         {
             Name = run.Subject,
             Key = key,
-            Value = Services.PoolSettings.ToMonitors(key, value),
+            Value = Services.PoolSettings.ToMonitors(key, value, run.Caller.Warn),
             Confirmed = run.Change.Insists,
         };
-        return ChangeText.Of(await admin.PoolSetAsync(request), $"pool {request.Name}: {key} = {value}");
+        return ChangeText.Of(
+            await admin.PoolSetAsync(request),
+            $"pool {request.Name}: {Services.PoolSettings.Describe(key, request.Value)}"
+        );
     }
 
     private static async Task<string> RemoveAsync(MonitorClient admin, ChangeRun run) =>

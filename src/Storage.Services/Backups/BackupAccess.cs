@@ -1,7 +1,7 @@
-using System.Globalization;
 using Storage.Backup;
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.S3Client;
 
 namespace Storage.Services;
@@ -79,26 +79,13 @@ internal sealed class BackupAccess
 
     /// <summary>Splits <c>VOLUME</c> or <c>VOLUME@TIME</c>. A day means its end.</summary>
     /// <exception cref="IOException">The text is neither.</exception>
-    public static (VolumeName Volume, DateTimeOffset? Time) ParseBackup(string text)
+    public static (VolumeName Volume, DateTimeOffset? Time) ParseBackup(string text, Action<string>? warn = null)
     {
-        const DateTimeStyles Universal = DateTimeStyles.AssumeUniversal;
-        const int LongestTime = 100;
         string[] parts = text.Split('@', 2);
-        var volume = VolumeName.Parse(parts[0]);
-        if (parts.Length == 1)
-        {
-            return (volume, null);
-        }
-
-        CultureInfo culture = CultureInfo.InvariantCulture;
-        string wanted = parts[1].Length > LongestTime ? parts[1][..LongestTime] + "…" : parts[1];
-        return DateTimeOffset.TryParseExact(wanted, "yyyy-MM-dd", culture, Universal, out DateTimeOffset day)
-                ? (volume, day.AddTicks(TimeSpan.TicksPerDay - 1))
-            : DateTimeOffset.TryParse(wanted, culture, Universal, out DateTimeOffset time) ? (volume, time)
-            : throw new ServiceException(
-                ErrorCode.Invalid,
-                $"'{wanted}' is no time; write for example 2026-12-24T20:50:00Z."
-            );
+        return (
+            VolumeName.Parse(parts[0]),
+            parts.Length == 1 ? null : TypedFields.Read(parts[1], time => Dates.ParseMoment(time, warn))
+        );
     }
 
     /// <summary>Finds a volume's newest backup, or the newest one not after a time. It checks no rights.</summary>

@@ -208,7 +208,7 @@ public sealed class BackupService
 
         foreach (string text in backups)
         {
-            access.Require(BackupPlace.Of(BackupAccess.ParseBackup(text).Volume), needed);
+            access.Require(BackupPlace.Of(BackupAccess.ParseBackup(text, access.Caller.Warn).Volume), needed);
         }
     }
 

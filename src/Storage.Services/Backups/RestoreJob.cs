@@ -45,6 +45,7 @@ public sealed class RestoreJob(ServiceContext context) : JobKind<RestoreBackupRe
     )
     {
         RestoreWork work = await WorkAsync(request, context.Store, caller, cancellation);
+        _ = BackupAccess.ParseBackup(request.Backup, caller.Warn);
         (string backup, string identity) = await work.CheckAsync(request);
         Found?.Invoke(backup);
         return new FillState { Backup = backup, Source = identity };

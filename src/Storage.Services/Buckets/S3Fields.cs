@@ -1,4 +1,4 @@
-using System.Globalization;
+using Storage.Coding;
 using Storage.Contracts;
 using Storage.S3.Users;
 
@@ -22,16 +22,7 @@ public static class S3Fields
     /// <returns>A day of that month.</returns>
     /// <exception cref="ServiceException">The text is none.</exception>
     public static DateOnly Month(string? text) =>
-        text is null ? DateOnly.FromDateTime(DateTime.UtcNow)
-        : DateOnly.TryParseExact(
-            Name(text, "a month"),
-            "yyyy-M",
-            CultureInfo.InvariantCulture,
-            DateTimeStyles.None,
-            out DateOnly month
-        )
-            ? month
-        : throw Invalid($"'{text}' is no month; write for example 2026-11.");
+        text is null ? DateOnly.FromDateTime(DateTime.UtcNow) : TypedFields.Read(text, Dates.ParseMonth);
 
     /// <summary>The limits that a message names; null stands for none.</summary>
     public static S3Quota QuotaOf(S3Limits? limits) => new(limits?.MaxBytes, limits?.MaxObjects, limits?.MaxBuckets);

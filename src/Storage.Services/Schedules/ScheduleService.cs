@@ -2,6 +2,7 @@ using System.Globalization;
 using Storage.Backup;
 using Storage.Block;
 using Storage.Cluster;
+using Storage.Coding;
 using Storage.Contracts;
 using Storage.Contracts.Records;
 using Storage.Volumes;
@@ -267,11 +268,7 @@ public sealed class ScheduleService(ClusterServices services)
         long wait = 0;
         if (request.At.Length > 0)
         {
-            if (!TimeOnly.TryParseExact(request.At, "H:mm", CultureInfo.InvariantCulture, default, out TimeOnly at))
-            {
-                throw Invalid("the time of day (--at) is written as in 02:30, in UTC");
-            }
-
+            TimeOnly at = TypedFields.Read(request.At, Dates.ParseTimeOfDay);
             schedule.At = at.ToString("HH:mm", CultureInfo.InvariantCulture);
             long day = TimeSpan.SecondsPerDay;
             wait = ((long)at.ToTimeSpan().TotalSeconds - (now % day) + day) % day % request.EverySeconds;

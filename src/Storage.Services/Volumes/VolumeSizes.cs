@@ -10,22 +10,15 @@ public static class VolumeSizes
 
     /// <summary>Reads a size, from 0 to <see cref="VolumeInfo.LargestSize"/>.</summary>
     /// <param name="text">What the user wrote.</param>
-    /// <param name="warn">Told if it is a small number without a unit.</param>
+    /// <param name="warn">Told of a form that may have been meant otherwise.</param>
     /// <exception cref="OperatorException">It is no size, or too large.</exception>
     public static long Parse(string text, Action<string> warn)
     {
-        long bytes = Amount.ParseBytes(text);
+        long bytes = Amount.ParseBytes(text, warn);
         if (bytes > VolumeInfo.LargestSize)
         {
             throw new OperatorException(
                 $"'{text}' is too large: a volume has up to {Amount.Bytes(VolumeInfo.LargestSize)}."
-            );
-        }
-
-        if (MayMeanMebibytes(text, bytes))
-        {
-            warn(
-                $"a size without a unit counts bytes: '{bytes}' is {bytes} bytes. If you meant MiB, write {bytes}MiB."
             );
         }
 

@@ -7,57 +7,85 @@ public static class Amount
 {
     private static readonly string[] s_units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
 
-    /// <summary>Reads <c>4GiB</c>, <c>4G</c>, <c>512M</c>, <c>1.5T</c> or plain bytes. Units are powers of 1024;
-    /// <c>GB</c> and the like of 1000.</summary>
-    /// <exception cref="OperatorException">It is no size, is negative or is not a whole number of bytes.</exception>
-    public static long ParseBytes(string text)
+    /// <summary>Reads <c>4GiB</c>, <c>4G</c>, <c>512 Mi</c>, <c>1.1T</c> or plain bytes. Units are powers of 1024;
+    /// <c>GB</c> and the like of 1000. A part of a byte is rounded up.</summary>
+    /// <param name="text">What was typed.</param>
+    /// <param name="warn">Told of a form that is taken, but may have been meant otherwise.</param>
+    /// <param name="isUsuallySmall">Sizes below 1 MiB are common here, so one without a unit is no mistake.</param>
+    /// <exception cref="OperatorException">It is no size, or can be read in two ways.</exception>
+    public static long ParseBytes(string text, Action<string>? warn = null, bool isUsuallySmall = false)
     {
-        ReadOnlySpan<char> rest = text.AsSpan().Trim();
-        int digits = 0;
-        while (digits < rest.Length && (char.IsAsciiDigit(rest[digits]) || rest[digits] == '.'))
-        {
-            digits++;
-        }
-
-        string unit = rest[digits..].Trim().ToString().ToUpperInvariant();
-        decimal scale = 1;
-        if (unit is not ("" or "B"))
-        {
-            int power = "KMGTPE".IndexOf(unit[0], StringComparison.Ordinal) + 1;
-            decimal step = unit[1..] switch
-            {
-                "" or "IB" or "I" => 1024,
-                "B" => 1000,
-                _ => 0,
-            };
-            if (power == 0 || step == 0)
-            {
-                throw Malformed(text);
-            }
-
-            for (int i = 0; i < power; i++)
-            {
-                scale *= step;
-            }
-        }
-
         if (
-            !decimal.TryParse(
-                rest[..digits],
-                NumberStyles.AllowDecimalPoint,
-                CultureInfo.InvariantCulture,
-                out decimal number
-            )
-            || number > long.MaxValue / scale
+            TypedNumber.Split(text) is not [var number]
+            || ByteUnit.Of(number.Unit) is not { CountsBytes: true } unit
+            || unit.Scale(number.Value) is not { } bytes
         )
         {
-            throw Malformed(text);
+            throw new OperatorException(
+                $"{TypedNumber.Quote(text)} is no size; write for example 4GiB, 512M or 1048576."
+            );
         }
 
-        decimal bytes = number * scale;
-        return bytes == decimal.Truncate(bytes)
-            ? (long)bytes
-            : throw new OperatorException($"'{text}' is not a whole number of bytes.");
+        if (unit.Prefix.Length == 0 && bytes != number.Value)
+        {
+            throw new OperatorException(
+                $"{TypedNumber.Quote(text)} is not a whole number of bytes; add a unit, as in {number.Digits}GiB."
+            );
+        }
+
+        number.WarnOfPoint(warn);
+        if (number.Unit.Length == 0 && bytes is > 0 and < 1 << 20 && !isUsuallySmall)
+        {
+            warn?.Invoke(
+                $"a size without a unit counts bytes: '{bytes}' is {bytes} bytes. If you meant MiB, write {bytes}MiB."
+            );
+        }
+        else if (unit.Rest == "b" && char.IsUpper(number.Unit[0]))
+        {
+            warn?.Invoke(
+                $"a size counts bytes, not bits: {TypedNumber.Quote(text)} is {number.Digits}{unit.FullPrefix}B, or "
+                    + $"{Bytes(bytes)}."
+            );
+        }
+
+        return bytes;
+    }
+
+    /// <summary>Reads a whole number from 0, such as <c>2000</c>, <c>2k</c> or <c>1.5M</c>.</summary>
+    /// <param name="text">What was typed.</param>
+    /// <param name="what">What it counts, as in <c>operations</c>; null if the caller says that itself.</param>
+    /// <exception cref="OperatorException">It is none, or can be read in two ways.</exception>
+    public static long ParseCount(string text, string? what = null)
+    {
+        if (TypedNumber.Split(text) is [{ Unit: "" or "k" or "K" or "M", Value: <= long.MaxValue } number])
+        {
+            if (number is { MayBeThousands: true, Unit: "" })
+            {
+                throw TypedNumber.TwoReadings(
+                    text,
+                    $"{number.Digits.Replace(".", "", StringComparison.Ordinal)} if the point groups thousands",
+                    $"{number.Digits.Split('.')[0]} if it is the decimal sign"
+                );
+            }
+
+            decimal count =
+                number.Value
+                * number.Unit switch
+                {
+                    "" => 1,
+                    "M" => 1_000_000,
+                    _ => 1000,
+                };
+            if (count <= long.MaxValue && decimal.IsInteger(count))
+            {
+                return (long)count;
+            }
+        }
+
+        throw new OperatorException(
+            TypedNumber.Quote(text)
+                + (what is null ? " is no whole number." : $" is no number of {what}; write for example 20 or 5k.")
+        );
     }
 
     /// <summary>Reads a number such as 0.8; a comma does not pass for anything, though some countries write
@@ -71,7 +99,7 @@ public static class Amount
             out double number
         ) && double.IsFinite(number)
             ? number
-            : throw new OperatorException($"'{text}' is no number; write for example 0.8.");
+            : throw new OperatorException($"{TypedNumber.Quote(text)} is no number; write for example 0.8.");
 
     /// <summary>Bytes with three or four digits and a unit.</summary>
     public static string Bytes(double bytes)
@@ -116,7 +144,4 @@ public static class Amount
         DateTime time = DateTimeOffset.FromUnixTimeMilliseconds(unixMilliseconds).LocalDateTime;
         return time.ToString(time.Date == DateTime.Today ? "HH:mm" : "yyyy-MM-dd HH:mm", CultureInfo.InvariantCulture);
     }
-
-    private static OperatorException Malformed(string text) =>
-        new($"'{text}' is no size; write for example 4GiB, 512M or 1048576.");
 }

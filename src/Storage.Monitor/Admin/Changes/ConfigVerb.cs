@@ -59,7 +59,9 @@ internal sealed class ConfigVerb(MapLeader leader)
         }
 
         string key = section + "/" + request.Key;
-        string? value = request.HasValue ? request.Value : null;
+        string? value = request.HasValue
+            ? KnownSettings.Find(request.Key)?.ToStored(request.Value) ?? request.Value
+            : null;
         leader.Change(
             (draft, change) =>
             {

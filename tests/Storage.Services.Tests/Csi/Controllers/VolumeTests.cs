@@ -63,6 +63,9 @@ public sealed class VolumeTests
                 ),
                 (StatusCode.InvalidArgument, order => order.Parameters["replicas"] = "3"),
                 (StatusCode.InvalidArgument, order => order.Parameters["encrypted"] = "true"),
+                (StatusCode.InvalidArgument, order => order.Parameters["keep"] = "6M"),
+                (StatusCode.InvalidArgument, order => order.Parameters["keep"] = "30"),
+                (StatusCode.InvalidArgument, order => order.MutableParameters["bandwidthLimit"] = "100M"),
                 (StatusCode.InvalidArgument, order => order.MutableParameters["iopsLimit"] = "-1"),
                 (StatusCode.InvalidArgument, order =>
                     (order.MutableParameters["iopsLimit"], order.MutableParameters["iopsGuarantee"]) = ("5", "9")
@@ -107,6 +110,22 @@ public sealed class VolumeTests
             await _csi.DeleteAsync(volume.VolumeId);
             Volumes.TrashedVolume trashed = Assert.Single(await _world.Store.Trash.ListTrashAsync("fast"));
             Assert.Equal(TimeSpan.FromDays(2), trashed.Expires - trashed.Removed);
+        });
+
+    [Fact]
+    public void AClassWhoseTimeIsRefusedNowStillServesAndDeletesItsVolumes() =>
+        _world.Run(async () =>
+        {
+            string id = await _csi.CreateAsync("a");
+            var request = new ValidateVolumeCapabilitiesRequest
+            {
+                VolumeId = id,
+                VolumeCapabilities = { Raw() },
+                Parameters = { ["keep"] = "6M" },
+            };
+            Assert.NotNull((await _csi.Volumes.ValidateVolumeCapabilities(request, Call)).Confirmed);
+            await _csi.DeleteAsync(id);
+            Assert.Empty(await _csi.DirectoryAsync());
         });
 
     [Fact]

@@ -1,0 +1,40 @@
+using Storage.Rpc.Admin;
+using Xunit;
+
+namespace Storage.Monitor.Tests;
+
+/// <summary>Settings take units, and the map holds what daemons of release 1.4 can read.</summary>
+public sealed class TypedSettingTests
+{
+    private readonly CoreHarness _core = new(osds: 3, hosts: 3);
+
+    [Theory]
+    [InlineData("mon_osd_down_out_interval", "600", "600")]
+    [InlineData("mon_osd_down_out_interval", "1h30m", "5400")]
+    [InlineData("mon_clock_drift_allowed", "50ms", "0.05")]
+    [InlineData("osd_memory_target", "2GiB", "2GiB")]
+    [InlineData("osd_memory_target", "1.5G", "1610612736")]
+    public void AValueWithAUnitIsStoredInTheReleasedForm(string key, string typed, string stored)
+    {
+        Assert.Equal(RefusalReason.None, Set(key, typed).Reason);
+        Assert.Equal(stored, _core.Map.Configuration[$"global/{key}"]);
+    }
+
+    [Theory]
+    [InlineData("mon_osd_down_out_interval", "6M", "two ways")]
+    [InlineData("mon_osd_down_out_interval", "2y", "from 0 to 31536000")]
+    [InlineData("osd_max_backfills", "1.000", "two ways")]
+    [InlineData("osd_scrub_begin_hour", "22.30", "no whole number")]
+    public void ADoubtfulValueIsRefused(string key, string typed, string words)
+    {
+        Assert.Contains(
+            words,
+            Assert.Throws<RefusedException>(() => Set(key, typed)).Message,
+            StringComparison.Ordinal
+        );
+        Assert.DoesNotContain($"global/{key}", _core.Map.Configuration.Keys);
+    }
+
+    private Refusal Set(string key, string value) =>
+        _core.Admin("ConfigSet", new ConfigSetRequest { Key = key, Value = value }).Refusal;
+}
