@@ -95,6 +95,9 @@ public static class FormatLevel
     /// store.</summary>
     public const byte SharedHistories = SickDisks;
 
+    /// <summary>Schedules may have cron lines and time zones; older gateways would run them at other times.</summary>
+    public const byte CalendarSchedules = SickDisks;
+
     /// <summary>Objects may have ranges that are lost; older OSDs would serve those as zeroes.</summary>
     public const byte LostRanges = SickDisks;
 

@@ -51,6 +51,12 @@ internal static class BackupOptions
     private static readonly Option<int> s_weekly = Keep("weekly", "weeks");
     private static readonly Option<int> s_monthly = Keep("monthly", "months");
 
+    private static readonly Option<string?> s_zone = new("--time-zone")
+    {
+        Description = "The zone of times of day, and in which days begin, such as Europe/Berlin; default UTC.",
+        HelpName = "ZONE",
+    };
+
     /// <summary>Adds the options that name a bucket or a target.</summary>
     public static Verb WithBucket(this Verb verb)
     {
@@ -62,7 +68,7 @@ internal static class BackupOptions
         return verb;
     }
 
-    /// <summary>Adds the options <c>--keep-…</c>.</summary>
+    /// <summary>Adds the options <c>--keep-…</c> and <c>--time-zone</c>.</summary>
     public static Verb WithRetention(this Verb verb)
     {
         foreach (Option<int> rule in (Option<int>[])[s_last, s_hourly, s_daily, s_weekly, s_monthly])
@@ -70,6 +76,7 @@ internal static class BackupOptions
             verb.Add(rule);
         }
 
+        verb.Add(s_zone);
         return verb;
     }
 
@@ -96,8 +103,9 @@ internal static class BackupOptions
     }
 
     /// <summary>The rules of the options <c>--keep-…</c>.</summary>
-    public static BackupRetention Retention(Invocation run) =>
-        new()
+    public static BackupRetention Retention(Invocation run)
+    {
+        var keep = new BackupRetention
         {
             Last = run.Get(s_last),
             Hourly = run.Get(s_hourly),
@@ -105,6 +113,16 @@ internal static class BackupOptions
             Weekly = run.Get(s_weekly),
             Monthly = run.Get(s_monthly),
         };
+        if (Zone(run) is { Id: not "UTC" } zone)
+        {
+            keep.TimeZone = zone.Id;
+        }
+
+        return keep;
+    }
+
+    /// <summary>The zone of <c>--time-zone</c>; null if it is not given.</summary>
+    public static TimeZoneInfo? Zone(Invocation run) => run.Get(s_zone) is { } name ? TimeZones.Find(name) : null;
 
     private static Option<int> Keep(string rule, string units) =>
         new($"--keep-{rule}")

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Globalization;
 using Spectre.Console;
 using Storage.Cli.Backups;
 using Storage.Cli.Commands;
@@ -33,15 +34,19 @@ internal static class ScheduleCommands
             Description = "Make backups in this backup target. Without it the schedule takes snapshots.",
             HelpName = "NAME",
         };
-        var every = new Option<string>("--every")
+        var every = new Option<string?>("--every")
         {
             Description = "The time between two runs, such as 15m, 6h or 1d; at least a minute.",
             HelpName = "TIME",
-            Required = true,
+        };
+        var cron = new Option<string?>("--cron")
+        {
+            Description = "In place of --every: a cron line, such as '0 2 * * SUN' or @daily.",
+            HelpName = "LINE",
         };
         var at = new Option<string?>("--at")
         {
-            Description = "Count the runs from this time of day, in UTC. Without it the first run is due at once.",
+            Description = "Count the runs from this time of day. Without it the first run is due at once.",
             HelpName = "HH:MM",
         };
         var replace = new Option<bool>("--replace") { Description = "Change the schedule if it exists." };
@@ -49,7 +54,8 @@ internal static class ScheduleCommands
             "create",
             "Creates a schedule. The options --keep-… say which of its snapshots, or which backups, stay.",
             "storage schedule create vm1-hourly --volume vm1 --every 1h --keep-last 24 --keep-daily 7",
-            "storage schedule create db-nightly --group db --target offsite --every 1d --at 02:30 --keep-daily 14"
+            "storage schedule create db-nightly --group db --target offsite --every 1d --at 02:30 --keep-daily 14",
+            "storage schedule create sundays --volume vm1 --cron '0 2 * * SUN' --time-zone Europe/Berlin --keep-last 8"
         )
         {
             name,
@@ -57,6 +63,7 @@ internal static class ScheduleCommands
             group,
             target,
             every,
+            cron,
             at,
             replace,
         }
@@ -70,21 +77,54 @@ internal static class ScheduleCommands
                         Volume = run.Get(volume) ?? "",
                         Group = run.Get(group) ?? "",
                         Target = run.Get(target) ?? "",
-                        EverySeconds = (long)Durations.Parse(run.Get(every)!, warn: ServiceCalls.Warn).TotalSeconds,
+                        Cron = run.Get(cron) ?? "",
+                        TimeZone = BackupOptions.Zone(run)?.Id ?? "",
                         At = run.Get(at) ?? "",
                         Keep = BackupOptions.Retention(run),
                         Replace = run.Get(replace),
                     };
+                    SetInterval(request, run.Get(every));
                     Schedule made = await run.CallAsync(
                         (services, caller) => services.Schedules.CreateAsync(request, caller, cancellation),
                         cancellation
                     );
                     run.Print(
                         made,
-                        $"schedule {made.Name}: a {What(made)} every {Every(made)}, next at {made.NextRun}"
+                        $"schedule {made.Name}: a {What(made)} {(made.HasCron ? "by" : "every")} {Every(made)}, "
+                            + $"next at {made.NextRun}{OnItsClocks(made)}"
                     );
                 }
             );
+    }
+
+    private static void SetInterval(CreateScheduleRequest request, string? every)
+    {
+        if ((every is null) == (request.Cron.Length == 0))
+        {
+            throw new OperatorException("say when the runs are due, with either --every or --cron.");
+        }
+
+        if (every is not null && CronLines.LooksLikeOne(every))
+        {
+            request.Cron = every;
+        }
+        else if (every is not null)
+        {
+            request.EverySeconds = (long)Durations.Parse(every, warn: ServiceCalls.Warn).TotalSeconds;
+        }
+    }
+
+    // The weekday and the local time show best whether a line was read as it was meant.
+    private static string OnItsClocks(Schedule schedule)
+    {
+        if (!schedule.HasCron && !schedule.HasTimeZone)
+        {
+            return "";
+        }
+
+        TimeZoneInfo zone = schedule.HasTimeZone ? TimeZones.Find(schedule.TimeZone) : TimeZoneInfo.Utc;
+        DateTimeOffset next = TimeZoneInfo.ConvertTime(Dates.ParseMoment(schedule.NextRun, ServiceCalls.Warn), zone);
+        return string.Create(CultureInfo.InvariantCulture, $" ({next:dddd, d MMMM, HH:mm} in {zone.Id})");
     }
 
     private static Verb List()
@@ -155,6 +195,11 @@ internal static class ScheduleCommands
         + (schedule.HasTarget ? $" to {schedule.Target}" : "");
 
     private static string Every(Schedule schedule) =>
+        (schedule.HasCron ? $"'{schedule.Cron}'" : Interval(schedule))
+        + (schedule.HasAt && schedule.HasTimeZone ? $" from {schedule.At}" : "")
+        + (schedule.HasTimeZone ? $" in {schedule.TimeZone}" : "");
+
+    private static string Interval(Schedule schedule) =>
         schedule.EverySeconds switch
         {
             long seconds when seconds % TimeSpan.SecondsPerDay == 0 => $"{seconds / TimeSpan.SecondsPerDay}d",

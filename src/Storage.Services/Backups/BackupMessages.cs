@@ -1,4 +1,5 @@
 using Storage.Backup;
+using Storage.Coding;
 using Storage.Contracts;
 
 namespace Storage.Services;
@@ -28,10 +29,13 @@ internal static class BackupMessages
             Problem = problem,
         };
 
-    /// <exception cref="ServiceException">A number is negative.</exception>
+    /// <exception cref="ServiceException">A number is negative, or the time zone is not known.</exception>
     public static Retention RulesOf(BackupRetention? keep) =>
         keep is null ? new Retention(0, 0, 0, 0, 0)
         : keep is { Last: >= 0, Hourly: >= 0, Daily: >= 0, Weekly: >= 0, Monthly: >= 0 }
             ? new Retention(keep.Last, keep.Hourly, keep.Daily, keep.Weekly, keep.Monthly)
+            {
+                Zone = keep.TimeZone.Length > 0 ? TypedFields.Read(keep.TimeZone, TimeZones.Find) : TimeZoneInfo.Utc,
+            }
         : throw new ServiceException(ErrorCode.Invalid, "the numbers of backups to keep begin at 0");
 }

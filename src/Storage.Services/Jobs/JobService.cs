@@ -175,17 +175,21 @@ public sealed class JobService(ClusterServices services)
     }
 
     /// <summary>Refuses jobs or schedules in a cluster whose OSDs may not protect their records yet.</summary>
-    internal static async Task RequireLevelAsync(ServiceContext context, string what, CancellationToken cancellation)
+    internal static async Task RequireLevelAsync(
+        ServiceContext context,
+        string what,
+        CancellationToken cancellation,
+        byte level = FormatLevel.OperatorObjects
+    )
     {
         if (
-            (await context.Client.WaitForMapAsync(Epoch.None, cancellation)).Level < FormatLevel.OperatorObjects
-            && (await context.Client.ConfirmMapAsync(cancellation)).Level < FormatLevel.OperatorObjects
+            (await context.Client.WaitForMapAsync(Epoch.None, cancellation)).Level < level
+            && (await context.Client.ConfirmMapAsync(cancellation)).Level < level
         )
         {
             throw new ServiceException(
                 ErrorCode.Refused,
-                $"{what} need format level {FormatLevel.OperatorObjects}: end the upgrade first, with 'storage cluster "
-                    + "finish-upgrade'"
+                $"{what} need format level {level}: end the upgrade first, with 'storage cluster " + "finish-upgrade'"
             );
         }
     }

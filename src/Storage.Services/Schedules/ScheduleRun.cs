@@ -13,6 +13,7 @@ namespace Storage.Services;
 internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, StoredSchedule seen)
 {
     private readonly ScheduleRecord _record = seen.Record.Clone();
+    private ScheduleTiming? _timing;
 
     private enum Outcome
     {
@@ -32,6 +33,9 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
     private ScheduleOptions Options => Context.Schedules;
 
     private long Every => _record.Schedule.EverySeconds * 1000;
+
+    // It throws on a machine that does not know the schedule's time zone.
+    private ScheduleTiming Timing => _timing ??= new(_record.Schedule);
 
     private long Now => Context.Time.GetUtcNow().ToUnixTimeMilliseconds();
 
@@ -56,6 +60,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
         using var giveUp = CancellationTokenSource.CreateLinkedTokenSource(cancellation, patience.Token);
         try
         {
+            _ = Timing;
             outcome = await ActAsync(giveUp.Token);
         }
         catch (Exception e) when (e is not ObjectDisposedException && !cancellation.IsCancellationRequested)
@@ -73,12 +78,7 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
 
     private void Claim()
     {
-        // Of several due times that have passed, only the last one gets a run.
-        if (_record.Job.Length == 0 && (Now - _record.Due) / Every is > 0 and long passed)
-        {
-            _record.Due += passed * Every;
-            _record.Schedule.MissedRuns += _record.IsPaused ? 0 : passed;
-        }
+        PassOverMissedRuns();
 
         // Gateways that keep dying in this run would otherwise hide it from health.
         if (_record.Owner != 0)
@@ -88,6 +88,20 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
 
         _record.Owner = Context.Store.NewNumber();
         _record.ActAt = Now + (long)Options.Claim.TotalMilliseconds;
+    }
+
+    // Of several due times that have passed, only the last one gets a run.
+    private void PassOverMissedRuns()
+    {
+        try
+        {
+            (_record.Due, long passed) = _record.Job.Length == 0 ? Timing.CatchUp(_record.Due, Now) : (_record.Due, 0);
+            _record.Schedule.MissedRuns += _record.IsPaused ? 0 : passed;
+        }
+        catch (ServiceException)
+        {
+            // The try fails for the same reason once it is claimed, so health shows it and another gateway follows.
+        }
     }
 
     private void MissFrom(long time)
@@ -109,13 +123,13 @@ internal sealed class ScheduleRun(ClusterServices services, PoolInfo pool, Store
                 _record.Schedule.LastRun = Times.Text(_record.Due);
             }
 
-            _record.ActAt = _record.Due += Every;
+            ScheduleTiming.Plan(_record, _record.Due, Timing.After(_record.Due));
             (_record.MissedFrom, _record.Tries, _record.Job) = (0, 0, "");
             return;
         }
 
         // A backup may wait and work until the next one is due. Chance spreads the tries of many schedules.
-        MissFrom(outcome == Outcome.Pending ? _record.Due + Every : Now);
+        MissFrom(outcome == Outcome.Pending ? Timing.After(_record.Due) : Now);
         double delay = Options.RetryDelay.TotalMilliseconds * (1 << Math.Clamp(_record.Tries++, 0, 5));
         _record.ActAt = Now + (long)(Math.Min(delay, Every) * (0.75 + (Context.Store.Random.NextDouble() / 2)));
     }

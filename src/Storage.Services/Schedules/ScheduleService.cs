@@ -2,7 +2,6 @@ using System.Globalization;
 using Storage.Backup;
 using Storage.Block;
 using Storage.Cluster;
-using Storage.Coding;
 using Storage.Contracts;
 using Storage.Contracts.Records;
 using Storage.Volumes;
@@ -16,7 +15,6 @@ public sealed class ScheduleService(ClusterServices services)
     // A snapshot's name has the schedule's name, a time and a tag.
     private const int LongestName = 64;
     private const int MostKept = 1000;
-    private static readonly TimeSpan s_longestInterval = TimeSpan.FromDays(366);
 
     private ServiceContext Context => services.Context;
 
@@ -38,6 +36,7 @@ public sealed class ScheduleService(ClusterServices services)
 
         await JobService.RequireLevelAsync(Context, "schedules", cancellation);
         SetRules(record, request);
+        await CheckZoneAsync(record.Schedule, request, caller, cancellation);
         record.Schedule.Submitter = Submitters.NameOf(Context, caller);
         if (request.Target.Length > 0)
         {
@@ -160,7 +159,7 @@ public sealed class ScheduleService(ClusterServices services)
         (one.VolumeUuid, one.Group, one.Schedule.Target) == (other.VolumeUuid, other.Group, other.Schedule.Target);
 
     private static bool HaveSameTimes(ScheduleRecord one, ScheduleRecord other) =>
-        (one.Schedule.EverySeconds, one.Schedule.At) == (other.Schedule.EverySeconds, other.Schedule.At);
+        ScheduleTiming.AreSame(one.Schedule, other.Schedule);
 
     // The owner stays, so that the next run fences a gateway that still acts by the old rules.
     private void Inherit(ScheduleRecord next, StoredSchedule there)
@@ -174,13 +173,15 @@ public sealed class ScheduleService(ClusterServices services)
 
         Schedule history = before.Schedule.Clone();
         history.ClearAt();
+        history.ClearCron();
+        history.ClearTimeZone();
         history.ClearError();
         (history.Keep, history.Submitter) = (null, "");
         history.MergeFrom(next.Schedule);
         (next.Schedule, next.Tag) = (history, before.Tag);
         if (HaveSameTimes(next, before) && !there.IsAheadOf(Context.Time.GetUtcNow(), Context.Schedules.Grace))
         {
-            (next.Due, next.ActAt, next.Job) = (before.Due, before.Due, before.Job);
+            (next.Due, next.ActAt, next.Lead, next.Job) = (before.Due, before.Due, before.Lead, before.Job);
         }
     }
 
@@ -240,15 +241,9 @@ public sealed class ScheduleService(ClusterServices services)
 
     private void SetRules(ScheduleRecord record, CreateScheduleRequest request)
     {
+        long now = Context.Time.GetUtcNow().ToUnixTimeMilliseconds();
         TimeSpan shortest = Context.Schedules.ShortestInterval;
-        if (request.EverySeconds < shortest.TotalSeconds || request.EverySeconds > s_longestInterval.TotalSeconds)
-        {
-            throw Invalid(
-                $"the time between two runs (--every) is {shortest.TotalSeconds} seconds to "
-                    + $"{s_longestInterval.TotalDays} days"
-            );
-        }
-
+        ScheduleTiming.Plan(record, now, ScheduleTiming.Set(record.Schedule, request, shortest, now).First(now));
         Retention keep = BackupMessages.RulesOf(request.Keep);
         long kept = (long)keep.Last + keep.Hourly + keep.Daily + keep.Weekly + keep.Monthly;
         if (request.Target.Length == 0 && kept is 0 or > MostKept)
@@ -257,24 +252,43 @@ public sealed class ScheduleService(ClusterServices services)
         }
 
         Schedule schedule = record.Schedule;
-        (schedule.Kind, schedule.EverySeconds) = ("snapshot", request.EverySeconds);
+        schedule.Kind = "snapshot";
         schedule.Keep = request.Keep?.Clone() ?? new BackupRetention();
+        if (schedule.HasTimeZone && !schedule.Keep.HasTimeZone)
+        {
+            schedule.Keep.TimeZone = schedule.TimeZone;
+        }
+
         if (request.Target.Length > 0)
         {
             (schedule.Kind, schedule.Target) = ("backup", request.Target);
         }
+    }
 
-        long now = Context.Time.GetUtcNow().ToUnixTimeSeconds();
-        long wait = 0;
-        if (request.At.Length > 0)
+    private async Task CheckZoneAsync(
+        Schedule schedule,
+        CreateScheduleRequest request,
+        Caller caller,
+        CancellationToken cancellation
+    )
+    {
+        if (schedule.HasCron || schedule.Keep.HasTimeZone)
         {
-            TimeOnly at = TypedFields.Read(request.At, Dates.ParseTimeOfDay);
-            schedule.At = at.ToString("HH:mm", CultureInfo.InvariantCulture);
-            long day = TimeSpan.SecondsPerDay;
-            wait = ((long)at.ToTimeSpan().TotalSeconds - (now % day) + day) % day % request.EverySeconds;
+            await JobService.RequireLevelAsync(
+                Context,
+                "cron lines and time zones",
+                cancellation,
+                FormatLevel.CalendarSchedules
+            );
         }
 
-        record.Due = record.ActAt = (now + wait) * 1000;
+        if (request.TimeZone.Length == 0 && (schedule.HasCron || schedule.HasAt))
+        {
+            caller.Warn(
+                $"'{schedule.Cron}{schedule.At}' is in UTC. Add '--time-zone UTC' to say so, or name another zone, "
+                    + "such as Europe/Berlin."
+            );
+        }
     }
 
     private async Task RefuseTooManyAsync(ScheduleTable table, VolumeName name, CancellationToken cancellation)

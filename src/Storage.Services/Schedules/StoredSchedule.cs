@@ -17,7 +17,11 @@ internal sealed record StoredSchedule(string Key, ScheduleRecord Record, byte[] 
     public string Tenant => Key[..Key.IndexOf('/', StringComparison.Ordinal)];
 
     /// <summary>A time that had come when the record was written, by the writer's clock.</summary>
-    public long WrittenAfter => Math.Max(0, Math.Max(Record.Due, Record.ActAt) - (Record.Schedule.EverySeconds * 1000));
+    public long WrittenAfter =>
+        Math.Max(
+            0,
+            Math.Max(Record.Due, Record.ActAt) - (Record.Lead > 0 ? Record.Lead : Record.Schedule.EverySeconds * 1000)
+        );
 
     public static string KeyOf(VolumeName name) => $"{name.Namespace}/{name.ShortName}";
 
