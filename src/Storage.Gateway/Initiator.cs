@@ -31,7 +31,7 @@ public sealed record Initiator(string Address, IReadOnlyList<string> Names)
             return remote is null ? new("unknown", []) : new(remote.ToString()!, hostNames);
         }
 
-        string name = VolumeAttachment.NameOf(address);
+        string name = NodeNames.Of(address);
         return new(remote.ToString()!, IPAddress.IsLoopback(address) ? [name, .. hostNames] : [name]);
     }
 

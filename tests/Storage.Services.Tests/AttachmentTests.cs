@@ -33,10 +33,77 @@ public sealed class AttachmentTests
     [InlineData("127.0.0.1:4000", "host2", false)]
     public void AClientMatchesByItsAddressOrOnTheGatewaysMachineByItsHostName(string from, string node, bool matches)
     {
-        var attachment = new VolumeAttachment(VolumeAttachment.ParseName(node), AttachmentState.Attached, false, 0);
+        var attachment = new VolumeAttachment(NodeNames.Parse(node), AttachmentState.Attached, false, 0);
         Assert.Equal(matches, attachment.Matches(Initiator.At(IPEndPoint.Parse(from), ["host1"]).Names));
         Assert.Empty(Initiator.At(null, ["host1"]).Names);
     }
+
+    [Theory]
+    [InlineData("Node1.A.com.", "node1", true)]
+    [InlineData("node1", "node1.a.com", true)]
+    [InlineData("node1.a.com", "node1.b.com", false)]
+    [InlineData("node1.a.com", "node10", false)]
+    [InlineData("10.0.0.7", "10", false)]
+    [InlineData("node.first", "node", false)]
+    [InlineData("iqn.2026-01.com.example", "iqn", false)]
+    public void AHostNameCountsWithAndWithoutItsDomain(string attached, string machine, bool matches) =>
+        Assert.Equal(
+            matches,
+            new VolumeAttachment(attached, AttachmentState.Attached, false, 0).Matches(Initiator.NamesOf(machine))
+        );
+
+    [Theory]
+    [InlineData("node1", "NODE1.a.com")]
+    [InlineData("node1.a.com", "node1")]
+    public void AForcedDetachFindsTheNodeUnderItsOtherNameAndSoDoesTheNextAttach(string attached, string typed) =>
+        Run(async gateway =>
+        {
+            await AttachAsync(attached);
+            using VolumeSession guest = await OpenAsync(gateway, "node1");
+            Assert.Equal([attached], (await DetachAsync(typed, force: true)).Detached);
+            Assert.NotEqual(ResultCode.Ok, await WriteAsync(guest, 2));
+            Assert.Empty((await DetachAsync(typed, force: true)).Detached);
+
+            AttachmentList again = await AttachAsync(typed);
+            Assert.Equal("node1.a.com", Assert.Single(again.Attachments).Node, ignoreCase: true);
+            Assert.Empty(again.Fenced);
+        });
+
+    [Fact]
+    public void AForcedDetachThatWouldFenceNobodyOrTheWrongNodeFails() =>
+        Run(async gateway =>
+        {
+            var machine = new Initiator("a:1", Initiator.NamesOf("node1.a.com"));
+            using VolumeSession guest = await gateway.OpenAsync(Disk, machine, default);
+            await InvalidAsync("without an attachment", () => DetachAsync("node1", force: true));
+            await AttachAsync("node1");
+            await InvalidAsync("attached to node1, not to 10.0.0.7", () => DetachAsync("10.0.0.7", force: true));
+            await InvalidAsync("not to node1.b.com", () => DetachAsync("node1.b.com", force: true));
+            await RefusedAsync("attached to node1", () => AttachAsync("node1.b.com"));
+
+            Assert.Equal("node1.a.com", Assert.Single((await AttachAsync("node1.a.com")).Attachments).Node);
+            await AttachAsync("node1.b.com", migration: true);
+            await InvalidAsync("node1.a.com or node1.b.com", () => DetachAsync("node1", force: true));
+            await InvalidAsync("without a port", () => AttachAsync("10.0.0.7:4000"));
+            var ofDriver = new DetachVolumeRequest
+            {
+                Volume = Disk,
+                Node = "node2",
+                Force = true,
+                IfAttached = true,
+            };
+            Assert.Empty((await _service.DetachAsync(ofDriver, Caller.Self, default)).Fenced);
+            Assert.Equal(ResultCode.Ok, await WriteAsync(guest, 2));
+        });
+
+    [Fact]
+    public void AForcedDetachOfAnUnusedVolumeFencesTheNameThatWasGiven() =>
+        Run(async gateway =>
+        {
+            Assert.Equal("a", Assert.Single((await DetachAsync("a", force: true)).Fenced).Node);
+            await RefusedAsync("by force", () => OpenAsync(gateway, "a"));
+            using VolumeSession other = await OpenAsync(gateway, "b");
+        });
 
     [Fact]
     public void OnlyTheAttachedNodeOpensTheVolumeAndAnyNodeItsSnapshots() =>
@@ -554,11 +621,18 @@ public sealed class AttachmentTests
         return result;
     }
 
-    private static async Task RefusedAsync(string reason, Func<Task> command)
+    private static Task InvalidAsync(string reason, Func<Task> command) =>
+        RefusedAsync(reason, command, VolumeProblem.Invalid);
+
+    private static async Task RefusedAsync(
+        string reason,
+        Func<Task> command,
+        VolumeProblem problem = VolumeProblem.InUse
+    )
     {
         VolumeException refusal = await VolumeWorld.RefusalAsync(command);
         Assert.Contains(reason, refusal.Message, StringComparison.Ordinal);
-        Assert.Equal(VolumeProblem.InUse, refusal.Problem);
+        Assert.Equal(problem, refusal.Problem);
     }
 
     private Task<AttachmentList> AttachAsync(string node, bool readOnly = false, bool migration = false) =>

@@ -484,6 +484,15 @@ public sealed class TargetTests
         });
 
     [Fact]
+    public void AListOfHostsIsNotTakenForOneName() =>
+        _world.Run(async () =>
+        {
+            await _world.CreateAsync(Disk, 1);
+            Task adding = AddAsync(Disk, $"{Nqn},{Nqn}2", request => request.Protocol = "nvme");
+            Assert.Contains("once for each", await FailsAsync(ErrorCode.Invalid, adding));
+        });
+
+    [Fact]
     public void NothingIsExportedBeforeTheUpgradeIsFinished()
     {
         var world = new VolumeWorld(level: FormatLevel.BlockTargets - 1);

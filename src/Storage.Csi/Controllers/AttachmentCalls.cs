@@ -59,6 +59,7 @@ internal sealed class AttachmentCalls(ControllerCall call)
                         Volume = id.Reference,
                         Node = node,
                         Force = true,
+                        IfAttached = true,
                     },
                     call.Caller,
                     call.Cancellation

@@ -7,5 +7,5 @@ namespace Storage.Daemons.Gateways;
 internal static class MachineNames
 {
     public static IReadOnlyList<string> Of(DaemonContext context) =>
-        [.. Initiator.NamesOfThisMachine().Prepend(context.Label.Host).Distinct()];
+        [.. Initiator.NamesOf(context.Label.Host).Union(Initiator.NamesOfThisMachine())];
 }

@@ -27,7 +27,7 @@ public sealed class AttachmentService(ServiceContext context)
 
     /// <summary>Detaches a volume from one node or from all. The caller needs to write to its namespace.</summary>
     /// <exception cref="VolumeException">There is no such volume, or the node has it open and the request does not
-    /// use force.</exception>
+    /// use force, or force names a node that is not among the volume's users.</exception>
     public Task<DetachVolumeReply> DetachAsync(
         DetachVolumeRequest request,
         Caller caller,
@@ -37,7 +37,7 @@ public sealed class AttachmentService(ServiceContext context)
             request.Volume,
             Access.All,
             caller,
-            name => DetachAsync(name, request, cancellation),
+            name => DetachAsync(name, request, caller, cancellation),
             cancellation
         );
 
@@ -57,8 +57,7 @@ public sealed class AttachmentService(ServiceContext context)
             volume,
             Access.Read,
             caller,
-            name =>
-                NodeSilence.WatchAsync(context.Store, name, VolumeAttachment.ParseName(node), cancellation).AsTask(),
+            name => NodeSilence.WatchAsync(context.Store, name, NodeNames.Parse(node), cancellation).AsTask(),
             cancellation
         );
 
@@ -148,7 +147,7 @@ public sealed class AttachmentService(ServiceContext context)
         CancellationToken cancellation
     )
     {
-        string node = VolumeAttachment.ParseName(request.Node);
+        string node = NodeNames.ParseNew(request.Node);
         return List(
             await context.Store.Attacher.AttachAsync(name, node, request.ReadOnly, request.LiveMigration, cancellation)
         );
@@ -157,19 +156,26 @@ public sealed class AttachmentService(ServiceContext context)
     private async Task<DetachVolumeReply> DetachAsync(
         VolumeName name,
         DetachVolumeRequest request,
+        Caller caller,
         CancellationToken cancellation
     )
     {
-        string? node = request.Node.Length == 0 ? null : VolumeAttachment.ParseName(request.Node);
+        string? node = request.Node.Length == 0 ? null : NodeNames.Parse(request.Node);
         if (request is { Force: true, Unfence: true })
         {
             throw new ServiceException(ErrorCode.Invalid, "--force fences a node and --unfence undoes that: give one");
         }
 
         VolumeAttacher attacher = context.Store.Attacher;
-        DetachOutcome outcome = request.Force
-            ? await attacher.DetachByForceAsync(name, node, cancellation)
-            : await attacher.DetachAsync(name, node, cancellation);
+        DetachOutcome outcome =
+            !request.Force ? await attacher.DetachAsync(name, node, cancellation)
+            : node is null || request.IfAttached ? await attacher.DetachByForceAsync(name, node, cancellation)
+            : await attacher.FenceNodeAsync(name, node, cancellation);
+        if (request.Force && node is null && outcome.Volume.Openers.All.Any(opener => opener.Snapshot == 0))
+        {
+            caller.Warn($"volume {name} is open for clients that have no attachment. They were not fenced.");
+        }
+
         AttachmentList left = List(
             request.Unfence ? await attacher.UnfenceAsync(name, node, cancellation) : outcome.Volume
         );

@@ -33,7 +33,7 @@ internal sealed class TargetAddition
             IsIscsi || request is { ChapUser: "", TargetUser: "" },
             "NVMe has no CHAP names: a host is known by its NQN"
         );
-        Hosts = [.. request.Hosts.Select(host => HostNames.Parse(Protocol, host)).Distinct()];
+        Hosts = [.. request.Hosts.Select(host => HostNames.ParseNew(Protocol, host)).Distinct()];
         _given = new TargetHost(
             "",
             ReadUser(request.ChapUser),

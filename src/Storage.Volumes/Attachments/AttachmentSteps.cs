@@ -48,6 +48,20 @@ internal sealed class AttachmentSteps(VolumeStore store, VolumeInfo volume, Canc
         return Info.Attachments;
     }
 
+    /// <summary>The record that a name means, as of the last <see cref="ReadAsync"/>; null if there is none.</summary>
+    /// <exception cref="VolumeException">It may mean several.</exception>
+    public VolumeAttachment? Resolve(string node)
+    {
+        // An attachment to "node1" is not that of node1.b.com while node1.a.com is using it.
+        VolumeAttachment? record = Info.Attachments.Resolve(node);
+        bool isOfOtherDomain =
+            record is not null
+            && NodeNames.AddsDomain(node, record.Name)
+            && Openers.SelectMany(opener => opener.Initiators).Where(record.Matches).ToArray() is [_, ..] clients
+            && !clients.Any(names => NodeNames.IsOf(node, names));
+        return isOfOtherDomain ? null : record;
+    }
+
     /// <summary>Waits between two rounds.</summary>
     public Task PauseAsync() =>
         Task.Delay(Elapsed < s_leaving ? s_shortPause : OpenerCalls.s_glance, store.Time, cancellation);

@@ -12,7 +12,7 @@ public sealed class NodeSilence
     private NodeSilence(VolumeStore store, VolumeInfo volume, string node)
     {
         _gateways = new GatewayWatch(store.Client, volume.PoolId, store.Time, store.LockTimes);
-        (_seen, Node) = (volume, node);
+        (_seen, Node) = (volume, volume.Attachments.Resolve(node)?.Name ?? node);
     }
 
     /// <summary>The node or initiator.</summary>

@@ -10,7 +10,7 @@ namespace Storage.Volumes;
 public sealed record DetachOutcome(VolumeInfo Volume, IReadOnlyList<string> Detached, bool DroppedCache = false);
 
 /// <summary>Attaches volumes to nodes and detaches them. Every call may be repeated, also after it was interrupted.
-/// Names of nodes are those of <see cref="VolumeAttachment.ParseName"/>.</summary>
+/// Names of nodes are those of <see cref="NodeNames.Parse"/>.</summary>
 public sealed class VolumeAttacher(VolumeStore store)
 {
     // A living gateway takes up a request with its next sign of life.
@@ -74,7 +74,45 @@ public sealed class VolumeAttacher(VolumeStore store)
         VolumeName name,
         string? node,
         CancellationToken cancellation = default
-    ) => (await DetachByForceAsync(name, node, null, cancellation))!;
+    ) => (await DetachByForceAsync(await BeginAsync(name, cancellation), node, null, cancellation))!;
+
+    /// <summary>The same for a name that somebody has typed. The node may be attached under another of its names, so
+    /// a name that the volume does not know is fenced only while nobody uses the volume.</summary>
+    /// <param name="name">The volume.</param>
+    /// <param name="node">The node or initiator.</param>
+    /// <param name="cancellation">Gives up; the node may then be refused already, and not be fenced yet.</param>
+    /// <exception cref="VolumeException">The name is neither attached nor fenced, and the volume is in use.</exception>
+    public async ValueTask<DetachOutcome> FenceNodeAsync(
+        VolumeName name,
+        string node,
+        CancellationToken cancellation = default
+    )
+    {
+        AttachmentSteps steps = await BeginAsync(name, cancellation);
+        while (true)
+        {
+            VolumeAttachments before = await steps.ReadAsync();
+            if (steps.Resolve(node) is not null)
+            {
+                // An orderly detach may remove the record first. The next round then meets an unknown name.
+                DetachOutcome outcome = (await DetachByForceAsync(steps, node, null, cancellation))!;
+                if (outcome.Detached.Count > 0 || steps.Resolve(node) is { State: AttachmentState.Fenced })
+                {
+                    return outcome;
+                }
+
+                continue;
+            }
+
+            RefuseUnlessUnused(steps, node);
+            await store.Guards.ExpectLevelAsync(FormatLevel.Attachments, cancellation);
+            if (await steps.TryEvictAndStoreAsync(before.With(new(node, AttachmentState.Fenced, false, Now())), []))
+            {
+                await store.Barriers.MoveBarrierAsync([steps.Info], cancellation);
+                return new DetachOutcome(steps.Info, []);
+            }
+        }
+    }
 
     /// <summary>Detaches a volume by force from a node that was found silent, unless that has changed.</summary>
     /// <param name="name">The volume.</param>
@@ -86,7 +124,8 @@ public sealed class VolumeAttacher(VolumeStore store)
         VolumeName name,
         NodeSilence silence,
         CancellationToken cancellation
-    ) => await DetachByForceAsync(name, silence.Node, silence, cancellation) is not null;
+    ) =>
+        await DetachByForceAsync(await BeginAsync(name, cancellation), silence.Node, silence, cancellation) is not null;
 
     /// <summary>Forgets that a volume was detached from a node by force, so that the node counts as any other again.
     /// </summary>
@@ -106,7 +145,7 @@ public sealed class VolumeAttacher(VolumeStore store)
             VolumeAttachments before = await steps.ReadAsync();
             VolumeAttachment[] fenced =
             [
-                .. before.All.Except(before.Active).Where(record => node is null || record.HasName(node)),
+                .. before.All.Except(before.Active).Where(record => node is null || record == steps.Resolve(node)),
             ];
             if (fenced.Length == 0 || await steps.TryStoreAsync(before.Without(fenced)))
             {
@@ -121,8 +160,29 @@ public sealed class VolumeAttacher(VolumeStore store)
         opener.ClientCount == 0
         || opener.Initiators.Any(names => names.Count == 0 || records.Any(record => record.Matches(names)));
 
-    private static VolumeAttachment[] ActiveOf(VolumeAttachments attachments, string? node) =>
-        [.. attachments.Active.Where(record => node is null || record.HasName(node))];
+    private static VolumeAttachment[] ActiveOf(AttachmentSteps steps, string? node) =>
+        [.. steps.Info.Attachments.Active.Where(record => node is null || record == steps.Resolve(node))];
+
+    // Not NotFound, which a driver takes for "detached".
+    private static void RefuseUnlessUnused(AttachmentSteps steps, string node)
+    {
+        (VolumeName volume, VolumeAttachments attachments) = (steps.Info.Name, steps.Info.Attachments);
+        string? user = steps.Openers.FirstOrDefault()?.Describe() ?? steps.Head.Lock?.Holder;
+        if (attachments.Active.Count > 0 || user is not null)
+        {
+            throw new VolumeException(
+                VolumeProblem.Invalid,
+                $"nobody was fenced, because volume {volume} "
+                    + (
+                        attachments.Active.Count > 0
+                            ? $"is attached to {attachments.ActiveNames()}, not to {node}. If that is the same node, "
+                                + "give the name under which it is attached"
+                            : $"is open for {user} without an attachment. To shut a writer out, run 'storage volume "
+                                + $"lock break {volume}'"
+                    )
+            );
+        }
+    }
 
     private static bool ServesOthers(VolumeOpener opener, VolumeAttachment[] records) =>
         opener.Initiators.Any(names => !records.Any(record => record.Matches(names)));
@@ -134,15 +194,20 @@ public sealed class VolumeAttacher(VolumeStore store)
                 + $"{volume} --from {record.Name} --force'"
         );
 
-    private static void RefuseConflict(VolumeInfo volume, VolumeAttachment wanted, bool isMigration)
+    private static void RefuseConflict(
+        VolumeInfo volume,
+        VolumeAttachment? own,
+        VolumeAttachment wanted,
+        bool isMigration
+    )
     {
         VolumeAttachments attachments = volume.Attachments;
-        if (attachments.Find(wanted.Name) is { State: AttachmentState.Detaching } detaching)
+        if (own is { State: AttachmentState.Detaching } detaching)
         {
             throw Unfinished(volume.Name, detaching);
         }
 
-        if (attachments.Find(wanted.Name) is { State: AttachmentState.Attached } other)
+        if (own is { State: AttachmentState.Attached } other && other.IsReadOnly != wanted.IsReadOnly)
         {
             throw new VolumeException(
                 VolumeProblem.Exists,
@@ -151,7 +216,7 @@ public sealed class VolumeAttacher(VolumeStore store)
             );
         }
 
-        if (attachments.Active.Count >= (isMigration ? VolumeAttachments.MostActive : 1))
+        if (attachments.Active.Count(record => record != own) >= (isMigration ? VolumeAttachments.MostActive : 1))
         {
             throw new VolumeException(
                 VolumeProblem.InUse,
@@ -170,17 +235,20 @@ public sealed class VolumeAttacher(VolumeStore store)
     private async ValueTask<bool> TryAttachAsync(AttachmentSteps steps, VolumeAttachment wanted, bool isMigration)
     {
         VolumeAttachments before = await steps.ReadAsync();
-        if (
-            before.Find(wanted.Name) is { State: AttachmentState.Attached } same
-            && same.IsReadOnly == wanted.IsReadOnly
-        )
+
+        // Of two names for one node the record keeps that with the domain, which lets fewer clients in.
+        VolumeAttachment? own = steps.Resolve(wanted.Name);
+        bool addsDomain = own is not null && NodeNames.AddsDomain(wanted.Name, own.Name);
+        if (own is { State: AttachmentState.Attached } && own.IsReadOnly == wanted.IsReadOnly && !addsDomain)
         {
             return true;
         }
 
         store.Guards.RefuseUnlessWhole(steps.Info);
-        RefuseConflict(steps.Info, wanted, isMigration);
-        VolumeAttachments after = before.With(wanted);
+        RefuseConflict(steps.Info, own, wanted, isMigration);
+        wanted =
+            own is not null && NodeNames.AddsDomain(own.Name, wanted.Name) ? wanted with { Name = own.Name } : wanted;
+        VolumeAttachments after = before.Without(own is null ? [] : [own]).With(wanted);
         VolumeOpener[] inTheWay =
         [
             .. steps.Openers.Where(opener =>
@@ -206,7 +274,7 @@ public sealed class VolumeAttacher(VolumeStore store)
         while (true)
         {
             VolumeAttachments before = await steps.ReadAsync();
-            VolumeAttachment[] ending = ActiveOf(before, node);
+            VolumeAttachment[] ending = ActiveOf(steps, node);
             if (ending.FirstOrDefault(record => record.State == AttachmentState.Detaching) is { } detaching)
             {
                 throw Unfinished(steps.Info.Name, detaching);
@@ -245,21 +313,20 @@ public sealed class VolumeAttacher(VolumeStore store)
 
     // Null if there is a condition that does not hold.
     private async ValueTask<DetachOutcome?> DetachByForceAsync(
-        VolumeName name,
+        AttachmentSteps steps,
         string? node,
         NodeSilence? condition,
         CancellationToken cancellation
     )
     {
         // First no client of the node is let in any more. So the openers to be fenced can only become fewer.
-        AttachmentSteps steps = await BeginAsync(name, cancellation);
         VolumeAttachments before;
         VolumeAttachment[] ending;
         bool isAttached;
         do
         {
             before = await steps.ReadAsync();
-            ending = ActiveOf(before, node);
+            ending = ActiveOf(steps, node);
             isAttached = ending.Any(record => record.State == AttachmentState.Attached);
             if (isAttached && condition is not null && !await condition.LastsAsync(steps.Info, cancellation))
             {

@@ -47,6 +47,23 @@ public sealed class VolumeAttachments
     /// <summary>Finds the record with a name; null if there is none.</summary>
     internal VolumeAttachment? Find(string name) => All.FirstOrDefault(record => record.HasName(name));
 
+    /// <summary>Finds the record that somebody means by a name: the one with this name, or else the one whose name
+    /// differs only by having or lacking a domain.</summary>
+    /// <returns>Null if there is none.</returns>
+    /// <exception cref="VolumeException">There are several, in different domains.</exception>
+    internal VolumeAttachment? Resolve(string name) =>
+        Find(name)
+        ?? All.Where(one => NodeNames.AddsDomain(one.Name, name) || NodeNames.AddsDomain(name, one.Name))
+            .ToArray() switch
+        {
+            [] => null,
+            [var only] => only,
+            var several => throw new VolumeException(
+                VolumeProblem.Invalid,
+                $"{name} may be {string.Join(" or ", several.Select(one => one.Name))}: give the name with its domain"
+            ),
+        };
+
     /// <summary>What a client with these names may do. One fenced name outweighs every attached one.</summary>
     public Access AccessOf(IReadOnlyList<string> names)
     {
@@ -152,5 +169,6 @@ public sealed class VolumeAttachments
         return new VolumeAttachments(all, writer.ToArray());
     }
 
-    private string ActiveNames() => string.Join(" and ", Active.Select(record => record.Name));
+    /// <summary>The names of <see cref="Active"/>, for a message.</summary>
+    internal string ActiveNames() => string.Join(" and ", Active.Select(record => record.Name));
 }

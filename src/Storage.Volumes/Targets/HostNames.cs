@@ -47,6 +47,17 @@ public static partial class HostNames
         );
     }
 
+    /// <summary>The same for a host that is to be allowed. An NQN may have a comma, but whoever types one means a list.
+    /// Older releases took such names, so <see cref="Parse"/> lets them be removed.</summary>
+    /// <exception cref="Block.VolumeException">It is no name of this protocol, or has a comma.</exception>
+    public static string ParseNew(TargetProtocol protocol, string text) =>
+        text.Contains(',')
+            ? throw new Block.VolumeException(
+                Block.VolumeProblem.Invalid,
+                "the name of a host has no comma: give --host once for each host"
+            )
+            : Parse(protocol, text);
+
     /// <summary>A short stand-in for a name, which headers store.</summary>
     internal static ulong HashOf(string name) =>
         BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(Encoding.UTF8.GetBytes(name)));
