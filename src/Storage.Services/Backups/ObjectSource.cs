@@ -24,7 +24,7 @@ internal sealed class ObjectSource(S3Bucket bucket, ObjectRange image, string sh
             SHA256.HashData(Encoding.UTF8.GetBytes($"{image.Length} {image.ETag} {sha256} {image.Key}"))
         );
 
-    public long Size => image.Length;
+    public long Size => VolumeSizes.WholeSectors(image.Length);
 
     public long DataOffset => 0;
 
@@ -77,7 +77,7 @@ internal sealed class ObjectSource(S3Bucket bucket, ObjectRange image, string sh
         }
     }
 
-    private int LengthAt(long offset) => (int)Math.Min(PieceBytes, Size - offset);
+    private int LengthAt(long offset) => (int)Math.Min(PieceBytes, image.Length - offset);
 
     private Task<byte[]> DownloadAsync(long offset, CancellationToken cancellation) =>
         bucket.ReadAsync(image, offset, LengthAt(offset), cancellation);
@@ -96,7 +96,7 @@ internal sealed class ObjectSource(S3Bucket bucket, ObjectRange image, string sh
 
         IEnumerable<long> Offsets()
         {
-            for (long offset = start; offset < Size; offset += PieceBytes)
+            for (long offset = start; offset < image.Length; offset += PieceBytes)
             {
                 yield return offset;
             }

@@ -45,7 +45,7 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
         VolumeName name = Require(request);
         return access.WithBucketAsync(RetryPolicy.Brief, async bucket =>
         {
-            (ObjectSource source, _) = await OpenImageAsync(bucket, request);
+            (ObjectSource source, _) = await OpenImageAsync(bucket, request, _ => { });
             _ = await _loop.RunAsync(() => FindMadeAsync(name, source.Identity, request.Exclusive));
             return source.Identity;
         });
@@ -96,8 +96,10 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
             .ForJob()
             .WithBucketAsync(RetryPolicy.Patient, async bucket =>
             {
-                (ObjectSource source, bool isLuks) = await OpenImageAsync(bucket, request);
+                var warnings = new List<string>();
+                (ObjectSource source, bool isLuks) = await OpenImageAsync(bucket, request, warnings.Add);
                 VolumeInfo made = await _loop.RunAsync(() => FillAsync(name, source, state, run, resumes: true));
+                warnings.ForEach(access.Caller.Warn);
                 if (isLuks)
                 {
                     access.Caller.Warn(RawImage.AdviceForLuks(name));
@@ -178,7 +180,11 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
         return name;
     }
 
-    private async Task<(ObjectSource Source, bool IsLuks)> OpenImageAsync(S3Bucket bucket, ImportVolumeRequest request)
+    private async Task<(ObjectSource Source, bool IsLuks)> OpenImageAsync(
+        S3Bucket bucket,
+        ImportVolumeRequest request,
+        Action<string> warn
+    )
     {
         ObjectRange image = await bucket.FindAsync(request.Object, cancellation)
             ?? throw new ServiceException(ErrorCode.NotFound, $"the bucket has no object {request.Object}");
@@ -204,10 +210,35 @@ internal sealed class RestoreWork(VolumeStore store, BackupAccess access, Cancel
             );
         }
 
+        if (request.Format.Length == 0)
+        {
+            ExpectWholeDisk(new RawContent($"object {request.Object}", head, unpacked: 0), image.Length, warn);
+        }
+
+        VolumeSizes.TellOfRounding(image.Length, VolumeSizes.WholeSectors(image.Length), warn);
         return (
             new ObjectSource(bucket, image, request.Sha256.ToLowerInvariant(), access.Caller.Progress),
             ImageFormat.IsLuks2(head)
         );
+    }
+
+    private static void ExpectWholeDisk(RawContent content, long length, Action<string> warn)
+    {
+        try
+        {
+            content.ExpectDisk(warn);
+        }
+        catch (Coding.OperatorException e)
+        {
+            throw new ServiceException(ErrorCode.Invalid, e.Message);
+        }
+
+        if (content.IsNamedVhd)
+        {
+            throw new ServiceException(ErrorCode.Invalid, content.LacksFooter().Message);
+        }
+
+        content.WarnIfCutOff(length, warn);
     }
 
     private async ValueTask<VolumeInfo> FillAsync(

@@ -118,14 +118,18 @@ public sealed class TransferService(ClusterServices services)
             cancellation
         );
         bool isConverted = image.Formats.Any(ImageImport.Formats.Contains);
+        long diskBytes = 0;
         VolumeInfo info = await run.Store.Import.ImportAsync(
             name,
             image.Content,
             image.Size,
             done => caller.Progress(isConverted ? (1 + done) / 2 : done),
             image.SkipHole,
+            length => VolumeSizes.WholeSectors(diskBytes = image.End(length)),
             cancellation
         );
+        image.Warnings.ForEach(caller.Warn);
+        VolumeSizes.TellOfRounding(diskBytes, info.Size, caller.Warn);
         if (image.IsLuks)
         {
             caller.Warn(RawImage.AdviceForLuks(name));

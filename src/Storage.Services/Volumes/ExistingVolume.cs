@@ -28,7 +28,7 @@ internal sealed class ExistingVolume(ServiceContext context, VolumeInfo info)
             ", and is not encrypted; 'storage volume copy --encrypt' makes one that is."
         );
         Expect(
-            info.UsableSize == request.Size || info.Size == info.SizeFor(request.Size),
+            info.UsableSize == request.Size || info.Size == info.SizeFor(VolumeSizes.WholeSectors(request.Size)),
             $" with {info.UsableSize} bytes, not {request.Size}; 'storage volume resize' changes that."
         );
         if (request.IfNotExists)

@@ -32,26 +32,26 @@ public sealed class VolumeService(ServiceContext context)
         int order = request.HasObjectOrder ? request.ObjectOrder : VolumeInfo.DefaultObjectOrder;
         try
         {
-            return VolumeMessages.Describe(
-                request.HasPassphrase
-                    ? await Store.Containers.CreateEncryptedAsync(
-                        name,
-                        request.Size,
-                        order,
-                        (await context.Passphrases.MakeContainerAsync(request.Passphrase, caller, cancellation)).Change,
-                        request.Metadata,
-                        cancellation
-                    )
-                    : await Store.Creation.CreateAsync(
-                        name,
-                        request.Size,
-                        order,
-                        0,
-                        VolumeState.Idle,
-                        cancellation,
-                        request.Metadata
-                    )
-            );
+            VolumeInfo made = request.HasPassphrase
+                ? await Store.Containers.CreateEncryptedAsync(
+                    name,
+                    request.Size,
+                    order,
+                    (await context.Passphrases.MakeContainerAsync(request.Passphrase, caller, cancellation)).Change,
+                    request.Metadata,
+                    cancellation
+                )
+                : await Store.Creation.CreateAsync(
+                    name,
+                    VolumeSizes.WholeSectors(request.Size),
+                    order,
+                    0,
+                    VolumeState.Idle,
+                    cancellation,
+                    request.Metadata
+                );
+            VolumeSizes.TellOfRounding(request.Size, made.UsableSize, caller.Warn);
+            return VolumeMessages.Describe(made);
         }
         catch (VolumeException e) when (e.Problem == VolumeProblem.Exists && !request.Exclusive)
         {
@@ -130,7 +130,7 @@ public sealed class VolumeService(ServiceContext context)
         CheckSize(request.HasSize, request.Size);
         VolumeInfo before = await Store.Directory.GetWholeAsync(name, cancellation);
         LookUps.ExpectId(name, before, id);
-        long size = before.SizeFor(request.Size);
+        long size = before.SizeFor(VolumeSizes.WholeSectors(request.Size));
         if (size < before.Size && !request.AllowShrink)
         {
             throw new ServiceException(
@@ -140,9 +140,9 @@ public sealed class VolumeService(ServiceContext context)
             );
         }
 
-        return VolumeMessages.Describe(
-            await Store.Resizer.ResizeFoundAsync(before, size, request.AllowShrink, cancellation)
-        );
+        VolumeInfo after = await Store.Resizer.ResizeFoundAsync(before, size, request.AllowShrink, cancellation);
+        VolumeSizes.TellOfRounding(request.Size, after.UsableSize, caller.Warn);
+        return VolumeMessages.Describe(after);
     }
 
     /// <summary>Renames a volume within its pool. The caller needs to write both namespaces.</summary>

@@ -7,6 +7,7 @@ namespace Storage.Services;
 public static class VolumeSizes
 {
     private const long MiB = 1 << 20;
+    private const long Sector = 512;
 
     /// <summary>Reads a size, from 0 to <see cref="VolumeInfo.LargestSize"/>.</summary>
     /// <param name="text">What the user wrote.</param>
@@ -23,6 +24,20 @@ public static class VolumeSizes
         }
 
         return bytes;
+    }
+
+    /// <summary>Rounds a new size up to whole sectors of 512 bytes. Guests cannot write a part of one, and a partition
+    /// table keeps its second header in the last. Clones, copies, backups and mirrors keep their source's size.
+    /// </summary>
+    internal static long WholeSectors(long bytes) => (bytes + Sector - 1) & -Sector;
+
+    /// <summary>Says so if a volume has got more bytes than were asked for.</summary>
+    internal static void TellOfRounding(long asked, long got, Action<string> warn)
+    {
+        if (got > asked)
+        {
+            warn($"the size was rounded up from {asked} to {got} bytes, because guests use only whole blocks.");
+        }
     }
 
     /// <summary>Whether a size is so small, and has no unit, that the user may have meant MiB.</summary>

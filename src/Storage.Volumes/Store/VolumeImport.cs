@@ -19,6 +19,7 @@ public sealed class VolumeImport(VolumeStore store)
     /// <param name="progress">Told the share done, 0 to 1, if the size is known; may be null.</param>
     /// <param name="skipHole">Moves the stream past the hole at its position, and returns the hole's bytes; null if
     /// the stream does not know its holes.</param>
+    /// <param name="sizeOf">Given the stream's bytes at its end, returns the volume's size; null for the same.</param>
     /// <param name="cancellation">Gives up; the volume then cannot be opened until the import was repeated.</param>
     /// <returns>The volume.</returns>
     /// <exception cref="VolumeException">The name is taken.</exception>
@@ -29,6 +30,7 @@ public sealed class VolumeImport(VolumeStore store)
         long? size = null,
         Action<double>? progress = null,
         Func<long>? skipHole = null,
+        Func<long, long>? sizeOf = null,
         CancellationToken cancellation = default
     ) =>
         await FillEmptyAsync(
@@ -72,7 +74,9 @@ public sealed class VolumeImport(VolumeStore store)
                     progress?.Invoke(size is > 0 ? (double)(at + length) / size.Value : 0);
                 }
 
-                return at < size ? throw new EndOfStreamException($"the stream ends after {at} of {size} bytes") : at;
+                return at < size
+                    ? throw new EndOfStreamException($"the stream ends after {at} of {size} bytes")
+                    : sizeOf?.Invoke(at) ?? at;
             },
             cancellation
         );

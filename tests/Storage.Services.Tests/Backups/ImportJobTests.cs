@@ -20,6 +20,8 @@ public sealed class ImportJobTests : IDisposable
         _world.Objects["images/disk"] = _image;
     }
 
+    private byte[] InWholeSectors => [.. _image, .. new byte[120]];
+
     public void Dispose() => _world.Dispose();
 
     [Fact]
@@ -35,7 +37,7 @@ public sealed class ImportJobTests : IDisposable
             await FailsAsync(ErrorCode.NotFound, _world.ImportAsync("images/none", "fast/shop/a", shop));
 
             string id = (await _world.ImportAsync("images/disk", "fast/shop/a", shop)).Volume.Id;
-            Assert.Equal(_image, await ExportAsync("fast/shop/a", shop));
+            Assert.Equal(InWholeSectors, await ExportAsync("fast/shop/a", shop));
             Assert.Equal(id, (await _world.ImportAsync("images/disk", "fast/shop/a", shop)).Volume.Id);
             await FailsAsync(ErrorCode.Exists, _world.ImportAsync("images/fast/shop/disk", "fast/shop/a", shop));
             await FailsAsync(
@@ -51,6 +53,30 @@ public sealed class ImportJobTests : IDisposable
             await _world.AddTargetAsync();
             "vhdxfile"u8.CopyTo(_image);
             Assert.Contains("vhdx", await FailsAsync(ErrorCode.Invalid, _world.ImportAsync("images/disk", "pool/a")));
+        });
+
+    [Fact]
+    public void WhatIsNoDiskIsRefusedInABucketToo() =>
+        _world.Run(async () =>
+        {
+            await _world.AddTargetAsync();
+            _world.Objects["images/page"] = "<html>404 Not Found</html>"u8.ToArray();
+            _world.Objects["images/disk.qcow2"] = _world.Objects["images/disk.vhd"] = _image;
+            foreach (string key in (string[])["images/page", "images/disk.qcow2", "images/disk.vhd"])
+            {
+                Assert.Contains("--format raw", await FailsAsync(ErrorCode.Invalid, _world.ImportAsync(key, "pool/a")));
+            }
+        });
+
+    [Fact]
+    public void AStreamIsFilledUpToWholeSectorsAndTheCallerIsTold() =>
+        _world.Run(async () =>
+        {
+            var warnings = new List<string>();
+            var import = new ImageImport("pool/a", new MemoryStream(_image), "the upload");
+            await _world.Services.Transfers.ImportAsync(import, Caller.Self with { Warn = warnings.Add }, default);
+            Assert.Equal(InWholeSectors, await ExportAsync("pool/a", Caller.Self));
+            Assert.Contains($"rounded up from {_image.Length}", Assert.Single(warnings));
         });
 
     [Theory]
@@ -76,7 +102,7 @@ public sealed class ImportJobTests : IDisposable
             await FailsAsync(ErrorCode.Damaged, _world.ImportAsync("images/disk", "pool/a", sha256: hash));
             await FailsAsync(ErrorCode.Interrupted, ExportAsync("pool/a", Caller.Self));
             await _world.ImportAsync("images/disk", "pool/a", sha256: hash);
-            Assert.Equal(_image, await ExportAsync("pool/a", Caller.Self));
+            Assert.Equal(InWholeSectors, await ExportAsync("pool/a", Caller.Self));
         });
 
     [Fact]

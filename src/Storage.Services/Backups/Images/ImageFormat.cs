@@ -35,7 +35,7 @@ internal sealed record ImageFormat(string Name, ImageKind Kind, string? Advice =
     public static ImageFormat Raw { get; } = new("raw", ImageKind.Raw);
 
     /// <summary>What <c>--format</c> takes.</summary>
-    public static string[] Names { get; } = ["raw", "qcow2", "vmdk", "vhdx", "vdi", "vpc"];
+    public static string[] Names { get; } = ["raw", "qcow2", "vmdk", "vhdx", "vdi", "vhd", "vpc"];
 
     /// <summary>
     /// Recognises a file. An image that names other files is refused here, before <c>qemu-img</c> sees it: that program
@@ -53,7 +53,8 @@ internal sealed record ImageFormat(string Name, ImageKind Kind, string? Advice =
             _ when head.StartsWith("BZh"u8) && Has(head, 4, "1AY&SY"u8) => Compressed("bzip2"),
             [(byte)'Q', (byte)'F', (byte)'I', 0xfb, ..] => DetectQcow(head),
             _ when head.StartsWith("KDMV"u8) => DetectVmdk(head),
-            _ when head.StartsWith("# Disk DescriptorFile"u8) || head.StartsWith("COWD"u8) => NeedsOthers("vmdk"),
+            _ when IsVmdkDescriptor(head) || head.StartsWith("COWD"u8) => NeedsOthers("vmdk"),
+            [0xbe, 0xba, 0xfe, 0xca, 0, 0, 0, 0, ..] => NeedsOthers("vmdk"), // SEsparse: a snapshot of ESXi
             _ when head.StartsWith("vhdxfile"u8) => Disk("vhdx"),
             _ when head.StartsWith("conectix"u8) => Has(head, 60, [0, 0, 0, 4]) ? NeedsOthers("vpc") : Disk("vpc"),
             _ when Has(head, 64, [0x7f, 0x10, 0xda, 0xbe]) => Disk("vdi"),
@@ -72,11 +73,25 @@ internal sealed record ImageFormat(string Name, ImageKind Kind, string? Advice =
             ),
             [(byte)'P', (byte)'K', 3, 4, ..] => Archive("zip", "unzip"),
             [(byte)'7', (byte)'z', 0xbc, 0xaf, 0x27, 0x1c, ..] => Archive("7z", "7z x"),
+            _ when head.StartsWith("Rar!\x1a\a"u8) => Archive("rar", "unrar x"),
+            [0x89, (byte)'L', (byte)'Z', (byte)'O', 0, ..] => Archive("lzo", "lzop -d"),
+            _ when head.StartsWith("LZIP\x01"u8) => Archive("lzip", "lzip -d"),
+            [0x3a, 0xff, 0x26, 0xed, ..] => Archive("sparse Android", "simg2img"),
+            _ when head.StartsWith("partclone-image"u8) => Archive("Partclone", "partclone.restore"),
             _ when head.StartsWith("VMA\0"u8) => Archive("vma", "vma extract"),
             _ when Has(head, 257, "ustar\000"u8) || Has(head, 257, "ustar  \0"u8) => Archive("tar or OVA", "tar -xf"),
             _ when footer.StartsWith("conectix"u8) && Has(footer, 60, [0, 0, 0, 2]) => Disk("vpc"),
+            _ when footer.StartsWith("conectix"u8) && Has(footer, 60, [0, 0, 0]) => Refused(
+                "vpc",
+                "a vhd image whose beginning is damaged: fetch it again"
+            ),
+            _ when footer.StartsWith("koly\0\0\0\x04"u8) => Refused("dmg", $"a dmg image: {Flatten}"),
             _ => Raw,
         };
+
+    /// <summary>The refusal of an image that holds only a part of its disk.</summary>
+    public static ImageFormat NeedsOthers(string name) =>
+        Refused(name, $"a {name} image that needs other files, which an import never opens: {Flatten}");
 
     /// <summary>Whether a raw image begins with a LUKS2 header.</summary>
     public static bool IsLuks2(ReadOnlySpan<byte> head) =>
@@ -109,6 +124,11 @@ internal sealed record ImageFormat(string Name, ImageKind Kind, string? Advice =
             ? Disk("vmdk")
             : NeedsOthers("vmdk");
 
+    // A text, which an editor may have begun with a byte order mark or other comments.
+    private static bool IsVmdkDescriptor(ReadOnlySpan<byte> head) =>
+        head.TrimStart("\ufeff \t\r\n"u8).StartsWith("# Disk DescriptorFile"u8)
+        || (!head.Contains((byte)0) && head.IndexOf("createType"u8) >= 0);
+
     private static bool Has(ReadOnlySpan<byte> bytes, int offset, ReadOnlySpan<byte> magic) =>
         bytes.Length >= offset && bytes[offset..].StartsWith(magic);
 
@@ -117,9 +137,6 @@ internal sealed record ImageFormat(string Name, ImageKind Kind, string? Advice =
     private static ImageFormat Disk(string name) => new(name, ImageKind.Disk);
 
     private static ImageFormat Refused(string name, string advice) => new(name, ImageKind.Refused, advice);
-
-    private static ImageFormat NeedsOthers(string name) =>
-        Refused(name, $"a {name} image that needs other files, which an import never opens: {Flatten}");
 
     private static ImageFormat Archive(string name, string command) =>
         Refused(name, $"a {name} archive: unpack it with '{command}', and import the disk image in it");

@@ -5,11 +5,15 @@ namespace Storage.Services;
 /// <param name="checkEnd">Given the number of bytes when they have ended; throws if they are not all.</param>
 internal sealed class ImageInput(Stream inner, Func<long, Task> checkEnd) : Stream
 {
+    private readonly byte[] _tail = new byte[ImageFormat.FooterBytes];
     private ReadOnlyMemory<byte> _ahead;
     private long _count;
 
     /// <summary>Given the number of bytes that have come so far; throws if they are too many.</summary>
     public Action<long>? CheckCount { get; init; }
+
+    /// <summary>The last <see cref="ImageFormat.FooterBytes"/> that have come.</summary>
+    public ReadOnlySpan<byte> Tail => _tail;
 
     public override bool CanRead => true;
 
@@ -44,6 +48,9 @@ internal sealed class ImageInput(Stream inner, Func<long, Task> checkEnd) : Stre
         }
 
         count = await inner.ReadAsync(buffer, cancellationToken);
+        int fresh = Math.Min(count, _tail.Length);
+        _tail.AsSpan(fresh).CopyTo(_tail);
+        buffer.Span[(count - fresh)..count].CopyTo(_tail.AsSpan(^fresh));
         _count += count;
         CheckCount?.Invoke(_count);
         if (count == 0)

@@ -8,9 +8,10 @@ namespace Storage.Services;
 /// <summary>A disk image that <c>qemu-img</c> reads. <see cref="ImageFormat.Detect"/> has accepted it.</summary>
 /// <param name="file">A regular file or a block device.</param>
 /// <param name="format">Its format.</param>
+/// <param name="header">What it says of itself.</param>
 /// <param name="name">What to call it in an error.</param>
 /// <param name="checkSize">Given a size that the disk has at least; throws if that is too much.</param>
-internal sealed class QemuImage(FileStream file, string format, string name, Action<long> checkSize)
+internal sealed class QemuImage(FileStream file, string format, DiskHeader header, string name, Action<long> checkSize)
 {
     private static readonly TimeSpan s_glance = TimeSpan.FromMilliseconds(200);
 
@@ -29,6 +30,14 @@ internal sealed class QemuImage(FileStream file, string format, string name, Act
 
         await following;
         await tool.EndAsync($"{name} cannot be converted from {format}", 0, cancellation);
+        long size = OpenFile.SizeOf(raw.SafeFileHandle);
+        if (size < header.Size || size > VolumeSizes.WholeSectors(header.Size))
+        {
+            throw new OperatorException(
+                $"{name} says that its disk has {header.Size} bytes, but qemu-img has read {size}: export the disk "
+                    + "again, in another format."
+            );
+        }
     }
 
     // Lines such as "    (12.34/100%)".
@@ -100,6 +109,12 @@ internal sealed class QemuImage(FileStream file, string format, string name, Act
         if (format is "qcow2" or "vmdk")
         {
             source["backing"] = null;
+        }
+
+        if (format is "vpc")
+        {
+            // Else qemu-img chooses by the image's creator, and cuts the end off those of Azure and others.
+            source["force_size_calc"] = header.GoesByGeometry ? "chs" : "current_size";
         }
 
         return "json:" + source.ToJsonString();

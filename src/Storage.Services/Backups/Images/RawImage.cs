@@ -13,6 +13,9 @@ internal sealed class RawImage : IDisposable
     private readonly string _name;
     private readonly long _mostUnpacked;
     private FileStream? _file; // if the content is a regular file or a disk, and stands at its beginning
+    private ReadOnlyMemory<byte> _head;
+    private RawContent? _raw; // if no format was found or given
+    private bool _mustBeVhd;
 
     private RawImage(string name, long mostUnpacked) => (_name, _mostUnpacked) = (name, mostUnpacked);
 
@@ -24,6 +27,9 @@ internal sealed class RawImage : IDisposable
 
     /// <summary>The formats that were undone, from the outside in.</summary>
     public IReadOnlyList<string> Formats => _formats;
+
+    /// <summary>What the user should know. It is complete after <see cref="End"/>.</summary>
+    public List<string> Warnings { get; } = [];
 
     /// <summary>The disk begins with a LUKS2 header.</summary>
     public bool IsLuks { get; private set; }
@@ -55,7 +61,7 @@ internal sealed class RawImage : IDisposable
         try
         {
             image.Begin(input, size);
-            await image.UnwrapAsync(format, progress, cancellation);
+            await image.UnwrapAsync(format == "vhd" ? "vpc" : format, progress, cancellation);
             return image;
         }
         catch
@@ -76,6 +82,29 @@ internal sealed class RawImage : IDisposable
 
         long at = _file.Position;
         return (_file.Position = OpenFile.FindData(_file.SafeFileHandle, at)) - at;
+    }
+
+    /// <summary>Judges <see cref="Content"/> once it has ended. Only then a stream shows whether it is a VHD of fixed
+    /// size, whose footer is no part of the disk.</summary>
+    /// <param name="length">The bytes that it had.</param>
+    /// <returns>How many of them are the disk's.</returns>
+    /// <exception cref="OperatorException">It is an incomplete VHD.</exception>
+    public long End(long length)
+    {
+        if (_raw is null)
+        {
+            return length;
+        }
+
+        DiskHeader? vhd = Content is ImageInput input ? DiskHeader.OfFixedVhd(input.Tail, length) : null;
+        if (vhd is not null)
+        {
+            _formats.Add("vpc");
+            return vhd.IsIncomplete ? throw Damaged("vpc") : vhd.Size;
+        }
+
+        _raw.WarnIfCutOff(length, Warnings.Add);
+        return _mustBeVhd ? throw _raw.LacksFooter() : length;
     }
 
     public void Dispose()
@@ -125,11 +154,21 @@ internal sealed class RawImage : IDisposable
         {
             throw new OperatorException(
                 $"{_name} is {found.Advice ?? $"compressed more than {MostCompressions} times: unpack it first"}. "
-                    + "'--format raw' imports its bytes as they are."
+                    + RawContent.AsItIs
             );
         }
 
-        if (wanted is not null && wanted != found.Name)
+        if (found.Kind == ImageKind.Raw && wanted is null or "vpc")
+        {
+            _raw = new RawContent(_name, _head, _formats.Count);
+            _raw.ExpectDisk(Warnings.Add);
+            _mustBeVhd = wanted is not null || _raw.IsNamedVhd;
+            if (_mustBeVhd && _file is not null)
+            {
+                throw _raw.LacksFooter();
+            }
+        }
+        else if (wanted is not null && wanted != found.Name)
         {
             throw new OperatorException($"{_name} is a {found.Name} image, not {wanted}: leave '--format' out.");
         }
@@ -166,7 +205,7 @@ internal sealed class RawImage : IDisposable
             }
         }
 
-        IsLuks = ImageFormat.IsLuks2(head.Span);
+        (_head, IsLuks) = (head, ImageFormat.IsLuks2(head.Span));
         return ImageFormat.Detect(head.Span, footer);
     }
 
@@ -201,14 +240,38 @@ internal sealed class RawImage : IDisposable
             await ScratchFile.FillAsync(spooled, Content, cancellation);
         }
 
+        FileStream image = spooled ?? _file!;
+        DiskHeader header = ReadHeader(image, format);
         FileStream raw = Own(ScratchFile.Create());
-        await new QemuImage(spooled ?? _file!, format, _name, RefuseTooLarge).ConvertAsync(raw, progress, cancellation);
+        await new QemuImage(image, format, header, _name, RefuseTooLarge).ConvertAsync(raw, progress, cancellation);
         Begin(raw, null);
         _formats.Add(format);
 
         // What the disk itself holds is the guest's business, and is never unwrapped.
         _ = await InspectAsync(cancellation);
     }
+
+    private DiskHeader ReadHeader(FileStream image, string format)
+    {
+        DiskHeader? header = DiskHeader.Read(image.SafeFileHandle, format);
+        if (header is { HasParent: true })
+        {
+            throw new OperatorException(
+                $"{_name} is a {format} image that needs other files, because it holds only the changes since a "
+                    + "checkpoint: merge it into its parent with its hypervisor's tools, and import that."
+            );
+        }
+
+        if (header is { Snapshots: > 0 })
+        {
+            Warnings.Add($"only the present state of {_name} was imported, without the snapshots in that file.");
+        }
+
+        return header is { IsIncomplete: false } ? header : throw Damaged(format);
+    }
+
+    private OperatorException Damaged(string format) =>
+        new($"{_name} is a damaged or incomplete {format} image: its header does not fit its length. Fetch it again.");
 
     private void RefuseTooLarge(long unpacked)
     {
